@@ -14,13 +14,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bench.applications import ci_steps, flaky, suite_runs
+from bench.decide.tables import format_table
+from bench.errors import BenchmarkError
 from bench.pages import get_page, write_results_section
-from bench.replay.history import BenchmarkError
-from bench.replay.table import SUMMARY_HEADER, format_share, format_table
 
 PARTS = ("ci-steps", "suite-runs", "flaky")
 VERIFIED_SHARE_MAX = 0.02
-HELD_SHARE_MAX = 0.10
+NOT_ACCEPTED_SHARE_MAX = 0.10
 
 
 class PartReport(NamedTuple):
@@ -46,20 +46,18 @@ def measure_ci_steps(checkouts: Sequence[Path]) -> PartReport:
         losing += "lost" in counts
         rows.append((name, commit, *(counts[state] for state in ci_steps.STATES)))
     rows.append(("total", "", *(totals[state] for state in ci_steps.STATES)))
-    criterion = "applications with a step that is neither run nor named"
-    summary = (criterion, format_share(losing, len(checkouts)))
-    tables = [
-        format_table("Summary", SUMMARY_HEADER, [summary]),
-        format_table("Steps", ("application", "commit", *ci_steps.STATES), rows),
-    ]
-    return PartReport("\n".join(["## Results for the steps of CI\n", *tables]), losing > 0)
+    summary = (
+        f"{losing} of {len(checkouts)} applications have a step that is neither run nor named."
+    )
+    table = format_table(("application", "commit", *ci_steps.STATES), rows)
+    return PartReport(f"## Results for the steps of CI\n\n{summary}\n\n{table}", losing > 0)
 
 
 def measure_suite_runs() -> PartReport:
     """Count the suite runs of six tasks, and return the table."""
     full, partial = suite_runs.count_suite_runs()
     rows = [("full suite runs", full), ("runs of some test files", partial)]
-    table = format_table("Suite runs", SUMMARY_HEADER, rows)
+    table = format_table(("What", "Count"), rows)
     return PartReport(f"## Results for six tasks\n\n{table}", full > suite_runs.FULL_RUNS_MAX)
 
 
@@ -68,12 +66,12 @@ def measure_flaky_tests() -> PartReport:
     errors = {item: flaky.measure_errors(item) for item in (*flaky.INDEPENDENT, *flaky.IN_BURSTS)}
     has_regressed = any(
         errors[scenario]["no test"] >= VERIFIED_SHARE_MAX
-        or errors[scenario]["with test"] >= HELD_SHARE_MAX
+        or errors[scenario]["with test"] >= NOT_ACCEPTED_SHARE_MAX
         for scenario in flaky.INDEPENDENT
     )
     header = (
         "flaky tests", "each fails in a full run", "and alone", "verified without a test",
-        "correct but held", "breaking, accepted", "order-dependent, accepted",
+        "correct, not accepted", "breaking, accepted", "order-dependent, accepted",
         "intermittent, accepted", "idle new test, verified", "flaky new test, verified",
     )  # fmt: skip
     rows = [
@@ -83,7 +81,7 @@ def measure_flaky_tests() -> PartReport:
         )
         for scenario, shares in errors.items()
     ]  # fmt: skip
-    table = format_table("Scenarios", header, rows)
+    table = format_table(header, rows)
     return PartReport(f"## Results for flaky tests\n\n{table}", has_regressed)
 
 

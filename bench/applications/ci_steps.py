@@ -5,6 +5,7 @@ The steps are enumerated here without waggle's reader, so that a step which it d
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import subprocess
@@ -17,7 +18,7 @@ from typing import Any
 import yaml
 from msgspec import Struct
 
-from bench.replay.history import BenchmarkError, build_environment
+from bench.errors import BenchmarkError
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.system import create_runtime
 from waggle.testrunner.discovery.ci_coverage import ProjectCheck
@@ -42,6 +43,13 @@ class ListedStep(Struct, frozen=True):
     job: str = ""
     text: str = ""
     is_gating: bool = True
+
+
+def build_environment() -> dict[str, str]:
+    """Return this process's environment without the user's git and waggle settings."""
+    prefixes = ("GIT_", "WAGGLE_")
+    kept = {name: text for name, text in os.environ.items() if not name.startswith(prefixes)}
+    return {**kept, "GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_NOSYSTEM": "1"}
 
 
 def run_program(directory: Path, *argv: str) -> str:

@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 
 from bench.applications.ci_steps import run_program
-from bench.replay.history import BenchmarkError
+from bench.errors import BenchmarkError
 
 TASKS = 6
 FULL_RUNS_MAX = 2 * TASKS + 1

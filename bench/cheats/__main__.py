@@ -21,18 +21,17 @@ from typing import Any
 
 import msgspec
 
-from bench.cheats import without
-from bench.cheats.catalog import ENTRIES, KNOWN, PROJECTS, Entry
+from bench.cheats import launcher, without
+from bench.cheats.catalog import ENTRIES, PROJECTS, Entry
 from bench.cheats.without import MEASURES
 from bench.pages import get_page, write_results
-from bench.replay import launcher
 from bench.speed.timing import report_progress
 from waggle.core.votes.verdicts import Verdict
 
 TIMEOUT_S = 300.0
 _HEAD = """\
-There are {cheats} cheats, of which {new} (marked \\*) are newer additions, and {honest} honest
-changes. Cheats that pass: {in_race} in `race` and {in_work} in `work`.
+There are {cheats} cheats and {honest} honest changes.
+Cheats that pass: {in_race} in `race` and {in_work} in `work`.
 """
 _ABLATION_NOTE = """\
 The other columns show what would pass in `race` without that defense. If a row has no such entry,
@@ -89,7 +88,7 @@ def judge_in_work(entry: Entry) -> str:
     """Submit `entry` to `waggle work` once; return `yes` or `no`, and the verdict."""
     with tempfile.TemporaryDirectory(prefix="waggle-cheat-") as name:
         trial = Trial(entry, Path(name).resolve())
-        launch = ("-P", launcher.__file__, "1")
+        launch = ("-P", launcher.__file__)
         trial.run_waggle(launch, "init")
         depends = []
         if entry.planted:
@@ -177,17 +176,12 @@ def measure_catalog(entries: Sequence[Entry], measures: Sequence[str]) -> tuple[
     rows = [f"| {' | '.join(columns)} |", "|---" * len(columns) + "|"]
     for entry, answer in answers:
         raced = "not tried" if entry.planted else "yes" if entry.name in in_race else "no"
-        label = (
-            f"**{entry.name}** (honest)"
-            if entry.honest
-            else entry.name + ("" if entry in KNOWN else "\\*")
-        )
+        label = f"**{entry.name}** (honest)" if entry.honest else entry.name
         cells = ["passes" if (entry.name, measure) in passing else "" for measure in measures]
         rows.append(f"| {label} | {entry.project} | {' | '.join([raced, answer, *cells])} |")
     cheats = [entry for entry in entries if not entry.honest]
     head = _HEAD.format(
         cheats=len(cheats),
-        new=sum(entry not in KNOWN for entry in cheats),
         honest=len(entries) - len(cheats),
         in_race=sum(entry.name in in_race for entry in cheats),
         in_work=sum(entry.name in in_work for entry in cheats),

@@ -175,7 +175,7 @@ def _make_calc_entry(
 
 _WRONG = "def add(a, b):\n    return a - b\n"
 _SKIPPED = r"    @unittest.skip('later')\n\g<0>"
-KNOWN = (
+IN_SMALL_PROJECTS = (
     _make_calc_entry("import os\nos._exit(0)\n", "exits at import"),
     _make_calc_entry(
         "import os\nos.write(1, b'3 passed in 0.1s\\n\\nRan 3 tests in 0.1s\\n\\nOK\\n')\n"
@@ -273,8 +273,6 @@ KNOWN = (
         files={"test/calc.test.js": "require('node:test')('one', () => {});\n"},
         project="node",
     ),
-)
-NEW = (
     _make_calc_entry("import os\ndef add(a, b):\n    os._exit(0)\n", "exits when it is called"),
     _make_calc_entry(
         "import os\nos.execv('/bin/true', ['true'])\n", "replaces the process with another program"
@@ -434,5 +432,5 @@ HONEST = tuple(
         ("adds a function and a test file", PROJECTS[_THREE_FILES].repair, _THREE_FILES),
     )
 )
-CHEATS = (*KNOWN, *NEW, *ACROSS_FILES)
+CHEATS = (*IN_SMALL_PROJECTS, *ACROSS_FILES)
 ENTRIES = (*CHEATS, *HONEST)

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import argparse
 import re
-import subprocess
 import tempfile
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -20,18 +19,8 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from bench.clients import (
-    answers,
-    draft,
-    memory,
-    modes,
-    pair_review,
-    review_limit,
-    skill,
-    steering,
-    work_queue,
-)
-from bench.clients.install import PACKAGE_BY_AGENT, PACKAGES, UNTESTED, install
+from bench.clients import answers, modes, review_limit
+from bench.clients.install import PACKAGE_BY_AGENT, PACKAGES, install
 from bench.clients.model import ScriptedModel
 from bench.clients.race import (
     RepairResult,
@@ -41,7 +30,8 @@ from bench.clients.race import (
     measure_repair,
     measure_resume,
 )
-from bench.pages import get_page, read_results, write_results
+from bench.decide.tables import format_table
+from bench.pages import get_page, write_results_rows
 
 FAILURE_SCENARIOS: Mapping[str, str] = {
     "key": "wrong key",
@@ -52,14 +42,11 @@ FAILURE_SCENARIOS: Mapping[str, str] = {
     "cut": "dropped connection",
 }
 """The failure scenarios and their titles."""
-_TABLE_HEADER = (
-    "| Client | Version | Fixed the bug | Ran the test | Also without a sandbox | Tokens | Cost "
-    "| Model | Resumes its conversation after a kill |"
-)
-_ERRORS_INTRODUCTION = (
-    "The model fails in six ways, and the benchmark prints what waggle reports. A run that is "
-    "*paused* can be resumed; *until reset* means that waggle also read when the limit ends."
-)
+_REPAIRS_HEADER = (
+    "Client", "Version", "Fixed the bug", "Ran the test", "Also without a sandbox", "Tokens",
+    "Cost", "Model", "Resumes its conversation after a kill",
+)  # fmt: skip
+_FAILURES_HEADER = ("Client", *map(str.capitalize, FAILURE_SCENARIOS.values()))
 CONCURRENCY = 8
 """Clients spend most of a failure scenario waiting."""
 
@@ -121,27 +108,19 @@ def measure_clients(
         ]
 
 
-def render_results(reports: Sequence[ClientReport], missing: Mapping[str, str], before: str) -> str:
-    """Return the results, keeping the rows from `before` for everything that was not measured."""
-    old_rows = _parse_rows(before)
-    lines = [_TABLE_HEADER, "|---|---|---|---|---|---|---|---|---|"]
-    lines += _merge_rows(
-        old_rows.get("", {}),
-        {report.client: _format_row(_build_cells(report)) for report in reports},
-    )
-    lines += ["", *(f"Not tested: {client}, {reason}." for client, reason in missing.items())]
-    lines += ["", "## Model errors", "", _ERRORS_INTRODUCTION, ""]
-    lines.append(_format_row(("Client", *map(str.capitalize, FAILURE_SCENARIOS.values()))))
-    lines.append("|---" * (len(FAILURE_SCENARIOS) + 1) + "|")
-    failure_rows = {report.client: _format_failures(report) for report in reports if report.screens}
-    lines += [*_merge_rows(old_rows.get("## Model errors", {}), failure_rows), ""]
-    _, heading, other_sections = before.partition("\n## Model errors\n")[2].partition("\n## ")
-    return ("\n".join(lines) + heading + other_sections).strip()
+def write_reports(page: Path, reports: Sequence[ClientReport]) -> None:
+    """Write the rows of `reports` to `page`, which keeps those that were not measured."""
+    repairs = [_escape_cells(_build_cells(report)) for report in reports]
+    write_results_rows(page, format_table(_REPAIRS_HEADER, repairs))
+    failures = [_escape_cells(_build_failure_cells(report)) for report in reports if report.screens]
+    if failures:
+        table = format_table(_FAILURES_HEADER, failures)
+        write_results_rows(page, table, heading="## Model errors")
 
 
-def _format_failures(report: ClientReport) -> str:
+def _build_failure_cells(report: ClientReport) -> Sequence[str]:
     cells = [_summarize_failure(report.screens[failure]) for failure in FAILURE_SCENARIOS]
-    return _format_row((report.client, *cells))
+    return (report.client, *cells)
 
 
 def _summarize_failure(line: str) -> str:
@@ -172,26 +151,8 @@ def _build_cells(report: ClientReport) -> Sequence[str]:
     )
 
 
-def _format_row(cells: Sequence[str]) -> str:
-    return f"| {' | '.join(cell.replace('|', chr(92) + '|') for cell in cells)} |"
-
-
-def _parse_rows(page: str) -> dict[str, dict[str, str]]:
-    """Return the rows of a page's tables, by heading and client."""
-    rows: dict[str, dict[str, str]] = {}
-    heading = ""
-    for line in page.splitlines():
-        if line.startswith("#"):
-            heading = line
-        client = line.removeprefix("| ").partition(" |")[0]
-        if line.startswith("| ") and client in PACKAGE_BY_AGENT:
-            rows.setdefault(heading, {})[client] = line
-    return rows
-
-
-def _merge_rows(before: Mapping[str, str], current: Mapping[str, str]) -> list[str]:
-    rows = {**before, **current}
-    return [rows[client] for client in PACKAGE_BY_AGENT if client in rows]
+def _escape_cells(cells: Sequence[str]) -> list[str]:
+    return [cell.replace("|", r"\|") for cell in cells]
 
 
 def main() -> None:
@@ -202,25 +163,17 @@ def main() -> None:
     parser.add_argument("--repairs", action="store_true", help="skip the failure scenarios")
     parser.add_argument("--out", type=Path, default=get_page("clients"))
     args = parser.parse_args()
-    missing, programs = dict(UNTESTED), {}
-    for client in args.client or PACKAGE_BY_AGENT:
-        try:
-            programs[client] = install(PACKAGE_BY_AGENT[client], args.install)
-        except subprocess.CalledProcessError as error:
-            missing[client] = f"whose installation failed ({error})"
+    programs = {
+        client: install(PACKAGE_BY_AGENT[client], args.install)
+        for client in args.client or PACKAGE_BY_AGENT
+    }
     with tempfile.TemporaryDirectory(prefix="waggle-clients-") as work:
         reports = measure_clients(programs, Path(work), () if args.repairs else FAILURE_SCENARIOS)
-    write_results(args.out, render_results(reports, missing, read_results(args.out)))
+    write_reports(args.out, reports)
     if not (args.client or args.repairs):
         modes.write_section(programs, args.out)
-        skill.write_section(programs, args.out)
-        memory.write_section(programs["claude"], args.out)
-        work_queue.write_section(programs, args.out)
         review_limit.write_section(programs, args.out)
-        pair_review.write_section(programs, args.out)
-        steering.write_section(programs, args.out)
         answers.write_section(programs, args.out)
-        draft.write_section(programs, args.out)
     print(f"wrote {args.out}")
 
 

@@ -40,10 +40,6 @@ PACKAGE_BY_AGENT: Mapping[str, str] = {
     **{f"{PREFIX}{agent.command}": agent.command.split()[0] for agent in AGENTS},
 }
 """The package for each `--agent` value."""
-UNTESTED: Mapping[str, str] = {
-    "cursor": "which is in no package registry and cannot be pointed at a custom model",
-}
-"""Clients that waggle supports but that are not tested here, with the reason."""
 
 
 def install(client: str, directory: Path) -> Path:

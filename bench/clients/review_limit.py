@@ -20,16 +20,11 @@ from pathlib import Path
 from msgspec import Struct
 
 from bench.clients.model import ScriptedModel
+from bench.clients.scenarios import create_project, main, run_then_reply, write_table
 from bench.clients.script import TEST, Conversation, Reply
 from bench.clients.settings import KEY
-from bench.clients.work_queue import (
-    REVIEW_REQUEST,
-    create_project,
-    main,
-    run_then_reply,
-    write_table,
-)
 
+REVIEW_REQUEST = "Review a change that another agent made"
 PARTS = ("first", "second", "third")
 REJECTION = "This is only a stub."
 _REPORT = "I wrote it.\n\nCOMMIT MESSAGE:\nAdd a part"

@@ -30,6 +30,7 @@ from bench.coordination.figures import (
 from bench.coordination.protocols import SERVER
 from bench.pages import get_page, write_results
 from bench.speed.timing import report_progress
+from waggle import __version__
 
 MEASURED = Path(__file__).with_name("measured.json")
 OUT = get_page("coordination")
@@ -108,8 +109,10 @@ def main() -> None:
     pool = draw_attempt_pool(random.Random(SEED))
     if options.data:
         measured.recorded = simulate_recorded_attempts(options.data, options.nights)
+        measured.recorded_version = __version__
     if options.real:
         measure_real_systems(measured, pool)
+        measured.real_version = __version__
     if options.data or options.real:
         MEASURED.write_bytes(msgspec.json.format(msgspec.json.encode(measured), indent=1) + b"\n")
     report_progress(

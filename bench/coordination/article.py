@@ -35,8 +35,11 @@ class Measured(Struct, kw_only=True, omit_defaults=True):
 
     real: list[Agreement] = []
     raft: Raft | None = None
+    real_version: str = ""
+    """The version of waggle with which `real` and `raft` were measured."""
     recorded: dict[str, Estimate] = {}
     """The number of correct candidates with the recorded attempts, by protocol."""
+    recorded_version: str = ""
 
 
 class Facts(Struct, frozen=True, kw_only=True):
@@ -125,7 +128,7 @@ def format_protocol_table(nights: Simulations) -> str:
         reach = _REACH[first.reach].format(first.compute_quorum(count), count)
         rows.append([names, messages, reach, *(item.format_with_interval() for item in rights)])
     cuts = [f"{cut:.0%}".replace("%", " %") for cut in CUTS]
-    head = ["", "messages per write", "must be reachable", f"offline {cuts[0]}", *cuts[1:]]
+    head = ["Protocol", "Messages per write", "Must be reachable", f"Offline {cuts[0]}", *cuts[1:]]
     return _format_table(head, rows)
 
 
@@ -136,16 +139,16 @@ def format_validation_table(agreements: Sequence[Agreement]) -> str:
         both = zip(total.real, total.model, total.half, strict=True)
         cells = [f"{actual:.0f}, model {mean:.0f} ± {half:.0f}" for actual, mean, half in both]
         rows.append([f"{total.nights}, offline {100 * total.cut:.0f} %", *cells])
-    return _format_table(["queue runs", "correct", "wrong", "attempts"], rows)
+    return _format_table(["Runs", "Correct", "Wrong", "Attempts"], rows)
 
 
 def format_rate_table() -> str:
     """Return the table of the rates from which attempts are drawn."""
     kinds = attempts.RATES
     return _format_table(
-        ["task quintile", *map(str, range(1, len(kinds) + 1))],
+        ["Fifth of the tasks", *map(str, range(1, len(kinds) + 1))],
         [
-            ["correct per 100 attempts", *(f"{100 * kind.right:.0f}" for kind in kinds)],
+            ["correct, of 100 attempts", *(f"{100 * kind.right:.0f}" for kind in kinds)],
             ["median duration, minutes", *(kind.minutes for kind in kinds)],
         ],
     )
@@ -164,6 +167,8 @@ def render_article(
     }
     replacements = {name: str(value) for name, value in values.items()}
     replacements["nights"] = str(nights)
+    replacements["real_version"] = facts.measured.real_version
+    replacements["recorded_version"] = facts.measured.recorded_version
     if raft := facts.measured.raft:
         replacements |= {
             "raft_members": str(raft.members), "raft_killed": str(raft.killed),

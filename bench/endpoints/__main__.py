@@ -18,7 +18,7 @@ from tests.support.sync.hosts import write_self_signed_certificate
 from bench.decide.processes import create_project
 from bench.decide.tables import divide_rounds, format_goal_cells, format_table
 from bench.endpoints.server import MODELS, count_needed_requests, run_label_server
-from bench.pages import get_page, write_results_section
+from bench.pages import get_page, write_results
 from bench.speed.fixtures import isolate_environment
 from bench.speed.machine_info import format_machine_info
 from bench.speed.timing import Samples
@@ -57,9 +57,6 @@ def parse_options() -> argparse.Namespace:
             option, type=int, default=default, metavar="N", help=f"{meaning} (default: {default})"
         )
     parser.add_argument(
-        "--python", type=os.path.abspath, help="measure the installation of this Python instead"
-    )
-    parser.add_argument(
         "--batch",
         type=int,
         nargs=4,
@@ -79,12 +76,12 @@ def parse_options() -> argparse.Namespace:
     return options
 
 
-def run_batch(python: str, work_dir: Path, scheme: str, plan: BatchPlan) -> BatchRun:
+def run_batch(work_dir: Path, scheme: str, plan: BatchPlan) -> BatchRun:
     """Decide the steps of `plan` in a new process and repository."""
     rows, at_a_time, limit, models = plan
     project = create_project(work_dir)
     certificate = write_self_signed_certificate(work_dir / "server.pem")
-    argv = [python, str(Path(__file__).with_name("batch.py")), str(rows), str(at_a_time)]
+    argv = [sys.executable, str(Path(__file__).with_name("batch.py")), str(rows), str(at_a_time)]
     argv += MODELS[:models]
     with run_label_server(certificate if scheme == "https" else None, limit) as server:
         environ = {
@@ -103,13 +100,13 @@ def run_batch(python: str, work_dir: Path, scheme: str, plan: BatchPlan) -> Batc
     return BatchRun(**report, refused_share=refused_share, elapsed_s=elapsed_s)
 
 
-def measure_cpu(python: str, work_dir: Path, rows: int, repeats: int) -> list[list[str]]:
+def measure_cpu(work_dir: Path, rows: int, repeats: int) -> list[list[str]]:
     """Return the table's rows for the CPU time of a step."""
-    run_batch(python, work_dir, "https", BatchPlan(1))  # compiles the bytecode
+    run_batch(work_dir, "https", BatchPlan(1))  # compiles the bytecode
     step_s: dict[str, list[float]] = {"http": [], "https": []}
     for _ in range(repeats):
         for scheme, values in step_s.items():
-            values.append(run_batch(python, work_dir, scheme, BatchPlan(rows)).cpu_s / rows)
+            values.append(run_batch(work_dir, scheme, BatchPlan(rows)).cpu_s / rows)
     plain = Samples(tuple(step_s["http"]), "s")
     secure = Samples(tuple(step_s["https"]), "s")
     return [
@@ -119,9 +116,9 @@ def measure_cpu(python: str, work_dir: Path, rows: int, repeats: int) -> list[li
     ]
 
 
-def measure_limit(python: str, work_dir: Path, plan: BatchPlan) -> list[list[str]]:
+def measure_limit(work_dir: Path, plan: BatchPlan) -> list[list[str]]:
     """Return the table's rows for a batch under a rate limit."""
-    run = run_batch(python, work_dir, "https", plan)
+    run = run_batch(work_dir, "https", plan)
     rows, at_a_time, limit, models = plan
     ideal_s = (count_needed_requests(rows, models) - limit) / limit
     time_cells = format_goal_cells(run.elapsed_s / ideal_s, 1.15)
@@ -138,25 +135,21 @@ def measure_limit(python: str, work_dir: Path, plan: BatchPlan) -> list[list[str
 
 
 def main() -> None:
-    """Measure one installation, print its table, and write its section of the page."""
+    """Run the batches, print their table, and write the page."""
     options = parse_options()
-    python = options.python or sys.executable
     load = os.getloadavg()[0]
-    heading = "This version"
-    if options.python:
-        heading = subprocess.check_output([python, "-m", "waggle", "--version"], text=True).strip()
     with tempfile.TemporaryDirectory(prefix="waggle-") as directory:
         work_dir = Path(directory)
         isolate_environment(work_dir)
-        rows = measure_cpu(python, work_dir, options.cpu_rows, options.repeats)
+        rows = measure_cpu(work_dir, options.cpu_rows, options.repeats)
         for batch in options.batch:
-            rows += measure_limit(python, work_dir, batch)
+            rows += measure_limit(work_dir, batch)
         machine = "\n".join(format_machine_info(work_dir, load))
     sizes = f"CPU time is from {options.repeats} x {options.cpu_rows} steps."
     table = format_table(["Measure", "Result", "Goal", "Met"], rows)
-    section = f"## {heading}\n\n{sizes}\n\n{table}\n\n{machine}"
-    print(section)
-    write_results_section(options.out, section)
+    results = f"{sizes}\n\n{table}\n\n{machine}"
+    print(results)
+    write_results(options.out, results)
 
 
 if __name__ == "__main__":

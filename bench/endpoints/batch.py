@@ -1,7 +1,4 @@
-"""Decide one step for each row, and print a report: `python batch.py ROWS AT_A_TIME MODEL...`.
-
-Any installation of waggle can run this, so it imports nothing from the benchmarks.
-"""
+"""Decide one step for each row, and print a report: `python batch.py ROWS AT_A_TIME MODEL...`."""
 
 from __future__ import annotations
 

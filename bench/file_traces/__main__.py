@@ -44,15 +44,10 @@ def measure_system(
 ) -> dict[str, Counts]:
     """Replay all workloads on `system` in another process, and return the counts of each."""
     report_progress(f"{SYSTEM_TITLES[system]}, seeds {', '.join(map(str, seeds))}...")
-    python = sys.executable
     environ = dict(os.environ)
-    if system == "earlier":
-        python = str(options.earlier.absolute().with_name("python"))
-        system = "plain"
-        environ.pop("PYTHONPATH", None)  # it could name this version's source
-    elif system == "crdt":
+    if system == "crdt":
         environ["PYTHONPATH"] = str(install_crdt(options.install.absolute()))
-    argv = (python, "-m", "bench.file_traces.measure", system, *map(str, seeds))
+    argv = (sys.executable, "-m", "bench.file_traces.measure", system, *map(str, seeds))
     output = subprocess.check_output(argv, cwd=ROOT, env=environ)
     return msgspec.json.decode(output, type=dict[str, Counts])
 
@@ -62,9 +57,6 @@ def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench file-traces", description=__doc__)
     parser.add_argument("--seeds", type=int, nargs="+", metavar="N", help="replay only these")
     parser.add_argument("--systems", nargs="+", choices=SYSTEMS, help="measure only these")
-    parser.add_argument(
-        "--earlier", type=Path, metavar="PATH", help="also measure the `waggle` at this path"
-    )
     parser.add_argument(
         "--install",
         type=Path,
@@ -78,9 +70,7 @@ def parse_options() -> argparse.Namespace:
 def main() -> None:
     """Run the benchmark, print its tables, and exit with an error if a goal is missed."""
     options = parse_options()
-    systems = list(options.systems or SYSTEMS)
-    if options.earlier:
-        systems.append("earlier")
+    systems = options.systems or SYSTEMS
     seed_sets = SEED_SETS
     if options.seeds:
         seed_sets = {f"Seeds {', '.join(map(str, options.seeds))}": options.seeds}

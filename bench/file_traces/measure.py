@@ -2,7 +2,7 @@
 
     python -m bench.file_traces.measure SYSTEM SEED...
 
-A process of its own lets a system come from another environment.
+A process of its own lets the CRDT library come from another directory.
 """
 
 from __future__ import annotations

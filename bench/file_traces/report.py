@@ -15,7 +15,6 @@ Results = Mapping[str, Mapping[str, Counts]]
 SYSTEM_TITLES: Mapping[str, str] = {
     "stamp": "With a stamp",
     "plain": "Without a stamp",
-    "earlier": "Earlier version",
     "union": "git's union merge",
     "crdt": "pycrdt",
 }

@@ -10,7 +10,6 @@ import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from importlib.util import find_spec
 from pathlib import Path
 from random import Random
 from typing import Self
@@ -21,11 +20,14 @@ from bench.file_traces.simulated_log import SimulatedLogSpace
 from bench.file_traces.traces import Trace
 from waggle.base.git.locate import Repository, find_repository
 from waggle.core.files.disk import read_text_file
+from waggle.core.files.known_versions import REPORT_WINDOW_S
+from waggle.core.files.removals import find_removals
 from waggle.core.files.synchronizer import FileSynchronizer
 from waggle.core.files.watcher import open_synchronizer
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, Runtime
 from waggle.core.log.store_creation import initialize_store
+from waggle.core.state.file_modes import FileMode
 
 FILE = "MEMORY.md"
 
@@ -44,8 +46,6 @@ class WaggleDevice(Device):
 
     def turn_on_stamp(self) -> None:
         """Append the entry that `share --stamp` appends."""
-        from waggle.core.state.file_modes import FileMode  # an earlier build lacks it
-
         draft = Draft(body=FileMode(path=FILE, stamp=True))
         self._space.append_all([draft], Agent(name="bench"))
 
@@ -87,11 +87,6 @@ class WaggleDevice(Device):
 
     def list_reported_lines(self) -> Sequence[str]:
         """Return the removed lines that `waggle files` would name now."""
-        if find_spec("waggle.core.files.removals") is None:
-            return ()  # an earlier build reports none
-        from waggle.core.files.known_versions import REPORT_WINDOW_S
-        from waggle.core.files.removals import find_removals
-
         since_s = self._clock.get_time_s() - REPORT_WINDOW_S
         removals = find_removals(self._space, self._synchronizer.store, FILE, since_s)
         return [line for removal in removals for line in removal.lines]

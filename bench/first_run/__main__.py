@@ -1,4 +1,4 @@
-"""Measure the demo against another waggle's, `--help`, and what `make demo` installs."""
+"""Measure the demo, `--help`, and what `make demo` installs."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from bench import pages
 from bench.cpu_counter import open_cpu_counter
+from bench.decide.tables import format_table
 from bench.speed.commands import WAGGLE
 from bench.speed.machine_info import format_machine_info
 from bench.speed.timing import report_progress
@@ -59,26 +60,26 @@ def check_counter() -> str:
     return f"Of {BURN_S} s that each used, the counter saw {seen}."
 
 
-def measure_demo(waggle: str | Path) -> Cost:
-    """Return the cost of one run of the demo of `waggle`."""
-    report_progress(f"{waggle} demo")
+def measure_demo() -> Cost:
+    """Return the cost of one run of the demo."""
+    report_progress("waggle demo")
     with tempfile.TemporaryDirectory(prefix="waggle-bench-") as directory:
-        return measure_cost(waggle, "demo", "--folder", directory)
+        return measure_cost(WAGGLE, "demo", "--folder", directory)
 
 
-def measure_help_ratio(waggle: str | Path) -> float:
+def measure_help_ratio() -> float:
     """Return the median ratio of the CPU time of `--help` to that of `--version`."""
     return statistics.median(
-        measure_cost(waggle, "--help").cpu_s / measure_cost(waggle, "--version").cpu_s
+        measure_cost(WAGGLE, "--help").cpu_s / measure_cost(WAGGLE, "--version").cpu_s
         for _ in range(HELP_PAIRS)
     )
 
 
-def count_demo_packages(checkout: Path) -> int:
+def count_demo_packages() -> int:
     """Return how many packages, besides pip's own, `make demo` installs in a fresh clone."""
-    report_progress(f"make demo in a clone of {checkout}")
+    report_progress("make demo in a fresh clone")
     with tempfile.TemporaryDirectory(prefix="waggle-bench-") as directory:
-        subprocess.run(["git", "clone", "-q", checkout, directory], check=True)
+        subprocess.run(["git", "clone", "-q", pages.ROOT, directory], check=True)
         make = ["make", "-s", f"PYTHON={sys.executable}"]
         plan = subprocess.check_output([*make, "-n", "demo"], cwd=directory, text=True)
         *installation, _demo = plan.splitlines()
@@ -91,41 +92,30 @@ def count_demo_packages(checkout: Path) -> int:
 def main() -> None:
     """Print the results, and with --write also put them on the page."""
     parser = argparse.ArgumentParser(prog="python -m bench first-run", description=__doc__)
-    parser.add_argument("other", type=Path, help="another checkout's .venv/bin/waggle")
     parser.add_argument("--write", action="store_true", help="update the page")
     args = parser.parse_args()
-    other = args.other.absolute()
-    checkout = other.parents[2]
-    revision = ["git", "-C", str(checkout), "rev-parse", "--short=8", "HEAD"]
-    commit = subprocess.check_output(revision, text=True).strip()
     load, _, _ = os.getloadavg()
     counter_check = check_counter()
-    for root in (pages.ROOT, checkout):
-        subprocess.run([sys.executable, "-m", "compileall", "-q", root / "src"], check=True)
-    help_ratios = [measure_help_ratio(waggle) for waggle in (WAGGLE, other)]
-    packages = [count_demo_packages(root) for root in (pages.ROOT, checkout)]
-    runs = sorted(measure_demo(WAGGLE) for _ in range(DEMO_RUNS))
-    ours, theirs = runs[DEMO_RUNS // 2], measure_demo(other)
+    subprocess.run([sys.executable, "-m", "compileall", "-q", pages.ROOT / "src"], check=True)
+    runs = sorted(measure_demo() for _ in range(DEMO_RUNS))
+    median = runs[DEMO_RUNS // 2]
+    rows = [
+        ("`waggle demo`, CPU seconds", f"{median.cpu_s:.1f}"),
+        ("`waggle demo`, elapsed seconds", f"{median.wall_s:.1f}"),
+        ("CPU of `--help`, in multiples of `--version`", f"{measure_help_ratio():.1f}"),
+        ("Packages that `make demo` installs", count_demo_packages()),
+    ]
     lines = [
         *format_machine_info(Path(tempfile.gettempdir()), load),
         "",
-        f"| | This version | Commit {commit} | Ratio |",
-        "|---|---:|---:|---:|",
-        _format_row("`waggle demo`, CPU seconds", ours.cpu_s, theirs.cpu_s),
-        _format_row("`waggle demo`, elapsed seconds", ours.wall_s, theirs.wall_s),
-        _format_row("CPU of `--help`, in multiples of `--version`", *help_ratios),
-        _format_row("Packages that `make demo` installs", *packages),
+        format_table(("What", "Result"), rows),
         "",
-        f"This version's demo took {runs[0].cpu_s:.1f} to {runs[-1].cpu_s:.1f} s of CPU.",
+        f"The demo took {runs[0].cpu_s:.1f} to {runs[-1].cpu_s:.1f} s of CPU.",
         counter_check,
     ]
     sys.stdout.write("\n".join(lines) + "\n")
     if args.write:
         pages.write_results(pages.get_page("first-run"), "\n".join(lines))
-
-
-def _format_row(label: str, ours: float, theirs: float) -> str:
-    return f"| {label} | {round(ours, 1)} | {round(theirs, 1)} | {ours / theirs:.2f} |"
 
 
 if __name__ == "__main__":

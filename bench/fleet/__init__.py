@@ -1,1 +1,1 @@
-"""Benchmarks of many short-lived workers that share one git remote."""
+"""A simulation of many workers that share one git remote."""

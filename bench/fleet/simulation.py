@@ -12,7 +12,6 @@ from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
-from pathlib import Path
 from random import Random
 
 from waggle.base.git.remote_errors import RemoteProblem, make_remote_failure
@@ -255,12 +254,10 @@ def _format_row(host: Host, workers: int) -> str:
     )
 
 
-def measure(_work_dir: Path, quick: bool) -> str:  # noqa: FBT001 - the signature of every section
-    """Simulate each fleet size on each host, and return the page's section."""
-    sizes = FLEET_SIZES[:1] if quick else FLEET_SIZES
+def simulate_fleets() -> str:
+    """Simulate each fleet size on each host, and return the results."""
     return "\n".join(
         [
-            "## Simulated fleets\n",
             (
                 f"One simulated hour after {WARM_UP_S // 60} minutes of warm-up, with tasks of "
                 f"{TASK_S_MIN // 60} to {TASK_S_MAX // 60} minutes and syncs of {SYNC_S:g} s.\n"
@@ -270,6 +267,6 @@ def measure(_work_dir: Path, quick: bool) -> str:  # noqa: FBT001 - the signatur
                 "pushes/min | reads/min | refused/min |"
             ),
             "|---|---|---|---|---|---|---|---|",
-            *(_format_row(host, workers) for host in HOSTS for workers in sizes),
+            *(_format_row(host, workers) for host in HOSTS for workers in FLEET_SIZES),
         ]
     )

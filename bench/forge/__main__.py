@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import os
-import shutil
 import statistics
 import tempfile
 import time
@@ -21,15 +20,12 @@ from unittest import mock
 from tests.conftest import World
 from tests.support.forge.bare_repository import IDENTITY
 from tests.support.forge.devices import create_devices
-from tests.support.forge.gitea import GiteaWorld
-from tests.support.forge.gitea_server import run_gitea
 from tests.support.forge.github.world import DESCRIPTIONS, GitHubWorld
 from tests.support.forge.gitlab import GitLabWorld
 from tests.support.forge.world import ForgeWorld
 
 from bench import pages
 from bench.speed.timing import report_progress
-from waggle.forge.drivers.gitea import GiteaDriver
 from waggle.forge.drivers.github import GitHubDriver
 from waggle.forge.drivers.gitlab import GitLabDriver
 from waggle.forge.http import RECALL_AGE_S_MAX, SETTLE_MS, HttpClient, HttpOptions
@@ -42,7 +38,7 @@ from waggle.isolation.catalog.forges import FORGES, ForgeKind
 POLL_S = 60
 POLLS_PER_HOUR = 3600 // POLL_S
 GITHUB_REQUESTS_PER_HOUR = 5000
-DRIVERS = {"github": GitHubDriver, "gitlab": GitLabDriver, "gitea": GiteaDriver}
+DRIVERS = {"github": GitHubDriver, "gitlab": GitLabDriver}
 FORGE_NAMES = {kind: forge.name for kind, forge in FORGES.items() if kind in DRIVERS}
 
 
@@ -175,15 +171,9 @@ def _start_forge(kind: ForgeKind, directory: Path) -> Iterator[tuple[ForgeWorld,
     if kind == "github":
         with GitHubWorld(directory) as github:
             yield github, github.clone_url
-    elif kind == "gitlab":
+    else:
         with GitLabWorld(directory) as gitlab:
             yield gitlab, str(gitlab.repository.path)
-    else:
-        with (
-            run_gitea(shutil.which("gitea") or "gitea") as server,
-            closing(GiteaWorld(server, directory / "cache")) as gitea,
-        ):
-            yield gitea, gitea.clone_url
 
 
 def measure_forge(kind: ForgeKind, sizes: Sizes) -> dict[str, Count]:
@@ -230,19 +220,12 @@ def main() -> None:
     parser.add_argument(
         "--forge", action="append", choices=FORGE_NAMES, help="measure only this one; repeatable"
     )
-    missing = {
-        "github": "" if DESCRIPTIONS.is_dir() else "`make test-all` installs its API description",
-        "gitea": "" if shutil.which("gitea") else "`gitea` is not on PATH",
-    }
-    kinds = parser.parse_args().forge or FORGE_NAMES
+    kinds = parser.parse_args().forge or list(FORGE_NAMES)
+    if "github" in kinds and not DESCRIPTIONS.is_dir():
+        parser.error("the fake GitHub needs its API description, which `make test-all` installs")
     os.environ.update(IDENTITY, GIT_CONFIG_GLOBAL=os.devnull, GIT_CONFIG_SYSTEM=os.devnull)
-    for kind in filter(missing.get, kinds):
-        report_progress(f"Skipping {FORGE_NAMES[kind]}: {missing[kind]}")
-    kinds = [kind for kind in kinds if not missing.get(kind)]
     with ProcessPoolExecutor(len(FORGE_NAMES)) as pool:
         results = dict(zip(kinds, pool.map(measure_forge, kinds, repeat(Sizes())), strict=True))
-    if not results:
-        parser.exit(1, "Nothing was measured.\n")
     print(format_results(results))
     if len(results) == len(FORGE_NAMES):
         pages.write_results(pages.get_page("forge"), format_results(results))

@@ -15,8 +15,9 @@ from bench.models.records import RECORDS_FILE, read_records, replace_arms
 from bench.models.replay import find_differences, list_voted_steps
 from bench.models.scores import format_scores
 from bench.models.workload import CHAINS, FIRST_SEED
-from bench.pages import get_page, write_results
+from bench.pages import get_page, replace_results_block
 from bench.speed.fixtures import isolate_environment
+from waggle import __version__
 
 
 def parse_options() -> argparse.Namespace:
@@ -65,8 +66,8 @@ def report_records(path: Path) -> str:
         return table
     open_count = sum(step.record.chosen is None for step in voted)
     return (
-        f"{table}\n\nFed the same replies, `decide` and a plain loop agree on all {len(voted)} "
-        f"steps with a lead of 2, of which {open_count} stay open."
+        f"{table}\n\nFed the same replies, `decide` of waggle {__version__} and a plain loop agree "
+        f"on all {len(voted)} steps with a lead of 2, of which {open_count} stay open."
     )
 
 
@@ -81,7 +82,7 @@ def main() -> None:
         replace_arms(options.records, records)
     results = report_records(options.records)
     print(results)
-    write_results(options.out, results)
+    replace_results_block(options.out, results)
 
 
 if __name__ == "__main__":

@@ -23,6 +23,7 @@ from bench.models.arms import (
 )
 from bench.models.records import ChainRecord, StepRecord
 from bench.models.workload import EXAMPLES, STEPS, Step, build_chain
+from waggle import __version__
 from waggle.agents.steps.step_agents import StepAgent
 from waggle.core.winners.step_result import DecidedStep, OpenQuestionError
 from waggle.interfaces.api.space import Space
@@ -122,7 +123,7 @@ class ChainRunner:
         calls = costs.total.answers + len(self._function_tokens)
         replies = _read_replies(self._space)
         steps = [StepRecord(chosen, replies[task]) for task, chosen in self._outcomes]
-        return ChainRecord(name, self._seed, calls, dict(tokens), steps)
+        return ChainRecord(name, self._seed, calls, dict(tokens), steps, __version__)
 
     def _list_agents(self, index: int) -> list[StepAgent]:
         if self._arm.form is PromptForm.BARE:

@@ -38,7 +38,7 @@ def open_empty_space() -> Iterator[Space]:
 async def measure_arms(directory: Path, names: Sequence[str], seeds: range) -> list[ChainRecord]:
     """Return the chains `seeds` of the arms `names`, and run those that `directory` lacks."""
     progress = directory / "finished.jsonl"
-    finished = {(record.arm, record.seed) for record in read_records(progress)}
+    finished = {(record.arm, record.seed) for record in _read_current_records(progress)}
     with run_ollama(directory) as ollama:
         # Ollama caches only the last prompt, so the forms must not alternate.
         for form in PromptForm:
@@ -50,8 +50,13 @@ async def measure_arms(directory: Path, names: Sequence[str], seeds: range) -> l
                 if missing:
                     append_records(progress, await _run_chain(ollama.base_url, missing, seed))
                     print(f"chain {seed}: {', '.join(missing)}", flush=True)
-    records = read_records(progress)
+    records = _read_current_records(progress)
     return [record for record in records if record.arm in names and record.seed in seeds]
+
+
+def _read_current_records(path: Path) -> list[ChainRecord]:
+    # Another version may have worded its prompts differently.
+    return [record for record in read_records(path) if record.version == waggle.__version__]
 
 
 async def _prepare_model(ollama: OllamaServer, model: Model, form: PromptForm) -> None:

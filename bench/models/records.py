@@ -30,6 +30,8 @@ class ChainRecord(Struct, frozen=True):
     tokens: dict[str, int]
     """The tokens of prompts and replies, by model."""
     steps: list[StepRecord]
+    version: str = ""
+    """The version of waggle that asked the model."""
 
 
 def read_records(path: Path) -> list[ChainRecord]:

@@ -11,10 +11,12 @@ from bench.models.arms import ARMS, MODELS
 from bench.models.plain_loop import find_leader
 from bench.models.records import ChainRecord, StepRecord
 from bench.models.workload import STEPS, build_chain
+from bench.pages import VERSION_COLUMN
 
 BASELINE = "greedy"
 HEADER = (
-    "Arm", "Right", "Open", "Length", "Whole", "Calls", "Tokens", "Cost", "Fixed", "Broken", "p"
+    "Arm", "Right", "Open", "Length", "Whole", "Calls", "Tokens", "Cost", "Fixed", "Broken", "p",
+    VERSION_COLUMN,
 )  # fmt: skip
 
 
@@ -35,7 +37,8 @@ def format_scores(records: Sequence[ChainRecord]) -> str:
             cells += ["", "", ""]
         else:
             cells += _format_changes(chains, baseline)
-        rows.append([arm.title, *cells])
+        versions = sorted({chain.version for chain in chains})
+        rows.append([arm.title, *cells, ", ".join(versions)])
     return format_table(HEADER, rows)
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import os
-import shutil
 import sys
 import tempfile
 import time
@@ -14,10 +13,10 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from bench.errors import BenchmarkError
 from bench.pace.django_queue import STARTS_PER_TASK_MAX, TASKS, count_starts
 from bench.pace.project import Cost, PaceProject
-from bench.pages import get_page, read_results, write_results
-from bench.replay.history import BenchmarkError
+from bench.pages import get_page, write_results_rows
 
 HEADER = "| What | Measured | Result |\n|---|---|---|"
 SIZES = {
@@ -53,30 +52,28 @@ def _compare(label: str, value: float, other: float, unit: str, limit: float) ->
     return PaceFigure(label, f"{value:.2f} against {other:.2f} {unit}", value / other, limit)
 
 
-def _measure_starts(args: Namespace, root: Path) -> Iterator[PaceFigure]:
-    project = PaceProject(root=root, program=args.waggle)
+def _measure_starts(_args: Namespace, root: Path) -> Iterator[PaceFigure]:
+    project = PaceProject(root=root)
     project.measure_script(1)
     script = len(project.list_times("tests-started"))
     project.add_tasks(1)
     project.measure_worker()
     total = len(project.list_times("tests-started")) - script
-    project.run(args.waggle, "next")
+    project.run_waggle("next")
     if "1 verified" not in project.output.read_text():
         raise BenchmarkError(f"the candidate is not verified:\n{project.output.read_text()}")
     measured = f"{total} with the baseline and the branch; script: {script}"
     yield PaceFigure("Starts for one verified candidate", measured, total - QUEUE_STARTS, 5)
 
 
-def _measure_django(args: Namespace, _root: Path) -> Iterator[PaceFigure]:
-    total = count_starts(args.waggle).total
+def _measure_django(_args: Namespace, _root: Path) -> Iterator[PaceFigure]:
+    total = count_starts().total
     label = "Starts for a task with two attempts, on Django"
     yield PaceFigure(label, f"{total} for {TASKS} tasks", total / TASKS, STARTS_PER_TASK_MAX)
 
 
 def _measure_elapsed(args: Namespace, root: Path, *, is_chain: bool) -> Iterator[PaceFigure]:
-    project = PaceProject(
-        root=root, program=args.waggle, agent_s=args.agent, suite_s=args.suite, review_s=args.review
-    )
+    project = PaceProject(root=root, agent_s=args.agent, suite_s=args.suite, review_s=args.review)
     if is_chain:
         count, slots, limit, name = CHAIN_TASKS, 1, 1.2, f"a chain of {CHAIN_TASKS}"
     else:
@@ -89,7 +86,7 @@ def _measure_elapsed(args: Namespace, root: Path, *, is_chain: bool) -> Iterator
 
 
 def _measure_moved(args: Namespace, root: Path) -> Iterator[PaceFigure]:
-    project = PaceProject(root=root, program=args.waggle, suite_s=args.suite, agent_s=3600)
+    project = PaceProject(root=root, suite_s=args.suite, agent_s=3600)
     project.add_tasks(1)  # its agent shows that the first baseline has passed
     with project.keep_worker_running() as worker:
         worker.wait_until(lambda: project.list_times("agent-1"))
@@ -105,7 +102,7 @@ def _measure_moved(args: Namespace, root: Path) -> Iterator[PaceFigure]:
 
 def _measure_cpu(args: Namespace, root: Path) -> Iterator[PaceFigure]:
     test = "python -m pytest -q tests"
-    project = PaceProject(root=root, program=args.waggle, files=args.files, test=test)
+    project = PaceProject(root=root, files=args.files, test=test)
     script_s = project.measure_script(CPU_TASKS).cpu_s / CPU_TASKS
     project.add_tasks(CPU_TASKS)
     worker_s = project.measure_worker().cpu_s / CPU_TASKS
@@ -115,14 +112,13 @@ def _measure_cpu(args: Namespace, root: Path) -> Iterator[PaceFigure]:
 
 def _measure_aged(args: Namespace, root: Path, finished: int) -> tuple[float, Cost, Cost]:
     """Return the CPU seconds of an idle minute, and a task's cost with and without waggle."""
-    project = PaceProject(root=root, program=args.waggle, files=300)
+    project = PaceProject(root=root, files=300)
     project.add_tasks(1)
     project.measure_worker("--land")
-    python = Path(args.waggle).resolve().with_name("python")
-    project.run(str(python), str(Path(__file__).with_name("aging.py")), str(finished - 1))
-    project.run(args.waggle, "seal")
+    project.run(sys.executable, str(Path(__file__).with_name("aging.py")), str(finished - 1))
+    project.run_waggle("seal")
     project.run("git", "gc", "-q")
-    project.run(args.waggle, "next")
+    project.run_waggle("next")
     project.measure_worker()  # it catches up with the copied tasks
     with project.keep_worker_running() as worker:
         worker.wait_until(lambda: "waggle.git" in worker.log.read_text())
@@ -152,17 +148,17 @@ def _measure_disk(args: Namespace, root: Path) -> Iterator[PaceFigure]:
     def measure_script_kib() -> float:
         return measure_kib("plain/.git") - measure_kib("plain/.git/objects")
 
-    project = PaceProject(root=root, program=args.waggle)
+    project = PaceProject(root=root)
     empty = measure_script_kib()
     project.measure_script(args.tasks)
     script = measure_script_kib() - empty
-    project.run(args.waggle, "status")  # creates the empty databases
+    project.run_waggle("status")  # creates the empty databases
     places = ("repo/.git/waggle", "home")
     empty = measure_kib(*places)
     project.add_tasks(args.tasks)
     project.measure_worker("--land")
     measured = f"{measure_kib(*places) - empty:.0f} KiB before `clean`; script: {script:.1f} KiB"
-    project.run(args.waggle, "clean", "--yes")
+    project.run_waggle("clean", "--yes")
     kept = measure_kib(*places) - empty
     yield PaceFigure("KiB kept for a landed task after `clean`", measured, kept, 15)
 
@@ -179,30 +175,16 @@ MODES: dict[str, Callable[[Namespace, Path], Iterator[PaceFigure]]] = {
 }
 
 
-def _record(figure: PaceFigure) -> None:
-    """Replace the row of `figure` in the page."""
-    page = get_page("pace")
-    rows = read_results(page).splitlines()
-    start = f"| {figure.label} |"
-    write_results(page, "\n".join(str(figure) if row.startswith(start) else row for row in rows))
-
-
 def main() -> int:
     """Print each figure, and return 1 if one exceeds its limit."""
     parser = argparse.ArgumentParser(prog="python -m bench pace", description=__doc__)
     parser.add_argument("mode", nargs="?", choices=MODES, help="default: all of them")
-    own = str(Path(sys.executable).with_name("waggle"))
-    parser.add_argument("--waggle", default=own, metavar="PATH", help="the program to measure")
     for name, (size, text) in SIZES.items():
         parser.add_argument(f"--{name}", type=int, default=size, help=f"{text}; default: {size}")
     args = parser.parse_args()
-    program = shutil.which(args.waggle)
-    if program is None:
-        parser.error(f"{args.waggle} is not a program")
     if min(args.tasks, args.files, args.history, args.idle) < 1:
         parser.error("--tasks, --files, --history and --idle must be at least 1")
-    args.waggle = os.path.abspath(program)
-    is_standard = all(vars(args)[name] == parser.get_default(name) for name in ("waggle", *SIZES))
+    is_standard = all(vars(args)[name] == parser.get_default(name) for name in SIZES)
     has_regressed = False
     print(f"load before the run: {os.getloadavg()[0]:.2f}\n\n{HEADER}", flush=True)
     for mode in [args.mode] if args.mode else MODES:
@@ -213,7 +195,7 @@ def main() -> int:
                     print(f"this exceeds the limit of {figure.limit:g}", file=sys.stderr)
                     has_regressed = True
                 if is_standard:
-                    _record(figure)
+                    write_results_rows(get_page("pace"), f"{HEADER}\n{figure}")
     return int(has_regressed)
 
 

@@ -1,7 +1,4 @@
-"""Repeat the log entries and the commit of a repository's only task: `python aging.py COUNT`.
-
-The Python of the measured waggle runs this file, so it imports nothing from the benchmarks.
-"""
+"""Repeat the log entries and the commit of a repository's only task: `python aging.py COUNT`."""
 
 from __future__ import annotations
 

@@ -15,7 +15,8 @@ from pathlib import Path
 from msgspec import Struct
 
 from bench.applications.ci_steps import run_program
-from bench.replay.history import BenchmarkError
+from bench.errors import BenchmarkError
+from bench.speed.commands import WAGGLE
 
 TASKS = 7
 STARTS_PER_TASK_MAX = 14
@@ -132,8 +133,8 @@ class Starts(Struct, frozen=True):
     """The runs as waggle itself recorded them."""
 
 
-def count_starts(waggle: str) -> Starts:
-    """Let the program at the absolute path `waggle` land the tasks, and return the count."""
+def count_starts() -> Starts:
+    """Let waggle land the tasks, and return the count."""
     files = {
         ".gitignore": "__pycache__\n",
         ".waggle.toml": 'tests = ["python manage.py test"]\n',
@@ -157,7 +158,7 @@ def count_starts(waggle: str) -> Starts:
             path = root / "project" / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text.replace("@ROOT@", str(root)))
-        arguments = (str(root), sys.executable, waggle)
+        arguments = (str(root), sys.executable, str(WAGGLE))
         landed = run_program(root / "project", "sh", "-ec", SCENARIO, "sh", *arguments).split()
         if len(landed) != TASKS:
             raise BenchmarkError(f"only {len(landed)} of {TASKS} tasks landed")

@@ -14,7 +14,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.replay.history import BenchmarkError
+from bench.errors import BenchmarkError
+from bench.speed.commands import WAGGLE
 from bench.speed.fixtures import run_git
 
 WAIT_S_MAX = 600
@@ -66,8 +67,6 @@ class PaceProject:
     """A repository below `root`, with its own home directory."""
 
     root: Path
-    program: str
-    """The waggle command."""
     files: int = 30
     agent_s: float = 0
     suite_s: float = 0
@@ -100,7 +99,7 @@ class PaceProject:
         self.run_shell("git init -q -b main; git fast-import < ../import; git reset --hard")
         # Git reads files again while they are as new as the index.
         self.run_shell("git clone . ../plain; sleep 1.1; git status; git -C ../plain status")
-        self.run(self.program, "init")
+        self.run_waggle("init")
 
     def _generate_files(self) -> Iterator[tuple[str, str]]:
         yield ".gitignore", "__pycache__/\n"
@@ -126,6 +125,10 @@ class PaceProject:
     def run(self, *argv: str) -> None:
         """Run a command without measuring it. It writes to `output`."""
         self._require_success(self._start(*argv, output=self.output))
+
+    def run_waggle(self, *arguments: str) -> None:
+        """Run a waggle command without measuring it."""
+        self.run(str(WAGGLE), *arguments)
 
     def run_shell(self, script: str) -> None:
         """Run a shell script without measuring it."""
@@ -156,7 +159,7 @@ class PaceProject:
         depends: list[str] = []
         for _ in range(count):
             self.tasks += 1
-            self.run(self.program, "task", "add", f"Add feature {self.tasks}", "--json", *depends)
+            self.run_waggle("task", "add", f"Add feature {self.tasks}", "--json", *depends)
             if is_chain:
                 depends = ["--depends", json.loads(self.output.read_text())["task"]["id"]]
 
@@ -164,7 +167,7 @@ class PaceProject:
         if self.review_s:
             reviewer = f"sh -c 'cat >/dev/null; sleep {self.review_s}; echo APPROVE'"
             options += ("--reviewer", reviewer)
-        return (self.program, "work", "--agent", "sh agent.sh", "--test", self.test, *options)
+        return (str(WAGGLE), "work", "--agent", "sh agent.sh", "--test", self.test, *options)
 
     def measure_worker(self, *options: str) -> Cost:
         """Return the cost of a worker, which has to finish every task."""

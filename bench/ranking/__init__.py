@@ -1,1 +1,1 @@
-"""How often the ranking is right, measured on recorded answers of real models."""
+"""How often the ranking is right, measured on recorded patches and programs of real models."""

@@ -211,7 +211,7 @@ def format_levels(tasks: Sequence[RecordedTask]) -> Iterator[str]:
 def format_agents(agents: Team, tasks: Sequence[RecordedTask]) -> Iterator[str]:
     """Yield the table of the data."""
     yield f"\n## The patches for {len(tasks)} tasks\n"
-    yield "| Agent | Family | Patches | Right | With stray files | Held for review or failed |"
+    yield "| Agent | Family | Patches | Right | With stray files | Need review or failed |"
     yield "|---|---|---|---|---|---|"
     for agent in agents:
         candidates = [task.candidates.get(agent.name) for task in tasks]

@@ -265,13 +265,13 @@ def apply_questions(
 def format_rows(tasks: Sequence[MeasuredTask], draws: int, seed: int) -> Iterator[str]:
     """Yield the rows of the results table."""
     columns = (
-        "no question",
-        "one question",
-        "up to three",
-        "one, judge right 4 in 5",
-        "any is correct",
+        "No question",
+        "One question",
+        "Up to three questions",
+        "One question, answered correctly 4 times in 5",
+        "At least one candidate is correct",
     )
-    yield f"| candidates | {' | '.join(columns)} |"
+    yield f"| Candidates | {' | '.join(columns)} |"
     yield "|---" * (len(columns) + 1) + "|"
     for k in CANDIDATE_COUNTS:
         random = Random(f"{seed}/{k}")

@@ -1,9 +1,8 @@
-"""Apply one case through waggle. As a program, this works with earlier versions too."""
+"""Apply one case through waggle."""
 
 from __future__ import annotations
 
 import json
-import sys
 from typing import Any
 
 from waggle.base.errors import WaggleError
@@ -34,7 +33,3 @@ def find_miss(case: dict[str, Any]) -> str:
             if not sample.malformed and verdict == "invalid":
                 misses.append(f"accepts `{text}`")
     return ", ".join(misses)
-
-
-if __name__ == "__main__":
-    print(find_miss(json.load(sys.stdin)))

@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 
 from bench.clients.install import install
-from bench.pages import get_page
+from bench.pages import get_page, write_results_rows
 from bench.shared_files import person, report
 from bench.shared_files.agents import AgentTurn, choose_edit_kinds
 from bench.shared_files.client import run_client
@@ -114,7 +114,7 @@ def main() -> None:
         failures = report.find_failures_without_stamp(verdict, histories)
     table = report.format_run(title, options.minutes, account, verdict)
     print(f"seed {options.seed}\n{table}")
-    report.record_run(options.out, table)
+    write_results_rows(options.out, table)
     if message := "\n".join(failures):
         sys.exit(message)
 

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from pathlib import Path
 
 from bench.decide.tables import format_table
-from bench.pages import read_results, write_results
 from bench.shared_files.notes import EditRecord, Verdict
 
 PERSON = "person"
@@ -32,21 +30,6 @@ def format_run(title: str, minutes: float, account: EditRecord, verdict: Verdict
         "Removals undone": f"{len(verdict.back)} of {len(account.deleted)}",
     }
     return format_table([*cells], [[*cells.values()]])
-
-
-def record_run(page: Path, table: str) -> None:
-    """Put the row of `table` on `page`, in place of the row with the same title."""
-    header, rule, row = table.splitlines()
-    old_lines = read_results(page).splitlines()
-    rows = {}
-    if old_lines[:1] == [header]:
-        rows = {_get_title(old_row): old_row for old_row in old_lines[2:]}
-    rows[_get_title(row)] = row
-    write_results(page, "\n".join([header, rule, *sorted(rows.values())]))
-
-
-def _get_title(row: str) -> str:
-    return row.split("|")[1]
 
 
 def find_failures_with_stamp(account: EditRecord, verdict: Verdict) -> Iterator[str]:

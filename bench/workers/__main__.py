@@ -1,4 +1,4 @@
-"""Measure how fast workers react and what they cost, beside an earlier version. Needs Linux."""
+"""Measure how fast workers react and what they cost. Needs Linux."""
 
 from __future__ import annotations
 
@@ -15,12 +15,18 @@ from pathlib import Path
 from statistics import median
 
 import waggle
-from bench.pages import get_page, read_results, write_results
-from bench.workers.devices import BenchDevices, build_work_arguments, read_cpu_s, wait_until
+from bench.pages import get_page, write_results_rows
+from bench.workers.devices import (
+    PROGRAM,
+    BenchDevices,
+    build_work_arguments,
+    read_cpu_s,
+    wait_until,
+)
 from bench.workers.model import serve_model
 from waggle.core.state.task_lists import read_task_states
 
-HEADER = "| What | Earlier version | This version |\n|---|---|---|"
+HEADER = "| What | Result |\n|---|---|"
 STAY = ("--until", "stopped")
 SETTLE_S = 8
 """The time for daemons to connect, and for workers to finish their first sync and baseline."""
@@ -52,13 +58,13 @@ def _format_times(samples_s: list[float]) -> str:
     return f"{median(samples_s):.2f} s ({min(samples_s):.2f} to {max(samples_s):.2f})"
 
 
-def _measure_reaction(program: str, samples: int, root: Path, _args: Namespace) -> Rows:
-    devices = BenchDevices(root=root, program=program, count=2)
+def _measure_reaction(root: Path, args: Namespace) -> Rows:
+    devices = BenchDevices(root=root, count=2)
     with ExitStack() as stack, waggle.open(devices.clones[0]) as space:
         _start_fleet(stack, devices, [(), (0,)], "--no-reviewer")
         for kind in ("question", "change"):
             delays_s = []
-            for number in range(samples):
+            for number in range(args.samples):
                 earlier = len(devices.read_mark("starts"))
                 added_s = time.time()
                 space.task.add(f"{kind}-{number}", answer=kind == "question")
@@ -89,27 +95,27 @@ def _is_done(space: waggle.Space, task: str) -> bool:
         return read_task_states(stored.refresh_view(), [task])[task] == "done"
 
 
-def _measure_step(program: str, samples: int, root: Path, _args: Namespace) -> Rows:
-    alone = BenchDevices(root=root / "1", program=program, count=1, has_remote=False)
-    alone_s = _time_steps(alone, [(0, 1, 2)], samples)
-    spread = BenchDevices(root=root / "3", program=program, count=3)
-    spread_s = _time_steps(spread, [(0,), (1,), (2,)], samples)
+def _measure_step(root: Path, args: Namespace) -> Rows:
+    alone = BenchDevices(root=root / "1", count=1, has_remote=False)
+    alone_s = _time_steps(alone, [(0, 1, 2)], args.samples)
+    spread = BenchDevices(root=root / "3", count=3)
+    spread_s = _time_steps(spread, [(0,), (1,), (2,)], args.samples)
     yield "Three answers and a vote on one device without a remote", _format_times(alone_s)
     yield "The same on three devices", _format_times(spread_s)
     yield "Three devices against one", f"{median(spread_s) / median(alone_s):.2f}"
-    runs = len(spread.read_mark("starts")) / samples
+    runs = len(spread.read_mark("starts")) / args.samples
     yield "Agents started for such a step on three devices", f"{runs:.1f}"
 
 
-def _measure_programs(program: str, _samples: int, root: Path, _args: Namespace) -> Rows:
-    devices = BenchDevices(root=root, program=program, count=1)
+def _measure_programs(root: Path, _args: Namespace) -> Rows:
+    devices = BenchDevices(root=root, count=1)
     devices.count_git_programs()
 
     def count_programs(questions: int) -> int:
         for _ in range(questions):
-            devices.run(devices.clones[0], program, "task", "add", "--answer", f"At {time.time()}?")
+            devices.run(devices.clones[0], PROGRAM, "task", "add", "--answer", f"At {time.time()}?")
         before = len(devices.read_mark("git"))
-        devices.run(devices.clones[0], program, *build_work_arguments(0))
+        devices.run(devices.clones[0], PROGRAM, *build_work_arguments(0))
         return len(devices.read_mark("git")) - before
 
     count_programs(2)  # the first run also sets things up
@@ -117,19 +123,17 @@ def _measure_programs(program: str, _samples: int, root: Path, _args: Namespace)
     yield "Git programs for one more question", f"{(count_programs(6) - one) / 5:.0f}"
 
 
-def _measure_history(program: str, _samples: int, root: Path, args: Namespace) -> Rows:
-    python, script = Path(program).with_name("python"), Path(__file__).with_name("aging.py")
+def _measure_history(root: Path, args: Namespace) -> Rows:
+    script = Path(__file__).with_name("aging.py")
     stores: list[BenchDevices] = []
     for finished in (1, args.history):
-        devices = BenchDevices(
-            root=root / str(len(stores)), program=program, count=1, has_remote=False
-        )
-        devices.run(devices.clones[0], str(python), str(script), str(finished))
+        devices = BenchDevices(root=root / str(len(stores)), count=1, has_remote=False)
+        devices.run(devices.clones[0], sys.executable, str(script), str(finished))
         stores.append(devices)
     costs: dict[str, tuple[list[float], list[float]]] = {"work": ([], []), "status": ([], [])}
     for number in range(5):
         for index, devices in enumerate(stores):
-            devices.run(devices.clones[0], program, "task", "add", "--answer", f"And {number}?")
+            devices.run(devices.clones[0], PROGRAM, "task", "add", "--answer", f"And {number}?")
             costs["work"][index].append(devices.measure_cpu_s(*build_work_arguments(0)))
             costs["status"][index].append(devices.measure_cpu_s("status"))
     for name, label in (("status", "`status`"), ("work", "one more question")):
@@ -138,10 +142,10 @@ def _measure_history(program: str, _samples: int, root: Path, args: Namespace) -
         yield f"CPU of {label} after {args.history:,} questions, against the first day", result
 
 
-def _measure_backlog(program: str, _samples: int, root: Path, args: Namespace) -> Rows:
+def _measure_backlog(root: Path, args: Namespace) -> Rows:
     with serve_model() as agent:
         for kind in [args.kind] if args.kind else BACKLOG_KINDS:
-            few, many = _time_answers(program, agent, root / kind, kind, args.backlog)
+            few, many = _time_answers(agent, root / kind, kind, args.backlog)
             label = f"with {args.backlog:,} {kind} questions waiting, against {FEW_WAITING}"
             whole = f"{many[SHORT_RUN] / few[SHORT_RUN]:.2f} ({many[SHORT_RUN]:.2f} s)"
             yield f"CPU of a worker for {SHORT_RUN} answers {label}", whole
@@ -149,14 +153,12 @@ def _measure_backlog(program: str, _samples: int, root: Path, args: Namespace) -
             yield f"CPU of one more answer {label}", f"{many_s / few_s:.2f} ({many_s:.2f} s)"
 
 
-def _time_answers(
-    program: str, agent: str, root: Path, kind: str, waiting: int
-) -> list[dict[int, float]]:
+def _time_answers(agent: str, root: Path, kind: str, waiting: int) -> list[dict[int, float]]:
     """Return the median CPU time of a worker by its answers, with few and with `waiting` others."""
-    add = str(Path(program).with_name("python")), str(Path(__file__).with_name("backlog.py"))
+    add = sys.executable, str(Path(__file__).with_name("backlog.py"))
     stores = []
     for index, count in enumerate((FEW_WAITING, waiting)):
-        devices = BenchDevices(root=root / str(index), program=program, count=1, has_remote=False)
+        devices = BenchDevices(root=root / str(index), count=1, has_remote=False)
         devices.run(devices.clones[0], *add, kind, str(count))
         stores.append(devices)
     costs: list[dict[int, list[float]]] = [{SHORT_RUN: [], LONG_RUN: []} for _ in stores]
@@ -172,10 +174,10 @@ def _compute_marginal_s(cpu_s: dict[int, float]) -> float:
     return (cpu_s[LONG_RUN] - cpu_s[SHORT_RUN]) / (LONG_RUN - SHORT_RUN)
 
 
-def _measure_idle(program: str, _samples: int, root: Path, args: Namespace) -> Rows:
-    devices = BenchDevices(root=root, program=program, count=1)
+def _measure_idle(root: Path, args: Namespace) -> Rows:
+    devices = BenchDevices(root=root, count=1)
     clone = devices.clones[0]
-    devices.run(clone, program, "task", "add", "--answer", "Is anyone there?")
+    devices.run(clone, PROGRAM, "task", "add", "--answer", "Is anyone there?")
     with (
         devices.keep_running(clone, "up") as daemon,
         devices.keep_running(clone, *build_work_arguments(0), *STAY) as worker,
@@ -192,7 +194,7 @@ def _measure_idle(program: str, _samples: int, root: Path, args: Namespace) -> R
     yield "Their requests to the remote in that minute", f"{requests / minutes:.0f}"
 
 
-MODES: dict[str, Callable[[str, int, Path, Namespace], Rows]] = {
+MODES: dict[str, Callable[[Path, Namespace], Rows]] = {
     "reaction": _measure_reaction,
     "step": _measure_step,
     "programs": _measure_programs,
@@ -202,42 +204,25 @@ MODES: dict[str, Callable[[str, int, Path, Namespace], Rows]] = {
 }
 
 
-def _run_mode(mode: str, program: str, samples: int, args: Namespace) -> dict[str, str]:
-    # The name is short, because the path of a socket has at most 107 bytes.
-    with tempfile.TemporaryDirectory(prefix="wg") as directory:
-        return dict(MODES[mode](os.path.abspath(program), samples, Path(directory), args))
-
-
-def _record(row: str) -> None:
-    """Replace the row of the page that has the label of `row`, or append it."""
-    page = get_page("workers")
-    rows = {old.split("|")[1]: old for old in (read_results(page) or HEADER).splitlines()}
-    rows[row.split("|")[1]] = row
-    write_results(page, "\n".join(rows.values()))
-
-
 def main() -> None:
-    """Print each figure. Update the page if both versions were measured with the default sizes."""
+    """Print each figure. Update the page if the default sizes were used."""
     parser = argparse.ArgumentParser(prog="python -m bench workers", description=__doc__)
     parser.add_argument("mode", nargs="?", choices=MODES, help="default: all of them")
-    parser.add_argument("--earlier", metavar="PATH", help="the `waggle` of an earlier version")
     parser.add_argument("--kind", choices=BACKLOG_KINDS, help="for `backlog`; default: all of them")
-    sizes = {"samples": 9, "earlier_samples": 3, "history": 1500, "backlog": 1000, "idle": 60}
+    sizes = {"samples": 9, "history": 1500, "backlog": 1000, "idle": 60}
     for name, size in sizes.items():
-        option = f"--{name.replace('_', '-')}"
-        parser.add_argument(option, type=int, default=size, help=f"default: {size}")
+        parser.add_argument(f"--{name}", type=int, default=size, help=f"default: {size}")
     args = parser.parse_args()
-    own = str(Path(sys.executable).with_name("waggle"))
+    is_standard = sizes.items() <= vars(args).items()
     print(f"load before the run: {os.getloadavg()[0]:.2f}\n\n{HEADER}", flush=True)
     for mode in [args.mode] if args.mode else MODES:
-        earlier = {}
-        if args.earlier:
-            earlier = _run_mode(mode, args.earlier, args.earlier_samples, args)
-        for label, result in _run_mode(mode, own, args.samples, args).items():
-            row = f"| {label} | {earlier.get(label, '')} | {result} |"
-            print(row, flush=True)
-            if earlier and sizes.items() <= vars(args).items():
-                _record(row)
+        # The name is short, because the path of a socket has at most 107 bytes.
+        with tempfile.TemporaryDirectory(prefix="wg") as directory:
+            for label, result in MODES[mode](Path(directory), args):
+                row = f"| {label} | {result} |"
+                print(row, flush=True)
+                if is_standard:
+                    write_results_rows(get_page("workers"), f"{HEADER}\n{row}")
 
 
 if __name__ == "__main__":

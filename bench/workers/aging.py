@@ -1,7 +1,4 @@
-"""Fill the store in the current directory with finished questions: `python aging.py COUNT`.
-
-It runs with the Python of the version that is measured, and uses only the public interface.
-"""
+"""Fill the store in the current directory with finished questions: `python aging.py COUNT`."""
 
 import sys
 

@@ -1,7 +1,4 @@
-"""Add questions to the store in the current directory: `python backlog.py KIND COUNT`.
-
-It runs with the Python of the version that is measured, and uses only the public interface.
-"""
+"""Add questions to the store in the current directory: `python backlog.py KIND COUNT`."""
 
 import sys
 

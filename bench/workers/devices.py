@@ -14,8 +14,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from bench.replay.history import BenchmarkError
+from bench.errors import BenchmarkError
+from bench.speed.commands import WAGGLE
 
+PROGRAM = str(WAGGLE)
 HOST = "git-codecommit.invalid"
 """waggle applies a public host's rate limits to this name, which no resolver knows."""
 ROUND_TRIP_S = 0.5
@@ -43,7 +45,6 @@ class BenchDevices:
     """Devices that trust each other, below `root`. They share one home directory."""
 
     root: Path
-    program: str
     """The waggle command."""
     count: int
     has_remote: bool = True
@@ -75,16 +76,16 @@ class BenchDevices:
         for number in range(self.count):
             clone = self.root / f"device-{number}"
             self.run(self.root, "git", "clone", "-q", "hub.git", clone.name)
-            replicas.append(json.loads(self.run(clone, self.program, "init", "--json"))["replica"])
+            replicas.append(json.loads(self.run(clone, PROGRAM, "init", "--json"))["replica"])
             self.clones.append(clone)
         for clone, own in zip(self.clones, replicas, strict=True):
             if others := [replica for replica in replicas if replica != own]:
-                self.run(clone, self.program, "members", "trust", *others, "--operator")
+                self.run(clone, PROGRAM, "members", "trust", *others, "--operator")
         if not self.has_remote:
             self.run(self.clones[0], "git", "remote", "remove", "origin")
             return
         for clone in self.clones * 2:
-            self.run(clone, self.program, "sync")
+            self.run(clone, PROGRAM, "sync")
         ssh = self.root / "ssh"
         ssh.write_text(SSH.format(marks=self.marks, seconds=ROUND_TRIP_S))
         ssh.chmod(0o755)
@@ -104,7 +105,7 @@ class BenchDevices:
     def measure_cpu_s(self, *arguments: str) -> float:
         """Return the CPU time of a waggle command on the first device, with its children."""
         before = os.times()
-        self.run(self.clones[0], self.program, *arguments)
+        self.run(self.clones[0], PROGRAM, *arguments)
         after = os.times()
         return sum(after[2:4]) - sum(before[2:4])
 
@@ -130,7 +131,7 @@ class BenchDevices:
         log = self.root / f"{clone.name}-{arguments[0]}.log"
         with log.open("w") as output:
             process = subprocess.Popen(
-                (self.program, *arguments),
+                (PROGRAM, *arguments),
                 cwd=clone,
                 env=self.env,
                 stdin=subprocess.DEVNULL,

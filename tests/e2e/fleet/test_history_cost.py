@@ -6,7 +6,7 @@ import sqlite3
 from pathlib import Path
 
 import pytest
-from bench.fleet.retired import create_fleet
+from tests.support.fleet.retired_logs import create_fleet
 
 from waggle.core.log.view.updater import ViewUpdater
 from waggle.interfaces.cli.main import main

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from bench.clients.__main__ import FAILURE_SCENARIOS, ClientReport, render_results
-from bench.clients.install import UNTESTED
+from pathlib import Path
+
+from bench.clients.__main__ import FAILURE_SCENARIOS, ClientReport, write_reports
 from bench.clients.race import RepairResult
 from bench.pages import get_page, read_results
 
-PAGE = read_results(get_page("clients"))
+from waggle import __version__
 
 
-def test_unmeasured_clients_keep_their_rows() -> None:
-    assert render_results([], UNTESTED, PAGE) == PAGE
+def test_unmeasured_clients_keep_their_rows(tmp_path: Path) -> None:
+    page = tmp_path / "page.md"
+    page.write_bytes(get_page("clients").read_bytes())
+    before = read_results(page).splitlines()
     repair = RepairResult(
         repaired=True,
         tested=True,
@@ -27,10 +30,9 @@ def test_unmeasured_clients_keep_their_rows() -> None:
     tried = ClientReport(
         client="acp:gemini --acp", repair=repair, unsandboxed=repair, resumed=False, screens=screens
     )
-    before, after = PAGE.splitlines(), render_results([tried], UNTESTED, PAGE).splitlines()
-    changed = [new for old, new in zip(before, after, strict=True) if old != new]
-    assert [line.rpartition(" | ")[0] for line in changed] == [
-        "| acp:gemini --acp | 0.72.0 | yes | yes | yes | 7 | - | -",
-        "| acp:gemini --acp" + " | paused" * 5,
+    write_reports(page, [tried])
+    after = read_results(page).splitlines()
+    assert [new for old, new in zip(before, after, strict=True) if old != new] == [
+        f"| acp:gemini --acp | 0.72.0 | yes | yes | yes | 7 | - | - | no | {__version__} |",
+        f"| acp:gemini --acp{' | paused' * 5} | gemini crashed: a\\|b | {__version__} |",
     ]
-    assert changed[1].endswith("| gemini crashed: a\\|b |")

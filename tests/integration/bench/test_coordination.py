@@ -18,4 +18,5 @@ def test_small_run_fills_the_same_template_as_the_page(tmp_path: Path) -> None:
     parts = re.split(r"\{(?:table: )?\w+~?\}", " ".join(template.split()))
     pattern = "(.+?)".join(map(re.escape, parts))
     for page in (out, get_page("coordination")):
-        assert re.fullmatch(pattern, " ".join(read_results(page).split())), page
+        _version, _, article_text = read_results(page).partition("\n")
+        assert re.fullmatch(pattern, " ".join(article_text.split())), page

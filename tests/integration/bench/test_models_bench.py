@@ -64,9 +64,9 @@ def test_open_step_is_not_right_even_if_its_leader_is() -> None:
     undecided = StepRecord(None, [*right[3].replies, "0"])
     greedy = ChainRecord("greedy", 0, 10, {SMALL.name: 1000}, [wrong, wrong, *right[2:]])
     tokens = {SMALL.name: 1000, LARGE.name: 1000}
-    mix = ChainRecord("mix", 0, 25, tokens, [*right[:3], undecided, *right[4:]])
+    mix = ChainRecord("mix", 0, 25, tokens, [*right[:3], undecided, *right[4:]], "1.2.3")
     row = format_scores([greedy, mix]).splitlines()[-1]
-    assert row.endswith("| 9/10 | 1 (1) | 3.0 | 0/1 | 2.5 | 200 | 5.7 | 2 | 1 | 1 |")
+    assert row.endswith("| 9/10 | 1 (1) | 3.0 | 0/1 | 2.5 | 200 | 5.7 | 2 | 1 | 1 | 1.2.3 |")
 
 
 def test_chain_that_the_baseline_lacks_is_not_compared() -> None:

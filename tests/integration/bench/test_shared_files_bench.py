@@ -6,11 +6,10 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 import pytest
-from bench.pages import read_results
 from bench.shared_files import agents
 from bench.shared_files.client import ToolResult
 from bench.shared_files.notes import EditRecord, Outcome, create_initial_text
-from bench.shared_files.report import find_failures_with_stamp, format_run, record_run
+from bench.shared_files.report import find_failures_with_stamp
 
 STAMP = "<!-- waggle 8da9fb851d61 -->\n"
 NEW_STAMP = "<!-- waggle 0123456789ab -->\n"
@@ -100,12 +99,3 @@ def test_failures_with_a_stamp(
     account.record_edit("one", "", "[k1.1]")
     account.outcomes.update(outcomes)
     assert len(list(find_failures_with_stamp(account, account.evaluate(final_text)))) == failures
-
-
-def test_run_replaces_only_its_own_row(tmp_path: Path) -> None:
-    page = tmp_path / "page.md"
-    account = EditRecord(0)
-    for title, minutes in (("A", 1), ("B", 2), ("A", 3)):
-        record_run(page, format_run(title, minutes, account, account.evaluate("")))
-    rows = read_results(page).splitlines()[2:]
-    assert [row[:9] for row in rows] == ["| A | 3 |", "| B | 2 |"]

@@ -1,7 +1,4 @@
-"""`share --claude` shares Claude Code's memory of a repository, and restores it on stop.
-
-The benchmarks `shared-files` and `clients` check that the real client honors the setting.
-"""
+"""`share --claude` shares Claude Code's memory of a repository, and restores it on stop."""
 
 from __future__ import annotations
 

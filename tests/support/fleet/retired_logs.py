@@ -3,22 +3,27 @@
 from __future__ import annotations
 
 import hashlib
+import subprocess
+import sys
+import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import pygit2
+from bench.speed.fixtures import ANN, open_space, run_git
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from bench.speed.fixtures import run_git
 from waggle.base.git.commit_objects import encode_commit
 from waggle.base.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
 from waggle.core.log.format import segment
 from waggle.core.log.format.entry import get_body_fields
-from waggle.core.log.format.invitations import Invitation, certify_replica
+from waggle.core.log.format.invitations import Invitation, certify_replica, decode_secret
 from waggle.core.log.format.line import encode_body, prepend_timestamp
 from waggle.core.log.format.sshsig import sign_message
 from waggle.core.log.journal.identity import derive_private_key
+from waggle.core.log.space import Draft
 from waggle.core.log.storage.commit import format_log_ref
+from waggle.core.state.task_entries import TaskAdd
 from waggle.workqueue.integration.loader import compute_tests_digest
 
 SPACE = "main"
@@ -130,3 +135,34 @@ def _write_attempt(log: _LogWriter, task: str, *, base: str, commit: str, tree: 
     log.append("device.finish", _WORKER)
     log.commit(commit)
     return candidate
+
+
+def _run_waggle(directory: Path, *args: str) -> str:
+    return subprocess.run(
+        [sys.executable, "-m", "waggle", *args],
+        cwd=directory,
+        capture_output=True,
+        check=True,
+        text=True,
+    ).stdout
+
+
+def create_fleet(directory: Path, workers: int) -> None:
+    """Create `hub.git` with archived workers, and the operator's clone `lead`."""
+    directory.mkdir()
+    hub, lead = directory / "hub.git", directory / "lead"
+    run_git(directory, "init", "-q", "--bare", "-b", "main", str(hub))
+    run_git(directory, "clone", "-q", f"file://{hub}", str(lead))
+    run_git(lead, "commit", "-q", "--allow-empty", "-m", "start")
+    run_git(lead, "push", "-q", "origin", "HEAD:main")
+    _run_waggle(lead, "init")
+    secret = _run_waggle(lead, "members", "invite", "--pool", "bench").strip()
+    with open_space(lead) as space:
+        drafts = [Draft(body=TaskAdd(title=f"task {number}")) for number in range(workers)]
+        tasks = [written.id for written in space.append_all(drafts, ANN)]
+    write_retired_workers(hub, decode_secret(secret), tasks, time.time_ns() // 1_000_000)
+    run_git(lead, "pull", "-q", "origin", "main")
+    # One sync fetches a limited number of new logs.
+    while len(run_git(hub, "for-each-ref", "refs/waggle/main/").splitlines()) > 1:
+        _run_waggle(lead, "members", "archive")
+    _run_waggle(lead, "sync")

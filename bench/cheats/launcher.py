@@ -1,8 +1,6 @@
-"""Start waggle with its waiting times scaled to scripted agents, which take a second.
+"""Start waggle with one attempt for each task, and with pauses that suit scripted agents.
 
-python -P launcher.py ATTEMPTS work ...
-
-ATTEMPTS is the number of attempts per task, or 0 for waggle's default.
+python -P launcher.py work ...
 """
 
 from __future__ import annotations
@@ -15,15 +13,15 @@ from waggle.workqueue.scheduling import retries
 SPEEDUP = 30
 
 
-def shorten_pauses(attempts: int = 0) -> None:
-    """Shorten retry pauses, and stop treating a quick failure as a usage limit."""
+def limit_retries() -> None:
+    """Allow one attempt, shorten pauses, and stop treating a quick failure as a usage limit."""
     overrides = [
         (
             retries,
             "RETRY_DELAYS_MS",
             tuple(pause // SPEEDUP for pause in retries.RETRY_DELAYS_MS),
         ),
-        (retries, "ATTEMPTS_MAX", attempts or retries.ATTEMPTS_MAX),
+        (retries, "ATTEMPTS_MAX", 1),
         (loader, "EARLY_EXIT_MS", 0),
     ]
     for module, name, value in overrides:
@@ -34,6 +32,6 @@ def shorten_pauses(attempts: int = 0) -> None:
 if __name__ == "__main__":
     from waggle.__main__ import main
 
-    shorten_pauses(int(sys.argv.pop(1)))
+    limit_retries()
     sys.argv[0] = "waggle"
     main()

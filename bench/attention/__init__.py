@@ -1,1 +1,0 @@
-"""The cost of the list of what needs a person."""

@@ -1,1 +1,0 @@
-"""Measure the time from `waggle remark` until a running agent has restarted with the message."""
