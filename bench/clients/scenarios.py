@@ -59,7 +59,3 @@ def main(run: Callable[..., bool]) -> None:
     options = parser.parse_args()
     programs = {client: install(client, options.install) for client in CLIENTS}
     sys.exit(0 if run(programs, options.out, verbose=options.verbose) else 1)
-
-
-if __name__ == "__main__":
-    main()
