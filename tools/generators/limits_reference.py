@@ -12,32 +12,23 @@ _INTRODUCTION = """\
 Written by `make generate` from the constants in the code; do not edit.
 
 waggle refuses input beyond these limits with an error that states the limit, unless a section says
-otherwise."""
+otherwise. Its parsers also limit the nesting and the number of values in a file or message."""
 
 _REPORTS = "testrunner.ecosystems.reporter_env"
 _FACT_IMPORT = "state.fact_lines"
 _NESTING = "base.utils.parsing:NESTING_MAX"
 _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
     "Tasks and arguments": (
-        (
-            "A prompt that does not fit in its log entry is attached to it as a file, and agents\n"
-            "get all of it. A prompt that is read from `@FILE` has that argument's lower limit."
-        ),
+        "A prompt that is read from `@FILE` has that argument's lower limit.",
         {
             "A task's title": "core.state.task_entries:TITLE_CHARS_MAX",
             "A task's prompt, by default": "base.utils.clock:CONTENT_BYTES_MAX",
-            "The part of it in the log entry": "core.state.task_entries:TEXT_CHARS_MAX",
             "Labels of a task": "core.state.task_entries:LABELS_MAX",
             "Dependencies of a task": "core.state.task_entries:DEPENDS_MAX",
             "A review comment": "agents.records.remarks:TEXT_CHARS_MAX",
             "The file of an `@FILE` argument": "interfaces.commands.context:TEXT_FILE_BYTES_MAX",
             "A task file": "workqueue.taskfile.limits:FILE_BYTES_MAX",
             "Tasks in a task file": "workqueue.taskfile.limits:TASKS_MAX",
-            "Lines of a Markdown task file": "workqueue.taskfile.limits:MARKDOWN_LINES_MAX",
-            "Nesting in a Markdown task file": "workqueue.taskfile.limits:NESTING_MAX",
-            "Front matter of a task": "workqueue.taskfile.formats.backlog:FRONT_MATTER_CHARS_MAX",
-            "Values in a JSON task file": "workqueue.taskfile.limits:JSON_VALUES_MAX",
-            "Cells in a CSV task file": "workqueue.taskfile.limits:CSV_CELLS_MAX",
             "The file of a table": "agents.tables.input_rows:TABLE_BYTES_MAX",
             "Rows of a table": "agents.tables.input_rows:TABLE_ROWS_MAX",
             "Cells of a table": "agents.tables.input_rows:TABLE_CELLS_MAX",
@@ -54,7 +45,6 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "An imported file or standard input": f"{_FACT_IMPORT}:IMPORT_BYTES_MAX",
             "Lines or facts in it": f"{_FACT_IMPORT}:IMPORT_FACTS_MAX",
             "One line": f"{_FACT_IMPORT}:ENTRY_BYTES_MAX",
-            "Commas and opening braces in a JSON document": f"{_FACT_IMPORT}:DOCUMENT_VALUES_MAX",
         },
     ),
     "Test reports": (
@@ -79,7 +69,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "`plan` and a report say how many tasks or follow-ups they left out. A log, final\n"
             "message, report or follow-up that is too long keeps its start and end.\n\n"
             "A stored answer is never cut. If the answers for one prompt are too long, the\n"
-            "longest appear as an excerpt, with the path of a file that holds the whole answer."
+            "longest appear as an excerpt, with the path of a file that has the whole answer."
         ),
         {
             "A plan": "agents.runs.query:ANSWER_BYTES_MAX",
@@ -166,7 +156,6 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "A client's settings file that `init` edits": (
                 "isolation.onboarding.installer:FILE_BYTES_MAX"
             ),
-            "Nesting in any of these": _NESTING,
             "A shared file": "core.files.merged_text:TEXT_BYTES_MAX",
             "Shared files that one agent run changes": "agents.runs.agent_edits:OFFERS_MAX",
         },
@@ -189,9 +178,6 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         "A line from an agent that exceeds a limit is skipped, and the agent continues.",
         {
             "An MCP message": "interfaces.mcp.limits:MESSAGE_BYTES_MAX",
-            "Nesting in an MCP message": "interfaces.mcp.limits:MESSAGE_DEPTH_MAX",
-            "Values in an MCP message": "interfaces.mcp.limits:MESSAGE_VALUES_MAX",
-            "Values in the arguments of an MCP tool": "interfaces.mcp.dispatch:VALUES_MAX",
             "A line from a client": "isolation.clients.output.transcript_parser:LINE_BYTES_MAX",
             "A line from an ACP agent": "agents.acp_client.protocol:LINE_BYTES_MAX",
             "Arrays and objects in either line": (
@@ -204,17 +190,11 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         },
     ),
     "The log": (
-        (
-            "An entry that is dated further ahead counts as being in the future. A check keeps\n"
-            "the end of its output, and a full journal is committed to git."
-        ),
+        "A check keeps the end of its output. The [log format](log-format.md) has further limits.",
         {
             "One entry": "base.utils.clock:ENTRY_BYTES_MAX",
-            "Nesting in an entry": "core.log.format.chain:NESTING_MAX",
             "The name of an agent, session, model or vendor": "base.utils.clock:NAME_CHARS_MAX",
-            "A timestamp's lead over the clock": "base.utils.clock:DRIFT_MS_MAX",
             "The output that a check stores": "base.utils.clock:TAIL_BYTES_MAX",
-            "Uncommitted entries in the journal": "base.utils.clock:AUTO_COMMIT_ENTRIES",
         },
     ),
 }
@@ -235,8 +215,6 @@ def _format_limit(constant: str) -> str:
     value: int = pkgutil.resolve_name(f"waggle.{constant}")
     if "BYTES" in constant:
         return format_byte_limit(value)
-    if "_MS_" in constant:
-        return f"{value // 1000:,} seconds"
-    if "NESTING" in constant or "DEPTH" in constant:
+    if "NESTING" in constant:
         return f"{value:,} levels"
     return f"{value:,} characters" if "CHARS" in constant else f"{value:,}"

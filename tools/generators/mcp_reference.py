@@ -71,18 +71,11 @@ A failed call, including one with an unknown or invalid argument, has `isError` 
 text. Its structured content has the [usual `error` object](errors.md#error-format), whose `next`
 names tools, except that `waggle X` means a shell command.
 
-Other failures are JSON-RPC errors. Those for a tool or resource have the same fields in `data`.
+Other failures, such as an unknown tool or a message that exceeds a [limit](limits.md#messages), are
+standard JSON-RPC errors, after which the server keeps serving. Those for a tool or resource have
+the same fields in `data`. In a race, a line longer than 1 MiB closes that agent's connection.
 
-| Failure | Code |
-|---|---|
-| A line is not JSON, or exceeds a [limit](limits.md#messages). | -32700 |
-| A message is not a request. | -32600 |
-| A tool or cursor is unknown, or a required field of `_meta` is missing. | -32602 |
-| A resource does not exist. | -32002 after `initialize`, otherwise -32602 |
-
-The server keeps serving after each of them. In a race, a line longer than 1 MiB closes that agent's
-connection. When the client closes standard input, or on SIGTERM, the server stops its tests and
-exits.
+When the client closes standard input, or on SIGTERM, the server stops its tests and exits.
 """
 
 
