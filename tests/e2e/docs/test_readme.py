@@ -16,7 +16,7 @@ __all__ = ["shell_session"]
 
 BLOCKS = [match[0] for match in BLOCK.finditer(DOCS.with_name("README.md").read_text())]
 BLOCK_BY_TUTORIAL = dict(
-    zip(("count-and-check", "first-race", "first-queue-run"), BLOCKS, strict=True)
+    zip(("first-queue-run", "first-race", "count-and-check"), BLOCKS, strict=True)
 )
 
 
