@@ -28,7 +28,7 @@ def test_cli_reference_lists_every_command_with_its_options() -> None:
     assert set(sections) == set(COMMAND_NAMES)
     for name, section in sections.items():
         flags = {parameter.flag for parameter in list_request_parameters(load_command(name))}
-        assert flags - {""} <= set(re.findall(r"`(-[\w-]+)", section)), name
+        assert flags - {""} <= set(re.findall(r"(?<![\w-])-[\w-]+", section)), name
 
 
 def test_kinds_reference_lists_every_kind_with_its_fields() -> None:

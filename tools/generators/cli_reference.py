@@ -24,14 +24,15 @@ _RUN_FLAGS = (
 """The options of `race` that other commands share, and that the page describes only once."""
 _QUESTION_FLAGS = ("--answer", "--lead", "--check", "--schema", "--explain", "--vote-on")
 """The same for the options that make a task a question."""
+_SYNOPSIS_COLUMNS_MAX = 100
 
 _PAGE = """\
 # Command line
 
 Written by `make generate` from the command declarations; do not edit.
 
-This page lists every command with its options. `waggle help COMMAND` describes what a command does,
-and gives an example. See also the [exit statuses](errors.md), the [limits](limits.md), and the
+This page lists every command with its arguments, and describes the options that commands share.
+`waggle help COMMAND` describes all options of one command, and gives an example. See also the [exit statuses](errors.md), the [limits](limits.md), and the
 rules that [`--rule`](ranking-rules.md#custom-rules) takes.
 
 {overview}
@@ -45,9 +46,6 @@ accepts these options:
 
 With `--json`, the object has an `ok` field, and a race first prints one line per event. The log of
 `--verbose` omits the environment and redacts credentials.
-
-A command links to its further options after "Shared", if they are described below or under an
-earlier command.
 
 ### Options for writes
 
@@ -88,22 +86,21 @@ def _list_commands(topic: Topic) -> list[str]:
     return [name for name in topic.commands if name in COMMAND_NAMES]
 
 
+def _get_value_name(option: Parameter) -> str:
+    choices = "|".join(option.value_type) if isinstance(option.value_type, tuple) else ""
+    return option.metavar or choices or "VALUE"
+
+
 def _format_usage(parameter: Parameter) -> str:
-    if not parameter.flag:
-        return f"`{parameter.metavar}`"
     if parameter.value_type is bool:
         return ", ".join(f"`{flag}`" for flag in parameter.flags)
-    choices = "|".join(parameter.value_type) if isinstance(parameter.value_type, tuple) else ""
-    value = parameter.metavar or choices or "VALUE"
-    return ", ".join(f"`{flag} {value}`" for flag in parameter.flags)
+    return ", ".join(f"`{flag} {_get_value_name(parameter)}`" for flag in parameter.flags)
 
 
 def _describe_parameter(parameter: Parameter) -> str:
     text = parameter.help or ""
-    if parameter.flag and parameter.multiple and "repeat" not in text:
+    if parameter.multiple and "repeat" not in text:
         text += "; repeatable"
-    if parameter.flag and parameter.required:
-        text += "; required"
     has_default = type(parameter.default) in {int, float, str} and parameter.default != ""
     if has_default and "(default: " not in text:
         text += f" (default: {parameter.default})"
@@ -123,33 +120,28 @@ def _list_race_options(flags: Iterable[str]) -> list[Parameter]:
     return [by_flag[flag] for flag in flags]
 
 
-def _format_command_parameters(
-    operation: AnyOperation, anchors_by_item: dict[str, str]
-) -> Iterator[str]:
-    """Yield a list of the parameters of `operation`, and a line that links to its shared options.
+def _format_argument(parameter: Parameter) -> str:
+    """Return `parameter` as it appears in a synopsis."""
+    if not parameter.flag:
+        return parameter.metavar
+    text = "|".join(parameter.flags)
+    if parameter.value_type is not bool:
+        text += f" {_get_value_name(parameter)}"
+    if not parameter.required:
+        text = f"[{text}]"
+    if parameter.multiple:
+        text += "..."
+    return text
 
-    An option is shared if it is in `anchors_by_item`. The other options are added there.
-    """
-    own_items = []
-    shared_names = []
-    for parameter in list_request_parameters(operation):
-        item = _format_parameter(parameter)
-        # Whole items are compared, because a flag such as --port has several meanings.
-        if item in anchors_by_item:
-            shared_names.append(f"[`{parameter.flag}`](#{anchors_by_item[item]})")
-            continue
-        own_items.append(item)
-        # What a command cannot run without is always described in its own section.
-        if parameter.flag and not parameter.required:
-            anchors_by_item[item] = format_command_anchor(operation.name)
-    if operation.writes:
-        shared_names.append("[writes](#options-for-writes)")
-    elif operation.reads:
-        shared_names.append("[reads](#options-for-reads)")
-    if own_items:
-        yield "\n".join(own_items)
-    if shared_names:
-        yield f"Shared: {', '.join(shared_names)}."
+
+def _format_synopsis(operation: AnyOperation) -> str:
+    lines = [f"waggle {operation.name}"]
+    for argument in map(_format_argument, list_request_parameters(operation)):
+        if len(lines[-1]) + len(argument) < _SYNOPSIS_COLUMNS_MAX:
+            lines[-1] += f" {argument}"
+        else:
+            lines.append(f"    {argument}")
+    return "\n".join(["```text", *lines, "```"])
 
 
 def _get_implied_consistency(operation: AnyOperation) -> str:
@@ -161,22 +153,27 @@ def _get_implied_consistency(operation: AnyOperation) -> str:
     return "local"
 
 
-def _format_command(operation: AnyOperation, anchors_by_item: dict[str, str]) -> Iterator[str]:
-    """Yield the paragraphs of a command's section, with links to options in `anchors_by_item`."""
+def _format_command(operation: AnyOperation) -> Iterator[str]:
+    """Yield the paragraphs of a command's section."""
     yield f"### waggle {operation.name}"
     # The rest of the description is left to `waggle help`, because the guides explain the same.
-    summary = operation.help_paragraphs[0]
-    yield f"{summary} {link_guides(operation.name)}".rstrip()
-    yield from _format_command_parameters(operation, anchors_by_item)
+    sentences = [operation.help_paragraphs[0], link_guides(operation.name)]
+    if operation.writes:
+        sentences.append("It [writes](#options-for-writes).")
+    elif operation.reads:
+        sentences.append("It [reads](#options-for-reads).")
     if operation.consistency != _get_implied_consistency(operation):
-        yield f"Consistency: {operation.consistency}."
+        sentences.append(f"Consistency: {operation.consistency}.")
+    yield " ".join(filter(None, sentences))
+    if list_request_parameters(operation):
+        yield _format_synopsis(operation)
 
 
-def _format_topics(anchors_by_item: dict[str, str]) -> Iterator[str]:
+def _format_topics() -> Iterator[str]:
     for topic in TOPICS.values():
         yield f"## {topic.title}"
         for name in _list_commands(topic):
-            yield from _format_command(load_command(name), anchors_by_item)
+            yield from _format_command(load_command(name))
 
 
 def generate_cli_reference() -> str:
@@ -184,25 +181,13 @@ def generate_cli_reference() -> str:
     overview = [
         f"- {topic.title}: {_link_commands(_list_commands(topic))}" for topic in TOPICS.values()
     ]
-    run_options = _list_race_options(_RUN_FLAGS)
-    question_options = _list_race_options(_QUESTION_FLAGS)
-    sections = {
-        "options-for-writes": WRITE_OPTIONS,
-        "options-for-agents-and-tests": run_options,
-        "options-for-questions": question_options,
-    }
-    anchors_by_item = {
-        _format_parameter(option): anchor
-        for anchor, options in sections.items()
-        for option in options
-    }
     return _PAGE.format(
         overview="\n".join(overview),
         common_options=_format_parameters(COMMON_OPTIONS),
         write_options=_format_parameters(WRITE_OPTIONS),
         read_options=_format_parameters(READ_OPTIONS),
-        run_options=_format_parameters(run_options),
-        question_options=_format_parameters(question_options),
-        topics="\n\n".join(_format_topics(anchors_by_item)),
+        run_options=_format_parameters(_list_race_options(_RUN_FLAGS)),
+        question_options=_format_parameters(_list_race_options(_QUESTION_FLAGS)),
+        topics="\n\n".join(_format_topics()),
         race_commands=_link_commands(name for name in COMMAND_NAMES if load_command(name).in_race),
     )
