@@ -32,7 +32,8 @@ _PAGE = """\
 Written by `make generate` from the command declarations; do not edit.
 
 This page lists every command with its arguments, and describes the options that commands share.
-`waggle help COMMAND` describes all options of one command, and gives an example. See also the [exit statuses](errors.md), the [limits](limits.md), and the
+`waggle help COMMAND` describes all options of one command, and gives an example. See also the
+[exit statuses](errors.md), the [limits](limits.md), and the
 rules that [`--rule`](ranking-rules.md#custom-rules) takes.
 
 {overview}
