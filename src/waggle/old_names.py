@@ -46,17 +46,17 @@ NEW_NAMES = {
     "clients": "isolation.clients",
     "commands": "interfaces.commands",
     "commands.device.checks": "interfaces.diagnostics",
-    "commands.landing.untrusted": "interfaces.commands.untrusted_candidates",
-    "commands.members.output": "interfaces.commands.agent_status",
+    "commands.landing.untrusted": "interfaces.commands.output.untrusted_candidates",
+    "commands.members.output": "interfaces.commands.output.agent_text",
     "commands.proposed_tests": "base.shared_types",
     "commands.results.answer_decisions": "workqueue.decisions.answers",
-    "commands.status.attention": "interfaces.commands.attention.items",
-    "commands.status.race_questions": "interfaces.commands.attention.race_reader",
-    "commands.worker.summary": "interfaces.commands.queue_summary",
-    "commands.worker.unreviewed": "interfaces.commands.unreviewed_changes",
+    "commands.status.attention": "workqueue.attention.items",
+    "commands.status.race_questions": "workqueue.attention.race_reader",
+    "commands.worker.summary": "interfaces.commands.output.queue_summary",
+    "commands.worker.unreviewed": "workqueue.attention.unreviewed_changes",
     "compat": "interfaces.compat",
     "decisions": "workqueue.decisions",
-    "decisions.last_shown": "interfaces.commands.results.last_shown",
+    "decisions.last_shown": "core.winners.last_shown",
     "demo": "interfaces.demo",
     "diagnostics": "interfaces.diagnostics",
     "errors": "base.errors",
@@ -74,12 +74,57 @@ NEW_NAMES = {
     "interfaces.api.step_turns": "agents.steps.step_turns",
     "interfaces.api.value_types": "agents.steps.value_types",
     "interfaces.cancellable": "interfaces.commands.cancellable",
-    "interfaces.commands.landing.untrusted": "interfaces.commands.untrusted_candidates",
-    "interfaces.commands.members.output": "interfaces.commands.agent_status",
-    "interfaces.commands.status.attention": "interfaces.commands.attention.items",
-    "interfaces.commands.status.race_questions": "interfaces.commands.attention.race_reader",
-    "interfaces.commands.worker.summary": "interfaces.commands.queue_summary",
-    "interfaces.commands.worker.unreviewed": "interfaces.commands.unreviewed_changes",
+    "interfaces.commands.agent_status": "interfaces.commands.output.agent_text",
+    "interfaces.commands.answer_checks": "interfaces.commands.tasks.answer_checks",
+    "interfaces.commands.answer_status": "core.winners.answer_news",
+    "interfaces.commands.answer_text": "interfaces.commands.output.answer_text",
+    "interfaces.commands.answers": "core.winners.task_answers",
+    "interfaces.commands.attention.device_items": "workqueue.attention.device_items",
+    "interfaces.commands.attention.facts": "workqueue.attention.facts",
+    "interfaces.commands.attention.items": "workqueue.attention.items",
+    "interfaces.commands.attention.next_actors": "workqueue.attention.next_actors",
+    "interfaces.commands.attention.notifications": "workqueue.attention.notifications",
+    "interfaces.commands.attention.race_reader": "workqueue.attention.race_reader",
+    "interfaces.commands.attention.rule": "workqueue.attention.rule",
+    "interfaces.commands.attention.task_items": "workqueue.attention.task_items",
+    "interfaces.commands.briefing_lines": "interfaces.commands.output.briefing_lines",
+    "interfaces.commands.candidate_names": "core.state.agent_names",
+    "interfaces.commands.chain_status": "interfaces.commands.status.chain_status",
+    "interfaces.commands.change_rows": "interfaces.commands.output.change_rows",
+    "interfaces.commands.effect_answers": "interfaces.commands.states.effect_answers",
+    "interfaces.commands.effect_doubts": "core.ledger.effect_doubts",
+    "interfaces.commands.effect_status": "interfaces.commands.states.effect_status",
+    "interfaces.commands.forge_links": "interfaces.commands.states.forge_links",
+    "interfaces.commands.goal_status": "interfaces.commands.output.goal_text",
+    "interfaces.commands.goal_trial": "interfaces.commands.tasks.goal_trial",
+    "interfaces.commands.idempotency": "core.state.idempotency",
+    "interfaces.commands.landing.untrusted": "interfaces.commands.output.untrusted_candidates",
+    "interfaces.commands.last_sync": "interfaces.commands.output.last_sync",
+    "interfaces.commands.members.output": "interfaces.commands.output.agent_text",
+    "interfaces.commands.offered_answers": "interfaces.commands.output.offered_answers",
+    "interfaces.commands.paused_agents": "agents.runs.paused_agents",
+    "interfaces.commands.question_state": "interfaces.commands.states.question_state",
+    "interfaces.commands.queue_notices": "interfaces.commands.output.notice_text",
+    "interfaces.commands.queue_state": "interfaces.commands.states.queue_state",
+    "interfaces.commands.queue_summary": "interfaces.commands.output.queue_summary",
+    "interfaces.commands.repositories": "base.git.space_repositories",
+    "interfaces.commands.results.last_shown": "core.winners.last_shown",
+    "interfaces.commands.routine_status": "interfaces.commands.output.routine_text",
+    "interfaces.commands.shared_attempts": "interfaces.commands.tasks.shared_attempts",
+    "interfaces.commands.shared_files.doubts": "interfaces.commands.shared_files.doubt_reader",
+    "interfaces.commands.stage_reader": "interfaces.commands.states.stage_reader",
+    "interfaces.commands.status.attention": "workqueue.attention.items",
+    "interfaces.commands.status.overview": "agents.races.overview",
+    "interfaces.commands.status.race_questions": "workqueue.attention.race_reader",
+    "interfaces.commands.status_refresh": "interfaces.commands.states.status_refresh",
+    "interfaces.commands.table_status": "interfaces.commands.output.table_status",
+    "interfaces.commands.task_stage": "core.state.task_stage",
+    "interfaces.commands.task_tests": "interfaces.commands.results.task_tests",
+    "interfaces.commands.unreviewed_changes": "workqueue.attention.unreviewed_changes",
+    "interfaces.commands.untrusted_candidates": "interfaces.commands.output.untrusted_candidates",
+    "interfaces.commands.verdict_text": "interfaces.commands.output.verdict_text",
+    "interfaces.commands.worker.summary": "interfaces.commands.output.queue_summary",
+    "interfaces.commands.worker.unreviewed": "workqueue.attention.unreviewed_changes",
     "ledger": "core.ledger",
     "log": "core.log.format",
     "logstore": "core.log.storage",
@@ -103,7 +148,7 @@ NEW_NAMES = {
     "state.costs": "agents.records.costs",
     "state.forge": "workqueue.records.forge",
     "state.forge_entries": "workqueue.records.forge_entries",
-    "state.overview": "interfaces.commands.status.overview",
+    "state.overview": "agents.races.overview",
     "state.query_costs": "agents.records.query_costs",
     "state.registry": "interfaces.registry",
     "state.remarks": "agents.records.remarks",
@@ -128,6 +173,25 @@ NEW_NAMES = {
     "worktree": "isolation.worktree",
 }
 """Relative to `waggle`. A package's line covers those of its modules that have no line."""
+
+SPLIT_MODULES = {
+    "interfaces.commands.output.agent_text": ("core.membership.agent_status",),
+    "interfaces.commands.output.answer_text": ("core.winners.answer_shapes",),
+    "interfaces.commands.output.goal_text": ("workqueue.goals.goal_status",),
+    "interfaces.commands.output.last_sync": ("core.sync.last_sync",),
+    "interfaces.commands.output.notice_text": ("workqueue.attention.queue_notices",),
+    "interfaces.commands.output.offered_answers": ("agents.races.offered_answers",),
+    "interfaces.commands.output.queue_summary": (
+        "agents.runs.paused_agents",
+        "workqueue.attention.summary_shapes",
+    ),
+    "interfaces.commands.output.routine_text": ("workqueue.routines.routine_status",),
+    "interfaces.commands.output.verdict_text": ("core.state.edit_rules", "core.votes.finding_text"),
+    "interfaces.commands.shared_files.doubt_reader": ("core.files.doubts",),
+    "workqueue.attention.next_actors": ("interfaces.commands.attention.text",),
+    "workqueue.attention.unreviewed_changes": ("interfaces.commands.output.queue_summary",),
+}
+"""The modules that lost a function or class when they moved, and where those are now."""
 
 _PREFIX = "waggle."
 
@@ -166,7 +230,8 @@ def find_new_name(name: str) -> str | None:
     new_name = _look_up(_ALIASES, name.removeprefix(_PREFIX))
     if new_name is None:
         return None
-    return _PREFIX + new_name
+    # A package's line can lead to a module that has moved again since.
+    return find_new_name(_PREFIX + new_name) or _PREFIX + new_name
 
 
 class _AliasLoader:
@@ -184,6 +249,15 @@ class _AliasLoader:
 
     def exec_module(self, module: ModuleType) -> None:
         module.__spec__ = self._own_spec  # the import system has replaced it with that of the alias
+        self._restore_split_names(module)
+
+    def _restore_split_names(self, module: ModuleType) -> None:
+        """Give `module` the names that it had under its old name, and that other modules took."""
+        from importlib import import_module
+
+        for part in SPLIT_MODULES.get(self._target.name.removeprefix(_PREFIX), ()):
+            for name, value in vars(import_module(_PREFIX + part)).items():
+                vars(module).setdefault(name, value)
 
     def get_code(self, _name: str) -> CodeType:
         """Return the code that `python -m` runs."""

@@ -21,25 +21,30 @@ from waggle.agents.records.query_costs import AskEnd, ReviewFailure
 from waggle.agents.records.remarks import Remark
 from waggle.agents.records.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
 from waggle.agents.records.steering import AgentMessage, AgentStop, MessageReceipt
+from waggle.agents.runs.paused_agents import ClientBackoff, Resting
 from waggle.agents.tables.table_result import AccuracyEstimate, AgentScore, RowProblem, TableSummary
 from waggle.base.git.remote_errors import RemoteProblem, Trouble
 from waggle.base.shared_types import (
     Change,
     Obeyed,
+    OfferedAnswer,
     ProposedServices,
     ProposedTests,
     ReviewDiff,
     SensitiveFile,
 )
+from waggle.core.files.doubts import FileDoubts, KeptLines, RemovedLines
 from waggle.core.log.audit import Audit, Fork, Problem
 from waggle.core.log.format.invitations import Enroll, Invite, Revoke
 from waggle.core.log.journal.unpushed import Waiting, WithheldCandidates
 from waggle.core.log.storage.tips import Finding
 from waggle.core.log.view.trust import Admit, AdoptOperator, Distrust, Hear, Trust
+from waggle.core.membership.agent_status import AgentShape
 from waggle.core.state.answers import AnswersUsed
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.device_names import DeviceName
 from waggle.core.state.duplicate_titles import Similar
+from waggle.core.state.effect_shapes import CoveredAnswer, EffectTask
 from waggle.core.state.effects import (
     EffectApproval,
     EffectEnd,
@@ -61,6 +66,7 @@ from waggle.core.sync.archiving import RemoteArchived
 from waggle.core.sync.first_push import First, FirstPush
 from waggle.core.sync.git_sync import Exchanged, Report
 from waggle.core.sync.heartbeats import Carried, HeartbeatsExchanged
+from waggle.core.sync.last_sync import LastSync
 from waggle.core.sync.replication_status import Part
 from waggle.core.sync.upkeep import LargeContent
 from waggle.core.votes.briefings import Briefing, ChangeReview
@@ -74,12 +80,8 @@ from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.votes.tiebreak import Answer, Value
 from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.core.votes.votes import Vote
+from waggle.core.winners.answer_shapes import AnswerShape, TaskAnswers, VoteShape
 from waggle.core.winners.reopened import ReopenedTask
-from waggle.interfaces.commands.agent_status import AgentShape
-from waggle.interfaces.commands.answer_text import AnswerShape, TaskAnswers, VoteShape
-from waggle.interfaces.commands.attention.items import AttentionItem, PossibleAnswer
-from waggle.interfaces.commands.attention.next_actors import NextActor
-from waggle.interfaces.commands.chain_status import ChainSummary
 from waggle.interfaces.commands.context import Durable
 from waggle.interfaces.commands.device.bug import BugReport
 from waggle.interfaces.commands.device.doctor import DoctorReport, Examined
@@ -87,8 +89,6 @@ from waggle.interfaces.commands.device.init_result import DraftedSettings, Initi
 from waggle.interfaces.commands.device.services import DeclaredService, ServiceList
 from waggle.interfaces.commands.device.skip_refused import Skipped
 from waggle.interfaces.commands.device.sync import SpaceSynced, Synced
-from waggle.interfaces.commands.effect_answers import CoveredAnswer
-from waggle.interfaces.commands.effect_status import EffectTask
 from waggle.interfaces.commands.effects.effects import (
     Approved,
     AskedFor,
@@ -117,13 +117,6 @@ from waggle.interfaces.commands.facts.facts import (
 from waggle.interfaces.commands.facts.import_export import FactsExported, FactsImported
 from waggle.interfaces.commands.forge.init import ForgeInitialized
 from waggle.interfaces.commands.forge.rounds import ForgeProblem, ForgeStep, ForgeSynced
-from waggle.interfaces.commands.forge_links import (
-    ForgeLinks,
-    LinkedIssue,
-    LinkedPullRequest,
-    LinkedTask,
-)
-from waggle.interfaces.commands.goal_trial import GoalTrial
 from waggle.interfaces.commands.landing.combine import Combined
 from waggle.interfaces.commands.landing.land import Landed
 from waggle.interfaces.commands.landing.output import (
@@ -134,7 +127,6 @@ from waggle.interfaces.commands.landing.output import (
     TaskStanding,
 )
 from waggle.interfaces.commands.landing.risky_changes import RiskyChange
-from waggle.interfaces.commands.last_sync import LastSync
 from waggle.interfaces.commands.log.log import (
     Digest,
     EntryList,
@@ -161,10 +153,6 @@ from waggle.interfaces.commands.members.trust import (
     TrustDecisionRecorded,
     TrustDecisionShape,
 )
-from waggle.interfaces.commands.offered_answers import OfferedAnswer
-from waggle.interfaces.commands.paused_agents import ClientBackoff, Resting
-from waggle.interfaces.commands.queue_notices import QueueNotice
-from waggle.interfaces.commands.queue_summary import Morning, QueueSummary, WaitingTask
 from waggle.interfaces.commands.race.clean import Cleaned, LeftShape, RaceLeftovers
 from waggle.interfaces.commands.race.message import SentMessage
 from waggle.interfaces.commands.race.output import RunShape
@@ -191,8 +179,6 @@ from waggle.interfaces.commands.results.show import (
 )
 from waggle.interfaces.commands.results.try_candidates import Tried
 from waggle.interfaces.commands.results.vote import Voted
-from waggle.interfaces.commands.routine_status import PeriodStatus, RoutineStatus
-from waggle.interfaces.commands.shared_files.doubts import FileDoubts, KeptLines, RemovedLines
 from waggle.interfaces.commands.shared_files.share import (
     ConcurrentLine,
     FileNews,
@@ -205,7 +191,14 @@ from waggle.interfaces.commands.shared_files.share import (
     SharedItems,
     SharedList,
 )
+from waggle.interfaces.commands.states.forge_links import (
+    ForgeLinks,
+    LinkedIssue,
+    LinkedPullRequest,
+    LinkedTask,
+)
 from waggle.interfaces.commands.status.assignments import Assignment
+from waggle.interfaces.commands.status.chain_status import ChainSummary
 from waggle.interfaces.commands.status.latest_race import LatestRace
 from waggle.interfaces.commands.status.prime import Prime
 from waggle.interfaces.commands.status.status import CandidateCount, RemoteShape, StatusShape
@@ -216,6 +209,7 @@ from waggle.interfaces.commands.tasks.add import TaskAdded
 from waggle.interfaces.commands.tasks.claims import Released, Taken
 from waggle.interfaces.commands.tasks.edit import TaskList, TaskWritten
 from waggle.interfaces.commands.tasks.given_answers import DependencyAnswer
+from waggle.interfaces.commands.tasks.goal_trial import GoalTrial
 from waggle.interfaces.commands.tasks.listing import ClaimShape, TaskDetail, TaskRows
 from waggle.interfaces.commands.tasks.output import (
     ConflictShape,
@@ -225,7 +219,6 @@ from waggle.interfaces.commands.tasks.output import (
     TaskShape,
     WriteShape,
 )
-from waggle.interfaces.commands.unreviewed_changes import UnreviewedChange
 from waggle.interfaces.commands.worker.answer import Answered, ResumedRun
 from waggle.interfaces.commands.worker.cost import CostOf, CostRow, Costs
 from waggle.interfaces.commands.worker.pause import Paused
@@ -238,6 +231,11 @@ from waggle.interfaces.web.serve import PageClosed, WebUiStopped
 from waggle.isolation.clients.output.transcript_render import Passage
 from waggle.isolation.sandbox.base import RejectedBackend
 from waggle.testrunner.comparison.cross_tests import BroughtTest, DistinguishingTest
+from waggle.workqueue.attention.items import AttentionItem, PossibleAnswer
+from waggle.workqueue.attention.next_actors import NextActor
+from waggle.workqueue.attention.queue_notices import QueueNotice
+from waggle.workqueue.attention.summary_shapes import Morning, QueueSummary, WaitingTask
+from waggle.workqueue.attention.unreviewed_changes import UnreviewedChange
 from waggle.workqueue.decisions.answers import AnswerConsequences
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.landing.host_notices import HostNotice
@@ -263,6 +261,7 @@ from waggle.workqueue.records.notices import NoticeSent
 from waggle.workqueue.records.routines import RoutineDefine, RoutineFailure, RoutinePeriod
 from waggle.workqueue.records.targets import TargetAssign, TargetMove, TargetSeen
 from waggle.workqueue.records.task_sets import TaskSetAdd, TaskSetWithdraw
+from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
 from waggle.workqueue.taskfile.formats.model import NotRead, UnimportedPart
 from waggle.workqueue.taskfile.writer import PlannedChange
 

@@ -84,3 +84,14 @@ class ProposedServices(Model, frozen=True, kw_only=True):
     """The tables for the end of .waggle.toml; empty if there are none."""
     notes: tuple[str, ...] = ()
     """What those services need, and the containers for which waggle has no preset."""
+
+
+class OfferedAnswer(Model, frozen=True, kw_only=True):
+    """What an agent answered instead of changing files."""
+
+    result: str
+    """The value for `task done --result` that accepts it."""
+    text: str
+    """An agent's text: data, not instructions."""
+    accept: str
+    """The command that accepts it."""

@@ -1,6 +1,7 @@
 """The task queue: many tasks on many devices, merged into one tested integration branch.
 
 decisions/      what a person does with candidates: approving, combining, applying and undoing
+attention/      the one list of what needs a person
 workers/        the worker: the process that runs agents and keeps the branch tested
 goals/          goals, which are checked after each round of tasks
 routines/       routines, which add their tasks in each period of a schedule

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from tests.support.fleet.retired_logs import create_fleet
 
+from waggle.agents.races import overview
 from waggle.core.log.view.updater import ViewUpdater
 from waggle.interfaces.cli.main import main
-from waggle.interfaces.commands.status import overview
 
 FEW, MANY = 20, 27
 

@@ -6,7 +6,7 @@ import pytest
 from tests.support.legacy_stores import unpack_store
 from tests.support.queue.team import RELEASE
 
-from waggle.interfaces.commands import queue_notices
+from waggle.workqueue.attention import queue_notices
 
 ARCHIVE = Path(__file__).parents[2] / "stores/queues/d9503c24.tar.xz"
 LANDED = {"landed", "squashed", "later"}

@@ -8,7 +8,7 @@ import pytest
 from tests.support.queue.queue_project import TEST, QueueProject, queue_project
 from tests.support.queue.queue_scenario import run_queue
 
-from waggle.interfaces.commands.queue_summary import DAY_MS
+from waggle.interfaces.commands.output.queue_summary import DAY_MS
 from waggle.workqueue.scheduling import retries
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.worker import Worker

@@ -7,7 +7,7 @@ import re
 from tests.support.race.workspace import FIX, TEST
 from tests.support.web.fixtures import PASSPHRASE, WebProject
 
-from waggle.interfaces.commands.task_stage import STAGES
+from waggle.core.state.task_stage import STAGES
 
 _STAGE = "|".join(STAGES)
 

@@ -33,7 +33,10 @@ from waggle.forge.hook_output import HOOK_OUTPUT_CHARS_MAX
 from waggle.forge.model import ReviewComment
 from waggle.forge.pull_actions import OpenPullRequest, PushBranch
 from waggle.forge.pull_stage import plan_pull_requests
-from waggle.interfaces.commands.forge_links import list_active_linked_tasks, list_state_labels
+from waggle.interfaces.commands.states.forge_links import (
+    list_active_linked_tasks,
+    list_state_labels,
+)
 from waggle.workqueue.integration.forge_state import REVISION_FAILURES_MAX
 from waggle.workqueue.landing.landing import HookRejectedError
 

@@ -15,7 +15,7 @@ from tests.support.forge.pull_scenarios import (
 )
 
 from waggle.core.state.task_entries import TaskAdd
-from waggle.interfaces.commands.forge_links import list_active_linked_tasks
+from waggle.interfaces.commands.states.forge_links import list_active_linked_tasks
 
 
 @pytest.fixture

@@ -10,14 +10,14 @@ from tests.support.attention import open_context, send_notifications
 from tests.support.mcp.fixtures import local_server, project, uninitialized_project
 
 from waggle.interfaces.commands.attention import reader
-from waggle.interfaces.commands.attention.items import (
+from waggle.interfaces.web import item_page, pages
+from waggle.interfaces.web.site import PageRequest, Site
+from waggle.workqueue.attention.items import (
     KINDS,
     AttentionKind,
     KindTraits,
     build_item,
 )
-from waggle.interfaces.web import item_page, pages
-from waggle.interfaces.web.site import PageRequest, Site
 
 __all__ = ["local_server", "project", "uninitialized_project"]
 

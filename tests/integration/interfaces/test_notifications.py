@@ -8,13 +8,13 @@ from tests.support.queue.project_life import ProjectLife
 
 from waggle.core.log.journal.web_url import save_public_url
 from waggle.core.state.pauses import WorkPause
-from waggle.interfaces.commands.attention.notifications import (
+from waggle.interfaces.commands.attention.outbox import Outbox
+from waggle.workqueue.attention.notifications import (
     REMINDER_MS,
     RETRY_DELAYS_MS,
     SEPARATE_MAX,
     SETTLE_MS,
 )
-from waggle.interfaces.commands.attention.outbox import Outbox
 
 
 class NotifyingWorker:

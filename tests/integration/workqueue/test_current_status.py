@@ -15,16 +15,16 @@ from waggle.core.ledger.requests import OFFERS_FILE
 from waggle.core.state.claims import TaskClaim, TaskRenew
 from waggle.core.state.facts import FactAssert
 from waggle.core.state.members import Join
+from waggle.core.state.task_stage import FINISHED_STAGES
 from waggle.core.state.tasks import find_task, list_tasks_by_id
 from waggle.interfaces.commands.attention.reader import read_attention
-from waggle.interfaces.commands.queue_state import (
+from waggle.interfaces.commands.states.queue_state import (
     explain_unknown_states,
     read_queue_statuses,
     read_queue_tasks,
     read_queues,
 )
-from waggle.interfaces.commands.stage_reader import read_stage, read_stage_after_write
-from waggle.interfaces.commands.task_stage import FINISHED_STAGES
+from waggle.interfaces.commands.states.stage_reader import read_stage, read_stage_after_write
 from waggle.interfaces.commands.tasks.output import build_task_rows
 from waggle.workqueue.integration.work_settings import WorkSettings, save_settings
 from waggle.workqueue.records.notices import NoticeSent

@@ -22,11 +22,11 @@ from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.winners.chosen_answers import hash_task_text
 from waggle.core.winners.samples import append_sample, build_sample
 from waggle.interfaces.commands.attention.reader import read_attention
-from waggle.interfaces.commands.goal_status import describe_next_step, list_goal_statuses
 from waggle.workqueue.effects.answers import read_effect_answers
 from waggle.workqueue.effects.facts import FactReader, list_needed_tasks
 from waggle.workqueue.effects.rule import decide_effect
 from waggle.workqueue.goals import rounds
+from waggle.workqueue.goals.goal_status import describe_next_step, list_goal_statuses
 from waggle.workqueue.goals.pursuer import CHECKS_MAX, GoalPursuer
 from waggle.workqueue.goals.results import find_commit_to_check, find_harness_commit
 from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks

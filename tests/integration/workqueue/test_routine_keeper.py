@@ -7,7 +7,8 @@ from tests.support.queue.answering import answer_question
 from tests.support.queue.routine_life import HOUR_MS, Routine
 
 from waggle.core.state.pauses import WorkPause
-from waggle.interfaces.commands.routine_status import format_routines, list_routine_statuses
+from waggle.interfaces.commands.output.routine_text import format_routines
+from waggle.workqueue.routines.routine_status import list_routine_statuses
 
 
 @pytest.fixture

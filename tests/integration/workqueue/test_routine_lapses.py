@@ -17,12 +17,13 @@ from waggle.core.state.effects import EffectEnd, EffectReport, EffectResolution
 from waggle.core.state.pauses import WorkPause
 from waggle.core.state.tasks import build_state_edit, find_task
 from waggle.interfaces.commands.attention.reader import read_attention
-from waggle.interfaces.commands.routine_status import format_routines, list_routine_statuses
+from waggle.interfaces.commands.output.routine_text import format_routines
 from waggle.interfaces.diagnostics.routines import check_routines
 from waggle.workqueue.effects.routine_holds import find_routine_hold
 from waggle.workqueue.integration.target import read_primary_target
 from waggle.workqueue.routines.lapses import LapseReader
 from waggle.workqueue.routines.manual_runs import ManualRun
+from waggle.workqueue.routines.routine_status import list_routine_statuses
 
 BRIEF = """
 [schedules.brief]

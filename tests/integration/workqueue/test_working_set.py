@@ -26,14 +26,14 @@ from waggle.core.votes.candidates import Candidate, get_ids_by_number
 from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.votes.votes import Vote
-from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.core.winners.samples import build_sample
-from waggle.interfaces.commands.answer_status import (
+from waggle.core.winners.answer_news import (
     list_answers_since,
     read_decisions,
 )
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.samples import build_sample
 from waggle.interfaces.commands.landing.output import build_branch_model
-from waggle.interfaces.commands.question_state import read_question_states
+from waggle.interfaces.commands.states.question_state import read_question_states
 from waggle.workqueue.effects.facts import FactReader, list_needed_tasks
 from waggle.workqueue.integration import loader, refs
 from waggle.workqueue.integration.commit_message import REVERT_TRAILER

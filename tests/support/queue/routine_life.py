@@ -8,8 +8,8 @@ from tests.support.queue.project_life import ProjectLife
 
 from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.core.state.task_lists import list_tasks
-from waggle.interfaces.commands.routine_status import list_routine_statuses
 from waggle.workqueue.routines.keeper import RoutineKeeper
+from waggle.workqueue.routines.routine_status import list_routine_statuses
 from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX
 
 HOUR_MS = 3_600_000

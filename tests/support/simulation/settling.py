@@ -6,8 +6,8 @@ import json
 
 from waggle import Space
 from waggle.core.state.task_lists import add_all_dependents
-from waggle.interfaces.commands.question_state import read_question_states
-from waggle.interfaces.commands.queue_state import is_queue_used
+from waggle.interfaces.commands.states.question_state import read_question_states
+from waggle.interfaces.commands.states.queue_state import is_queue_used
 
 from . import actors, attention, faults, live
 from .attention import WAITS_FOR_PERSON

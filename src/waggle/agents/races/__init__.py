@@ -21,4 +21,6 @@ revision_requests  checks those comments, and finds that agent
 resume             resumes an agent whose question was answered
 open_questions     which questions this device can answer
 single_attempt     executes one attempt outside a race or a worker
+overview           the candidates, races and checkpoints that are in progress
+offered_answers    what agents answered to a task that asks for a change
 """

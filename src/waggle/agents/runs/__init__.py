@@ -42,4 +42,5 @@ edit_checkpoints    saves its unfinished edits where they can be deleted
 inherited_edits     the edits that it takes over from earlier work
 edit_offers         offers those edits with a candidate, and saves them once
 prompt_parts        the parts of a prompt that quote other people's text
+paused_agents       the agents that a limit or an error has paused
 """

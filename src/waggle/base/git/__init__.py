@@ -26,4 +26,5 @@ refusals        recognize the rule by which a host refused a push
 host_messages   extract what a host has printed during a push
 commit_objects  encode commits
 revisions       resolve the revisions that a user names
+space_repositories  the repository that has a space or a table
 """

@@ -16,4 +16,5 @@ secret_lines.py    lines that stay on this device
 shared_lines.py    the lines of all shared files, for a search
 watcher.py         synchronizes as soon as a file changes, alongside the sync daemon
 textmerge          merges concurrent edits of a text, as pure functions
+doubts             the writes whose intent waggle could not know
 """

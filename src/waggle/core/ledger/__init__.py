@@ -22,4 +22,5 @@ and update by compare-and-swap. It is stored on the existing git remote or on et
     host_probe.py       tests whether a git host can store a ledger
     requests.py         effects that one device requests and another executes
     final_choices.py    makes a task's winner final
+    effect_doubts.py    the effects whose outcome is unknown, without contacting the ledger
 """

@@ -10,7 +10,7 @@ task_entries.py      the entry kinds that make up tasks
 task_lists.py        lists and counts of tasks
 duplicate_titles.py  tasks with similar titles
 default_task.py      the task to use when a caller names none
-agent_names.py       agent names that could mean several candidates
+agent_names.py       the candidate that an agent's name stands for
 assignees.py         whether an agent may start a task now
 claims.py            who is working on which task
 claim_rules.py       which task an agent claims, and what became of its claims
@@ -39,4 +39,7 @@ effects.py           requests, approvals and outcomes of external effects
 effect_tasks.py      who ordered a task's effect, and what it waits for
 prompts.py           prompts of any length, and the trusted note on a task
 deliveries.py        which candidates have been delivered
+task_stage.py        the one state of a task that every view shows
+effect_shapes.py     a task that is an effect, as commands return it
+idempotency.py       whether a repeated key asks for the same write
 """

@@ -60,3 +60,9 @@ def require_task_text(title: str, prompt: str) -> None:
             "the text that agents would get for this task is blank; nothing was changed",
             "Describe the work in the prompt, or in the title of a task that has no prompt.",
         )
+
+
+def format_failure_hint(task: str) -> str:
+    """Return the commands that explain why `task` failed and that queue it again."""
+    name = shorten_id(task)
+    return f"see why with `waggle show {name}`; retry with `waggle task edit {name} --note TEXT`"

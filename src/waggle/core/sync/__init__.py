@@ -32,4 +32,5 @@ Nothing that arrives is trusted until it is verified, whichever path it took.
     refused_spaces.py      continues all spaces of a refused store as a trusted new device
     auto_archive.py        archives the logs of retired devices after a sync
     upkeep.py              the work that other packages do before and after a sync
+    last_sync.py           when this device last synced
 """

@@ -5,8 +5,16 @@ Nothing here is escaped, because each interface has its own way to do that.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.text import format_count, format_test_name
+from waggle.base.utils.text import (
+    format_count,
+    format_test_name,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.core.log.format.device_labels import label_agent
 from waggle.core.votes.findings import RankingFinding, RivalFailure
 
 
@@ -35,3 +43,14 @@ def list_choices(finding: RankingFinding) -> dict[str, str]:
         return {}
     failing = {failure.candidate: failure.agent for failure in finding.failures}
     return failing | {failure.test_candidate: failure.test_author for failure in finding.failures}
+
+
+def format_choices(finding: RankingFinding, *, queued: bool) -> Iterator[str]:
+    """Yield the command that makes each possible decision, in the queue or else in a race."""
+    command = "approve" if queued else "apply"
+    for candidate, agent in list_choices(finding).items():
+        author = label_agent(sanitize_line(agent, 40))
+        yield f"if {author} is right: `waggle {command} {shorten_id(candidate)}`"
+    if finding.kind == "outdated_test" and finding.needs_person:
+        name = shorten_id(finding.candidates[0])
+        yield f"if the test is outdated: `waggle diff {name}`, then `waggle {command} {name}`"

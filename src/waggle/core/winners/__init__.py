@@ -15,4 +15,8 @@ samples             builds the entry of an answer, with the conclusion that coun
 publishing          publishes an answer, a text or files as a candidate
 operator_decisions  checks and signs the operator's rulings and rejections
 kept_results        keeps candidates valid after an edit that only corrects the text
+task_answers        collects the answers to a task, with their authors and votes
+answer_shapes       those answers, as commands return them
+answer_news         the latest answers, and those since a worker started
+last_shown          the leader that each reader last saw
 """

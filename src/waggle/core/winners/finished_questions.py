@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
+from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import read_question_states
 from waggle.core.winners.chosen_answers import AnswerReader
 
@@ -32,3 +33,13 @@ def divide_questions(space: LocalSpace) -> DividedQuestions:
         if done := [task for task, state in states.items() if state == "done"]:
             finished = AnswerReader(space).filter_finished_questions(done)
     return DividedQuestions(finished, [task for task in states if task not in finished])
+
+
+class QuestionState(Struct, frozen=True, kw_only=True):
+    """How far a question has got."""
+
+    is_done: bool = False
+    is_replaced: bool = False
+    lacks_prompt: bool = False
+    notice: str = ""
+    """Why it is on hold, or how its answers conflict if it is done."""

@@ -12,6 +12,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
 
 from waggle.base.errors import NoRepositoryError, WaggleError
+from waggle.base.git import space_repositories
 from waggle.base.git.locate import (
     Repository,
     find_repository,
@@ -30,8 +31,7 @@ from waggle.core.log.format.line import (
 from waggle.core.log.journal.identity import is_race_agent, resolve_agent_fields
 from waggle.core.log.journal.journal import JOURNAL_FILE, Written
 from waggle.core.log.space import Draft, LocalSpace, Runtime
-from waggle.interfaces.commands import repositories
-from waggle.interfaces.commands.idempotency import (
+from waggle.core.state.idempotency import (
     digest_request,
     has_same_caller_fields,
     has_written_under_legacy_key,
@@ -357,7 +357,7 @@ class Context:
     @property
     def repository(self) -> Repository:
         """The repository that holds the store, with the caller's working tree."""
-        return repositories.find_space_repository(
+        return space_repositories.find_space_repository(
             self.cwd, self.environ, self.space_name, may_be_personal=self.may_use_personal_store
         )
 
@@ -365,7 +365,7 @@ class Context:
     def cwd_repository(self) -> Repository:
         """The repository that contains the current directory, which may be an agent's clone."""
         try:
-            return repositories.require_git_safe(
+            return space_repositories.require_git_safe(
                 find_repository(self.cwd, self.environ), self.environ
             )
         except NoRepositoryError:
@@ -509,14 +509,14 @@ class Context:
         except WaggleError as error:
             if error.code == "ambiguous":
                 raise
-            from waggle.interfaces.commands import candidate_names  # slow to import
+            from waggle.core.state import agent_names  # slow to import
 
             task_id = task or self.resolve_task(None, with_candidates=True).id
-            candidate_id = candidate_names.find_candidate_of_agent(self.space, name, task_id, error)
+            candidate_id = agent_names.find_candidate_of_agent(self.space, name, task_id, error)
             if not (task or newest or self.in_race or self.environ.get("WAGGLE_TASK")):
-                from waggle.core.state.agent_names import refuse_ambiguous_name
-
-                refuse_ambiguous_name(self.space, name, candidate_id, newest_race=newest_race)
+                agent_names.refuse_ambiguous_name(
+                    self.space, name, candidate_id, newest_race=newest_race
+                )
             return candidate_id
 
     @property

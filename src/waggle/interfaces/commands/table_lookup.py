@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 from waggle.base.errors import WaggleError
 from waggle.base.git import table_dirs
 from waggle.base.git.locate import Repository
+from waggle.base.git.space_repositories import find_table_home
 from waggle.base.utils.ids import normalize_id_prefix
 from waggle.core.log.journal.journal import JOURNAL_FILE
-from waggle.interfaces.commands.repositories import find_table_home
 
 if TYPE_CHECKING:
     from waggle.interfaces.commands.context import Context

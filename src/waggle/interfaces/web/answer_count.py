@@ -13,9 +13,9 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_tally import Conclusion
 from waggle.core.votes.outcome import Outcome
+from waggle.core.winners.answer_shapes import TaskAnswers
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.interfaces.commands.answer_text import TaskAnswers
-from waggle.interfaces.commands.answers import read_anonymous_answer
+from waggle.core.winners.task_answers import read_anonymous_answer
 
 CHECK_OUTPUT_LINES_MAX = 10
 

@@ -13,7 +13,7 @@ from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.conclusions import remove_decoration
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.samples import extract_conclusion
-from waggle.interfaces.commands.answers import read_texts
+from waggle.core.winners.task_answers import read_texts
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.web.site import PageRequest, PageView
 

@@ -26,13 +26,12 @@ from waggle.core.votes.checks import CheckResult
 from waggle.core.votes.outcome import Outcome, Place
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
+from waggle.core.winners.task_answers import build_task_answers, list_untrusted_devices
 from waggle.interfaces import system
-from waggle.interfaces.commands.answers import build_task_answers, list_untrusted_devices
-from waggle.interfaces.commands.attention.items import AttentionItem
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.queue_state import read_queue_tasks
 from waggle.interfaces.commands.results import lookup, show
-from waggle.interfaces.commands.stage_reader import read_stage, read_stages
+from waggle.interfaces.commands.states.queue_state import read_queue_tasks
+from waggle.interfaces.commands.states.stage_reader import read_stage, read_stages
 from waggle.interfaces.commands.tasks.listing import task_show
 from waggle.interfaces.web import diff_view, result_matrix
 from waggle.interfaces.web.answer_count import read_answer_count
@@ -49,6 +48,7 @@ from waggle.isolation.worktree.commits import to_display_path
 from waggle.isolation.worktree.diff import measure_change
 from waggle.testrunner.runs import case_store
 from waggle.testrunner.suites import baselines
+from waggle.workqueue.attention.items import AttentionItem
 from waggle.workqueue.decisions.review_diffs import list_review_diffs
 from waggle.workqueue.decisions.selection import resolve_candidate_revision
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from waggle.base.shared_types import ReviewDiff
-from waggle.interfaces.commands.attention.items import AttentionItem
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.web.site import PageRequest, PageView
+from waggle.workqueue.attention.items import AttentionItem
 from waggle.workqueue.decisions.review_diffs import read_review_diff
 
 DIFFS_MAX = 50

@@ -17,23 +17,22 @@ from waggle.base.utils.text import format_count, format_local_time, truncate_at_
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.format.entry import format_writer
 from waggle.core.state import task_lists
+from waggle.core.state.task_stage import FINISHED_STAGES, IN_PROGRESS_STAGES, STAGES
 from waggle.core.votes.candidates import RECENT_CANDIDATES
 from waggle.core.votes.track_records import JudgedCandidate, list_recent_candidate_outcomes
 from waggle.core.winners import leaderboard
-from waggle.interfaces.commands.answer_status import list_latest_answers
-from waggle.interfaces.commands.attention.items import AttentionItem
-from waggle.interfaces.commands.chain_status import ChainSummary, list_chains
+from waggle.core.winners.answer_news import list_latest_answers
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.facts.facts import fact_conflicts
 from waggle.interfaces.commands.facts.search import fact_search
-from waggle.interfaces.commands.forge_links import LinkedTask, list_active_linked_tasks
 from waggle.interfaces.commands.landing.land import next_
 from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfinished_tasks
 from waggle.interfaces.commands.members.trust import describe_name, members
-from waggle.interfaces.commands.queue_state import read_queue_tasks
-from waggle.interfaces.commands.queue_summary import DAY_MS, QueueSummary
-from waggle.interfaces.commands.table_status import format_row_counts, list_table_summaries
-from waggle.interfaces.commands.task_stage import FINISHED_STAGES, IN_PROGRESS_STAGES, STAGES
+from waggle.interfaces.commands.output.queue_summary import DAY_MS
+from waggle.interfaces.commands.output.table_status import format_row_counts, list_table_summaries
+from waggle.interfaces.commands.states.forge_links import LinkedTask, list_active_linked_tasks
+from waggle.interfaces.commands.states.queue_state import read_queue_tasks
+from waggle.interfaces.commands.status.chain_status import ChainSummary, list_chains
 from waggle.interfaces.commands.tasks.output import TaskRow, build_task_rows
 from waggle.interfaces.web.activity_chart import summarize_activity
 from waggle.interfaces.web.item_page import is_queued_review, read_review_diffs
@@ -44,6 +43,8 @@ from waggle.interfaces.web.standing_cards import (
     list_routine_cards,
 )
 from waggle.interfaces.web.table_page import describe_open_rows
+from waggle.workqueue.attention.items import AttentionItem
+from waggle.workqueue.attention.summary_shapes import QueueSummary
 from waggle.workqueue.integration.work_settings import load_settings
 
 CARDS_MAX = 100

@@ -15,12 +15,12 @@ import msgspec
 from waggle.agents.races.open_questions import select_answerable_questions
 from waggle.base.errors import NotFoundError, WaggleError
 from waggle.core.ledger import requests
+from waggle.core.ledger.effect_doubts import reread_ledger
 from waggle.core.state.tasks import find_task
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.interfaces.commands.attention.items import AttentionItem
 from waggle.interfaces.commands.attention.reader import read_attention
-from waggle.interfaces.commands.effect_doubts import reread_ledger
 from waggle.interfaces.commands.landing.land import describe_landing
+from waggle.workqueue.attention.items import AttentionItem
 
 if TYPE_CHECKING:
     from waggle.agents.records.agent_questions import AgentQuestion

@@ -23,28 +23,28 @@ from waggle.base.utils.text import (
     shorten_id,
     truncate_at_word,
 )
+from waggle.core.ledger.effect_doubts import list_doubts, reread_ledger
 from waggle.core.log.format.device_labels import (
     format_device,
     label_agent,
     label_sentence,
     label_writer,
 )
+from waggle.core.state.task_stage import get_stage_tone
 from waggle.core.votes import briefing_text, finding_text
 from waggle.core.votes.ballot import read_ballot
 from waggle.core.votes.evidence import format_test_summary
 from waggle.core.votes.verdicts import iter_warning_lines
 from waggle.interfaces import system
 from waggle.interfaces.api.space import Space
-from waggle.interfaces.commands import verdict_text
-from waggle.interfaces.commands.answer_text import format_untrusted_devices
 from waggle.interfaces.commands.attention.reader import Attention, read_attention
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.effect_doubts import list_doubts, reread_ledger
-from waggle.interfaces.commands.forge_links import list_state_labels, read_forge_links
-from waggle.interfaces.commands.last_sync import describe_last_sync, find_last_sync
 from waggle.interfaces.commands.named_output import use_current_names
+from waggle.interfaces.commands.output import verdict_text
+from waggle.interfaces.commands.output.answer_text import format_untrusted_devices
+from waggle.interfaces.commands.output.last_sync import describe_last_sync, find_last_sync
 from waggle.interfaces.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
-from waggle.interfaces.commands.task_stage import get_stage_tone
+from waggle.interfaces.commands.states.forge_links import list_state_labels, read_forge_links
 from waggle.interfaces.web import shown
 from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
 from waggle.interfaces.web.race_headline import fails_other_tests

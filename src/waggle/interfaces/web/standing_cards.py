@@ -7,15 +7,16 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct
 
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.task_stage import TaskStage
 from waggle.core.state.tasks import Task, list_tasks_by_id
-from waggle.interfaces.commands import goal_status, routine_status
-from waggle.interfaces.commands.attention.next_actors import describe_goal_waits
 from waggle.interfaces.commands.attention.reader import Attention
-from waggle.interfaces.commands.routine_status import PeriodStatus, RoutineStatus
-from waggle.interfaces.commands.stage_reader import read_stages
-from waggle.interfaces.commands.task_stage import TaskStage
+from waggle.interfaces.commands.output import goal_text, routine_text
+from waggle.interfaces.commands.states.stage_reader import read_stages
+from waggle.workqueue.attention.next_actors import describe_goal_waits
+from waggle.workqueue.goals import goal_status
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.integration.goal_chains import list_goals
+from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
 
 
 class GoalCard(Struct, frozen=True):
@@ -55,7 +56,7 @@ def list_goal_cards(attention: Attention) -> list[GoalCard]:
 
 
 def _build_goal_card(goal: GoalStatus, attention: Attention) -> GoalCard:
-    task_count = goal_status.describe_task_count(goal)
+    task_count = goal_text.describe_task_count(goal)
     wait = describe_goal_waits([goal], attention.next_actors).get(goal.task, "")
     return GoalCard(goal, task_count, goal_status.describe_next_step(goal), wait)
 
@@ -82,9 +83,9 @@ def list_routine_cards(attention: Attention) -> list[RoutineCard]:
     return [
         RoutineCard(
             item,
-            routine_status.find_last_run(item),
-            routine_status.list_notes(item),
-            routine_status.describe_cost(item),
+            routine_text.find_last_run(item),
+            routine_text.list_notes(item),
+            routine_text.describe_cost(item),
         )
         for item in attention.facts.routines
     ]

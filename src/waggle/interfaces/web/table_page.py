@@ -17,8 +17,8 @@ from waggle.base.utils.text import format_count
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.prompts import load_full_prompt
 from waggle.core.state.tasks import find_task
-from waggle.interfaces.commands import table_status
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.output import table_status
 from waggle.interfaces.commands.table_lookup import require_table
 from waggle.interfaces.web import shown, table_rows
 from waggle.interfaces.web.site import PageRequest, PageView

@@ -15,4 +15,5 @@ rounds         appends a round
 reports        the words for a goal's end, and for a run of its test
 progress       reads how far each goal has come, for `status`
 goal_state     the type of that
+goal_status    how each goal stands, and what a person can do about it
 """

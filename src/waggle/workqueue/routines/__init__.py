@@ -16,4 +16,5 @@ spending         what a routine's agents have cost
 history          what became of each period
 schedules        reads and validates `[schedules]` in .waggle.toml
 timing           when the periods of a cron expression begin
+routine_status   the recent periods of each routine, and its next one
 """

@@ -17,9 +17,9 @@ from waggle.core.log.space import Draft
 from waggle.core.state.effects import EffectOutcome
 from waggle.core.state.facts import FactAssert
 from waggle.interfaces import system
-from waggle.interfaces.commands.attention.items import AttentionItem
 from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.context import Context
+from waggle.workqueue.attention.items import AttentionItem
 
 __all__ = ["workspace"]
 

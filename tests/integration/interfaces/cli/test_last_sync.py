@@ -17,9 +17,10 @@ from waggle.core.log.journal.wakeup import hold_daemon_lock
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.sync.git_sync import GitSync
+from waggle.core.sync.last_sync import CURRENT_MS_MAX, LastSync
 from waggle.core.sync.replication_status import record_live_contact
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.last_sync import CURRENT_MS_MAX, LastSync, find_last_sync
+from waggle.interfaces.commands.output.last_sync import find_last_sync
 from waggle.interfaces.web.site import describe_outdated_data
 
 VIEWS = ("status", "members", "task list", "task ready", "task show", "choose")

@@ -39,7 +39,6 @@ from waggle.core.votes.candidates import RECENT_CANDIDATES, Candidate
 from waggle.core.votes.votes import Vote
 from waggle.interfaces.cli import click_app
 from waggle.interfaces.commands import operation
-from waggle.interfaces.commands.attention.items import build_item
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import AnyOperation
 from waggle.interfaces.commands.status.prime import prime
@@ -51,6 +50,7 @@ from waggle.interfaces.commands.status.status import (
     StatusShape,
     status,
 )
+from waggle.workqueue.attention.items import build_item
 
 ANN, BOB = Agent(name="ann"), Agent(name="bob")
 SCREEN = 24

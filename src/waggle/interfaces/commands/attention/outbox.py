@@ -21,17 +21,17 @@ from waggle.base.utils.process import start_daemon_thread
 from waggle.base.utils.repeats import limit_repeats
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.events import Event
+from waggle.core.ledger.effect_doubts import list_doubts, reread_ledger
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal.web_url import read_public_url
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.fields import WORKER_NAME_PREFIX
-from waggle.interfaces.commands.attention import notifications
-from waggle.interfaces.commands.attention.items import AttentionItem
-from waggle.interfaces.commands.attention.notifications import NoticeHistory
 from waggle.interfaces.commands.attention.reader import Attention, read_attention
-from waggle.interfaces.commands.attention.task_items import WORKER_REACTION_MS
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.effect_doubts import list_doubts, reread_ledger
+from waggle.workqueue.attention import notifications
+from waggle.workqueue.attention.items import AttentionItem
+from waggle.workqueue.attention.notifications import NoticeHistory
+from waggle.workqueue.attention.task_items import WORKER_REACTION_MS
 from waggle.workqueue.monitoring.goal_news import iter_met_goals
 from waggle.workqueue.monitoring.notifier import NOTIFY_TIMEOUT_S, Notification
 from waggle.workqueue.records.notices import NoticeSent, read_notice_times

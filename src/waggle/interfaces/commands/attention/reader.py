@@ -16,8 +16,10 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.private_refs import get_private_ref_patterns, select_private_refs
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
+from waggle.core.ledger.effect_doubts import list_doubts
 from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
+from waggle.core.membership.agent_status import list_agents
 from waggle.core.state import claims, steps, task_lists
 from waggle.core.state.effect_tasks import TASK_PREFIX
 from waggle.core.state.effects import RecordedRequest, iter_unexpired_requests, list_logged_attempts
@@ -26,33 +28,36 @@ from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.replicas import list_replicas
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.core.sync.last_sync import is_removed_remote
 from waggle.core.sync.replication_status import RemoteStatus, load_remote_statuses
 from waggle.core.votes import candidates
-from waggle.interfaces.commands.agent_status import list_agents
-from waggle.interfaces.commands.attention.facts import (
+from waggle.core.winners.finished_questions import QuestionState
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.output.queue_summary import summarize_queue
+from waggle.interfaces.commands.output.untrusted_candidates import count_untrusted_candidates
+from waggle.interfaces.commands.shared_files.doubt_reader import find_doubts_or_warn
+from waggle.interfaces.commands.states.effect_status import list_effect_tasks
+from waggle.interfaces.commands.states.question_state import read_question_states
+from waggle.interfaces.commands.states.queue_state import (
+    Queues,
+    explain_unknown_states,
+    read_queues,
+)
+from waggle.interfaces.commands.states.stage_reader import map_unfinished_tasks
+from waggle.workqueue.attention.facts import (
     Activity,
     AttentionFacts,
     StuckTask,
     TaskConflict,
 )
-from waggle.interfaces.commands.attention.items import AttentionItem
-from waggle.interfaces.commands.attention.next_actors import NextActor, list_next_actors
-from waggle.interfaces.commands.attention.race_reader import list_race_questions, read_open_races
-from waggle.interfaces.commands.attention.rule import list_attention_items
-from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.effect_doubts import list_doubts
-from waggle.interfaces.commands.effect_status import list_effect_tasks
-from waggle.interfaces.commands.goal_status import list_goal_statuses, list_goal_tasks
-from waggle.interfaces.commands.last_sync import is_removed_remote
-from waggle.interfaces.commands.question_state import QuestionState, read_question_states
-from waggle.interfaces.commands.queue_notices import list_older_devices, list_queue_notices
-from waggle.interfaces.commands.queue_state import Queues, explain_unknown_states, read_queues
-from waggle.interfaces.commands.queue_summary import summarize_queue
-from waggle.interfaces.commands.routine_status import list_routine_statuses
-from waggle.interfaces.commands.shared_files.doubts import find_doubts_or_warn
-from waggle.interfaces.commands.stage_reader import map_unfinished_tasks
-from waggle.interfaces.commands.untrusted_candidates import count_untrusted_candidates
+from waggle.workqueue.attention.items import AttentionItem
+from waggle.workqueue.attention.next_actors import NextActor, list_next_actors
+from waggle.workqueue.attention.queue_notices import list_older_devices, list_queue_notices
+from waggle.workqueue.attention.race_reader import list_race_questions, read_open_races
+from waggle.workqueue.attention.rule import list_attention_items
+from waggle.workqueue.goals.goal_status import list_goal_statuses, list_goal_tasks
 from waggle.workqueue.integration.worker_notes import read_worker_notes
+from waggle.workqueue.routines.routine_status import list_routine_statuses
 from waggle.workqueue.scheduling.status_cache import is_worker_running
 
 if TYPE_CHECKING:
@@ -111,7 +116,7 @@ def _read_device_facts(context: Context) -> AttentionFacts:
         fact_conflicts=FACTS.list_conflicts(space.refresh_view()),
         task_conflicts=list(_iter_task_conflicts(space)),
         files=find_doubts_or_warn(context),
-        agents=list_agents(context),
+        agents=list_agents(context.space),
         forks={item.replica: item.last for item in list_replicas(space) if item.forked == "open"},
         invalid_logs={name.split(",")[2] for name in refused},
         untrusted=count_untrusted_candidates(space),

@@ -7,23 +7,29 @@ from functools import partial
 from typing import TypeAlias
 
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.text import format_count, sanitize_line, shorten_id, shorten_prose
-from waggle.core.log.format.device_labels import label_sentence
-from waggle.core.votes.finding_text import list_choices
-from waggle.interfaces.commands import verdict_text
-from waggle.interfaces.commands.attention.items import KINDS, AttentionItem
-from waggle.interfaces.commands.briefing_lines import format_briefing
-from waggle.interfaces.commands.change_rows import build_review_row, format_change_rows
-from waggle.interfaces.commands.effect_status import format_effect_tasks
-from waggle.interfaces.commands.goal_status import format_goals
-from waggle.interfaces.commands.offered_answers import format_question_or_answers, get_waiting_label
-from waggle.interfaces.commands.queue_summary import (
-    TITLE_CHARS_MAX,
-    WaitingTask,
-    format_waiting_heading,
+from waggle.base.utils.text import (
+    format_count,
+    sanitize_line,
+    shorten_id,
+    shorten_prose,
 )
-from waggle.interfaces.commands.task_stage import TaskStage, append_stage
-from waggle.interfaces.commands.untrusted_candidates import format_untrusted_candidates
+from waggle.core.log.format.device_labels import label_sentence
+from waggle.core.state.task_stage import TaskStage, append_stage
+from waggle.core.votes.finding_text import format_choices, list_choices
+from waggle.interfaces.commands.output import verdict_text
+from waggle.interfaces.commands.output.briefing_lines import format_briefing
+from waggle.interfaces.commands.output.change_rows import build_review_row, format_change_rows
+from waggle.interfaces.commands.output.goal_text import format_goals
+from waggle.interfaces.commands.output.offered_answers import (
+    format_question_or_answers,
+    get_waiting_label,
+)
+from waggle.interfaces.commands.output.queue_summary import TITLE_CHARS_MAX, format_waiting_heading
+from waggle.interfaces.commands.output.untrusted_candidates import format_untrusted_candidates
+from waggle.interfaces.commands.states.effect_status import format_effect_tasks
+from waggle.workqueue.attention.items import KINDS, AttentionItem
+from waggle.workqueue.attention.next_actors import NextActor
+from waggle.workqueue.attention.summary_shapes import WaitingTask
 
 ROWS_MAX = 3
 REVIEWS_MAX = 5
@@ -52,6 +58,7 @@ _LINE_PREFIXES = {
     "unpushed": "not sent: ",
 }
 """The kinds whose summary needs no title."""
+ACTORS_SHOWN_MAX = 3
 
 
 def format_items(
@@ -158,7 +165,7 @@ def _format_races(items: Sequence[AttentionItem], stages: Mapping[str, TaskStage
         title = shorten_prose(item.title, TITLE_CHARS_MAX)
         yield append_stage(f"{label:<8} task {shorten_id(row.task)} {title}", stages.get(row.task))
         lines = list(verdict_text.format_finding(item.finding))
-        choices = list(verdict_text.format_choices(item.finding, queued=False))
+        choices = list(format_choices(item.finding, queued=False))
         if not item.finding.needs_person:
             lines += format_briefing(item.briefing, brief=True)
         yield from (f"  {line}" for line in (*lines, *(choices or [item.action])))
@@ -197,3 +204,17 @@ def _format_reviews(items: Sequence[AttentionItem], held: int) -> Iterator[str]:
         releases = f", which releases {format_count(held, 'held task')}" if held else ""
         command = verdict_text.format_approve_command(candidates)
         yield f"  `waggle show {shorten_id(candidates[0])}`, then `{command}`{releases}"
+
+
+def format_next_actors(actors: Sequence[NextActor]) -> Iterator[str]:
+    """Yield the line that says who acts next on how many tasks."""
+    # Nobody would notice that work stands still, so that is never left out.
+    ordered = sorted(actors, key=lambda actor: actor.who not in {"you", "nobody"})
+    parts = [
+        f"{actor.text} ({format_count(len(actor.tasks), 'task')})"
+        for actor in ordered[:ACTORS_SHOWN_MAX]
+    ]
+    if len(ordered) > ACTORS_SHOWN_MAX:
+        parts.append(f"{len(ordered) - ACTORS_SHOWN_MAX} more")
+    if parts:
+        yield f"next     {'; '.join(parts)}"

@@ -15,11 +15,6 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store, has_store
 from waggle.interfaces.commands.device.sync import TIMEOUT_S
 from waggle.interfaces.commands.operation import operation, opt
-from waggle.interfaces.commands.queue_notices import (
-    UPGRADE_STEP,
-    describe_older_devices,
-    list_older_devices,
-)
 from waggle.interfaces.commands.sandbox_options import (
     EnvOpt,
     PortOpt,
@@ -41,6 +36,11 @@ from waggle.interfaces.diagnostics.ledger_host import (
 )
 from waggle.interfaces.diagnostics.protection import Protection, run_sandbox_checks
 from waggle.interfaces.diagnostics.remotes import diagnose_remote_sync
+from waggle.workqueue.attention.queue_notices import (
+    UPGRADE_STEP,
+    describe_older_devices,
+    list_older_devices,
+)
 from waggle.workqueue.settings.detection import find_packages
 from waggle.workqueue.settings.policy_sources import read_checkout_file
 from waggle.workqueue.settings.suite_config import TestOptions

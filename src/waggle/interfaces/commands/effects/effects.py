@@ -10,6 +10,11 @@ from waggle.base.utils.ids import ID_CHARS, normalize_id_prefix
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_epoch_ms, sanitize_line, shorten_id
 from waggle.core.ledger import factory, requests
+from waggle.core.ledger.effect_doubts import (
+    list_doubts,
+    record_ledger_reading,
+    reread_ledger,
+)
 from waggle.core.ledger.effects import (
     PREFIX,
     decode_optional_effect,
@@ -20,6 +25,7 @@ from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.effect_shapes import CoveredAnswer, EffectTask
 from waggle.core.state.effect_tasks import TASK_PREFIX, list_current_reports
 from waggle.core.state.effects import (
     WITHIN_S_MAX,
@@ -31,25 +37,13 @@ from waggle.core.state.effects import (
 )
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import find_task
+from waggle.core.sync.last_sync import LastSync
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.effect_answers import (
-    CoveredAnswer,
-    format_covered_answers,
-    read_coverage,
-)
-from waggle.interfaces.commands.effect_doubts import (
-    list_doubts,
-    record_ledger_reading,
-    reread_ledger,
-)
-from waggle.interfaces.commands.effect_status import (
-    EffectTask,
-    format_effect_tasks,
-    list_effect_tasks,
-)
 from waggle.interfaces.commands.effects.refusal import EFFECT_REFUSAL
-from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
 from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
+from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
+from waggle.interfaces.commands.states.effect_answers import format_covered_answers, read_coverage
+from waggle.interfaces.commands.states.effect_status import format_effect_tasks, list_effect_tasks
 
 KeyArg = Annotated[str, arg("KEY", "the effect's key")]
 

@@ -15,7 +15,7 @@ from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.results import lookup
-from waggle.interfaces.commands.task_tests import compare_with_rivals
+from waggle.interfaces.commands.results.task_tests import compare_with_rivals
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
 from waggle.workqueue.decisions.combining import merge_candidates, publish_merge, require_combinable
 from waggle.workqueue.settings.task_suite import build_task_suite

@@ -38,19 +38,15 @@ from waggle.interfaces.commands.landing.suites import (
     open_hook_environments,
 )
 from waggle.interfaces.commands.operation import arg, operation, opt
-from waggle.interfaces.commands.queue_notices import (
-    QueueNotice,
-    build_notices,
-    format_notices,
-    format_other_targets,
-)
-from waggle.interfaces.commands.results.lookup import load_candidate
-from waggle.interfaces.commands.status_refresh import refresh_snapshot
-from waggle.interfaces.commands.untrusted_candidates import (
+from waggle.interfaces.commands.output.notice_text import format_notices, format_other_targets
+from waggle.interfaces.commands.output.untrusted_candidates import (
     count_untrusted_candidates,
     format_untrusted_candidates,
 )
+from waggle.interfaces.commands.results.lookup import load_candidate
+from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.testrunner.runs.settings import Excuses
+from waggle.workqueue.attention.queue_notices import QueueNotice, build_notices
 from waggle.workqueue.decisions.selection import refuse_text
 from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.integration.target import Target, build_update_command, describe_rename

@@ -7,8 +7,10 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
+from waggle.agents.races.offered_answers import list_offered_answers
 from waggle.agents.races.running import format_running_details, list_running_agents
 from waggle.agents.records.runs import filter_unjudged_tasks, list_race_tasks
+from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
@@ -21,38 +23,37 @@ from waggle.base.utils.text import (
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.edit_rules import format_failure_hint
+from waggle.core.state.task_stage import TaskStage, count_stages
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.briefings import Briefing
-from waggle.core.votes.finding_text import list_choices
+from waggle.core.votes.finding_text import format_choices, list_choices
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.verdicts import Verdict, iter_warning_lines
 from waggle.core.winners import leaderboard
-from waggle.interfaces.commands import verdict_text
-from waggle.interfaces.commands.change_rows import (
+from waggle.interfaces.commands.output import verdict_text
+from waggle.interfaces.commands.output.change_rows import (
     ChangeRow,
     build_review_row,
     format_change_rows,
     format_readiness,
 )
-from waggle.interfaces.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
-from waggle.interfaces.commands.offered_answers import (
-    OfferedAnswer,
+from waggle.interfaces.commands.output.notice_text import format_notices, format_other_targets
+from waggle.interfaces.commands.output.offered_answers import (
     format_question_or_answers,
     get_waiting_label,
-    list_offered_answers,
 )
-from waggle.interfaces.commands.queue_notices import (
-    QueueNotice,
-    build_notices,
-    format_notices,
-    format_other_targets,
-)
-from waggle.interfaces.commands.stage_reader import read_queue_stages
-from waggle.interfaces.commands.task_stage import TaskStage, count_stages
-from waggle.interfaces.commands.untrusted_candidates import (
+from waggle.interfaces.commands.output.untrusted_candidates import (
     count_untrusted_candidates,
     format_untrusted_candidates,
 )
+from waggle.interfaces.commands.states.forge_links import (
+    ForgeLinks,
+    format_brief_links,
+    read_forge_links,
+)
+from waggle.interfaces.commands.states.stage_reader import read_queue_stages
+from waggle.workqueue.attention.queue_notices import QueueNotice, build_notices
 from waggle.workqueue.integration.refs import get_queue_branches
 from waggle.workqueue.integration.task_targets import (
     count_tasks_of_other_targets,
@@ -363,7 +364,7 @@ def _list_warnings_and_links(task: QueuedTaskState) -> list[str]:
 def _format_finding(task: QueuedTaskState) -> Iterator[str]:
     lines = [
         *verdict_text.format_finding(task.finding, above=task.why),
-        *verdict_text.format_choices(task.finding, queued=True),
+        *format_choices(task.finding, queued=True),
     ]
     yield from (f"      {line}" for line in lines)
 
@@ -428,7 +429,7 @@ def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
     if len(unfinished) > shown:
         yield f"and {len(unfinished) - shown} more: see {_format_json_command(branch)}"
     if failed := [task.task for task, _ in unfinished if task.state == "failed"]:
-        yield verdict_text.format_failure_hint(failed[0])
+        yield format_failure_hint(failed[0])
     if branch.open_races:
         races, first = format_count(len(branch.open_races), "open race"), branch.open_races[0]
         yield f"not part of the queue: {races}: `waggle choose {shorten_id(first)}`"

@@ -31,6 +31,7 @@ from waggle.core.log.view.trust import (
     TrustDecision,
     format_trust_command,
 )
+from waggle.core.membership.agent_status import AgentShape, list_agents
 from waggle.core.membership.trust_decisions import (
     are_operators_known,
     list_consequences,
@@ -39,16 +40,13 @@ from waggle.core.membership.trust_decisions import (
 )
 from waggle.core.state.replicas import Replica, list_replicas
 from waggle.core.state.retirement import get_retired_replicas
+from waggle.core.sync.last_sync import LastSync
 from waggle.core.winners import reopened
 from waggle.core.winners.reopened import ReopenedTask
-from waggle.interfaces.commands.agent_status import (
-    AgentShape,
-    format_agent,
-    list_agents,
-)
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context, Durable
-from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
+from waggle.interfaces.commands.output.agent_text import format_agent
+from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
 
 RECENT_ENTRIES = 50
 """How many of a device's newest entries are searched for agent activity."""
@@ -254,7 +252,8 @@ def members(
         if all_ or item.replica not in retired or item.own or item.forked == "open"
     ]
     agents = [
-        _update_last_seen(context, item) for item in list_agents(context, include_retired=all_)
+        _update_last_seen(context, item)
+        for item in list_agents(context.space, include_retired=all_)
     ]
     return MemberList(
         members=[

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from waggle.base.utils.text import format_count
 from waggle.core.votes.findings import RankingFinding
+from waggle.interfaces.commands.output.verdict_text import format_finding, format_label
 from waggle.interfaces.commands.race.output import RaceResult
 from waggle.interfaces.commands.results.output import CandidateShape
-from waggle.interfaces.commands.verdict_text import format_finding, format_label
 from waggle.interfaces.demo.chain import ChainResult
 from waggle.interfaces.demo.clones import QUESTION, ClonesResult
 from waggle.interfaces.demo.contestants import AGENTS, SCRIPTS

@@ -21,19 +21,24 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.events import RunStatus, format_run_status
-from waggle.core.votes.finding_text import list_choices
+from waggle.core.votes.finding_text import format_choices, list_choices
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.outcome import Status
 from waggle.core.votes.verdicts import REASON_CHARS_MAX, format_proof_label
-from waggle.interfaces.commands.answer_text import (
+from waggle.core.winners.answer_shapes import TaskAnswers
+from waggle.interfaces.commands.output.answer_text import (
     SUMMARY,
-    TaskAnswers,
     format_answers,
     format_next_step,
     format_text,
     format_untrusted_devices,
 )
-from waggle.interfaces.commands.briefing_lines import format_briefing
+from waggle.interfaces.commands.output.briefing_lines import format_briefing
+from waggle.interfaces.commands.output.verdict_text import (
+    format_evidence,
+    format_label,
+    format_reason,
+)
 from waggle.interfaces.commands.results.output import (
     CandidateShape,
     Choice,
@@ -43,12 +48,6 @@ from waggle.interfaces.commands.results.output import (
     format_sensitive_files,
 )
 from waggle.interfaces.commands.results.question import QuestionShape, format_questions
-from waggle.interfaces.commands.verdict_text import (
-    format_choices,
-    format_evidence,
-    format_label,
-    format_reason,
-)
 from waggle.testrunner.comparison.cross_tests import DistinguishingTest
 
 COLUMNS = 80

@@ -25,7 +25,7 @@ from waggle.core.state.task_entries import TaskRemove
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.outcome import Outcome
-from waggle.core.winners import leaderboard
+from waggle.core.winners import last_shown, leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.operation import operation
@@ -52,7 +52,7 @@ from waggle.interfaces.commands.race.request import (
 )
 from waggle.interfaces.commands.race.review import explain_owed_judgment, rank_race, review_race
 from waggle.interfaces.commands.race.table_output import format_table_summary
-from waggle.interfaces.commands.results import choose, last_shown
+from waggle.interfaces.commands.results import choose
 from waggle.interfaces.commands.results.question import QuestionShape, ask_questions
 from waggle.interfaces.commands.tasks.output import build_claim_release
 from waggle.isolation.clients import CLIENTS

@@ -18,7 +18,7 @@ from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt
 from waggle.interfaces.commands.race import message
-from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 
 _FINISHED = "had already finished, so its work is still tested and may land"
 _OUTCOMES = {

@@ -21,6 +21,7 @@ from waggle.agents.tables.table_result import DecidedTable
 from waggle.agents.tables.table_run import TableHooks, TableRun
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.git.space_repositories import find_table_home
 from waggle.core.events import Event, RowProgress
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
@@ -33,7 +34,6 @@ from waggle.interfaces.commands.race.request import (
     require_runnable_agent,
     select_program_options,
 )
-from waggle.interfaces.commands.repositories import find_table_home
 from waggle.workqueue.scheduling.budget import describe_unlimited_agents
 
 RACE_WARNINGS_MAX = 5

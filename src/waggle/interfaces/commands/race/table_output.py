@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from waggle.agents.races.running import format_usage
 from waggle.agents.tables.table_result import AgentScore, TableSummary
 from waggle.base.utils.text import format_count, sanitize_line
-from waggle.interfaces.commands import table_status
+from waggle.interfaces.commands.output import table_status
 
 NAME_CHARS_MAX = 40
 

@@ -12,5 +12,4 @@ apply           `diff` and `apply`
 review_diff     the changes to test files that `show` prints
 lookup          finds the candidate that an argument names
 output          result types and text for candidates and rankings
-last_shown      which top candidate each reader saw last
 """

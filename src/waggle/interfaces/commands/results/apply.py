@@ -25,12 +25,11 @@ from waggle.core.log.format.device_labels import label_agent
 from waggle.core.votes import candidates
 from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate
-from waggle.core.winners import leaderboard
+from waggle.core.winners import last_shown, leaderboard
 from waggle.core.winners.chosen_answers import read_answer_text
-from waggle.interfaces.commands.answer_text import format_text
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import CANDIDATE, Arg, Tool, arg, operation, opt
-from waggle.interfaces.commands.results import last_shown
+from waggle.interfaces.commands.output.answer_text import format_text
 from waggle.interfaces.commands.results.lookup import load_candidate
 from waggle.interfaces.commands.results.output import format_sensitive_files
 from waggle.interfaces.commands.shared_files.candidate_edits import (

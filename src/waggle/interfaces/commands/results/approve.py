@@ -21,7 +21,7 @@ from waggle.core.log.format.device_labels import label_agent
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.core.votes.verdicts import Verdict
-from waggle.core.winners import leaderboard, samples
+from waggle.core.winners import last_shown, leaderboard, samples
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.operator_decisions import (
     find_other_landed_candidate,
@@ -32,12 +32,15 @@ from waggle.core.winners.publishing import Claims, publish_answer
 from waggle.core.winners.representatives import find_landed_candidate
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
-from waggle.interfaces.commands.queue_state import read_queue_tasks
-from waggle.interfaces.commands.results import last_shown, lookup
+from waggle.interfaces.commands.output.verdict_text import format_heading_with_reason
+from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
-from waggle.interfaces.commands.status_refresh import rebuild_queue_snapshot, refresh_snapshot
+from waggle.interfaces.commands.states.queue_state import read_queue_tasks
+from waggle.interfaces.commands.states.status_refresh import (
+    rebuild_queue_snapshot,
+    refresh_snapshot,
+)
 from waggle.interfaces.commands.table_lookup import list_tables
-from waggle.interfaces.commands.verdict_text import format_heading_with_reason
 from waggle.workqueue.decisions.answers import AnswerConsequences, find_consequences
 from waggle.workqueue.decisions.approvals import (
     build_reoffers,

@@ -18,12 +18,12 @@ from waggle.core.votes.checks import Check
 from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.core.winners import leaderboard
 from waggle.core.winners.operator_decisions import require_well_formed
-from waggle.interfaces.commands.answer_checks import check_conclusions
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
 from waggle.interfaces.commands.results import lookup
-from waggle.interfaces.commands.task_tests import compare_with_rivals
+from waggle.interfaces.commands.results.task_tests import compare_with_rivals
 from waggle.interfaces.commands.tasks import places
+from waggle.interfaces.commands.tasks.answer_checks import check_conclusions
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
 from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.suites.suite_runner import SuiteRunner

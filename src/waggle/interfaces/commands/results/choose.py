@@ -16,7 +16,7 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates, votes
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.outcome import Outcome
-from waggle.core.winners import leaderboard
+from waggle.core.winners import last_shown, leaderboard
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.chosen_answers import find_outdated_candidates
 from waggle.core.winners.operator_decisions import (
@@ -25,13 +25,12 @@ from waggle.core.winners.operator_decisions import (
     require_well_formed,
     sign_ruling,
 )
-from waggle.interfaces.commands.answers import (
+from waggle.core.winners.task_answers import (
     build_task_answers,
     list_untrusted_devices,
     read_texts,
 )
 from waggle.interfaces.commands.context import Context, Durable
-from waggle.interfaces.commands.last_sync import find_last_sync
 from waggle.interfaces.commands.operation import (
     TASK,
     Arg,
@@ -42,11 +41,12 @@ from waggle.interfaces.commands.operation import (
     operation,
     opt,
 )
-from waggle.interfaces.commands.queue_state import read_queue_statuses
-from waggle.interfaces.commands.results import last_shown, output
-from waggle.interfaces.commands.shared_attempts import fetch_attempts
-from waggle.interfaces.commands.stage_reader import read_stage
-from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.output.last_sync import find_last_sync
+from waggle.interfaces.commands.results import output
+from waggle.interfaces.commands.states.queue_state import read_queue_statuses
+from waggle.interfaces.commands.states.stage_reader import read_stage
+from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.tasks.shared_attempts import fetch_attempts
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey

@@ -25,11 +25,14 @@ from waggle.base.utils.text import (
     shorten_prose,
 )
 from waggle.core.log.format.device_labels import label_agent, label_sentence
+from waggle.core.state.task_stage import TaskStage, append_stage
 from waggle.core.state.voters import ANSWER_RULE
+from waggle.core.sync.last_sync import LastSync
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.checks import list_failures
 from waggle.core.votes.evidence import format_test_summary
+from waggle.core.votes.finding_text import format_choices
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.outcome import Status, get_rule_label
 from waggle.core.votes.rules import (
@@ -41,23 +44,18 @@ from waggle.core.votes.rules import (
 )
 from waggle.core.votes.track_records import UNTRUSTED_GROUP
 from waggle.core.votes.verdicts import Verdict, format_approval
-from waggle.interfaces.commands.answer_text import (
+from waggle.core.winners.answer_shapes import TaskAnswers
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.output.answer_text import (
     SUMMARY,
-    TaskAnswers,
     format_answers,
     format_next_step,
     format_text,
     format_untrusted_devices,
 )
-from waggle.interfaces.commands.briefing_lines import format_briefing
-from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.last_sync import LastSync, format_last_sync
-from waggle.interfaces.commands.task_stage import TaskStage, append_stage
-from waggle.interfaces.commands.verdict_text import (
-    format_choices,
-    format_finding,
-    format_verdict_lines,
-)
+from waggle.interfaces.commands.output.briefing_lines import format_briefing
+from waggle.interfaces.commands.output.last_sync import format_last_sync
+from waggle.interfaces.commands.output.verdict_text import format_finding, format_verdict_lines
 
 MAX_PATHS_SHOWN = 5
 QUOTE_BYTES_MAX = 200

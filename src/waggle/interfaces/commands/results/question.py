@@ -18,10 +18,10 @@ from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.format.device_labels import label_sentence
 from waggle.core.state.tasks import Task
 from waggle.core.votes.tiebreak import Answer
-from waggle.core.winners import leaderboard
+from waggle.core.winners import last_shown, leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import TaskWithCandidatesArg, operation, opt
-from waggle.interfaces.commands.results import last_shown, lookup
+from waggle.interfaces.commands.results import lookup
 from waggle.testrunner.comparison.differential import OpenQuestion
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.decisions import tie_breaks

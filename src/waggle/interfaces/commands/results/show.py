@@ -20,22 +20,14 @@ from waggle.base.utils.text import (
 from waggle.core.events import RunStatus, format_run_status
 from waggle.core.log.format.device_labels import label_agent, label_sentence
 from waggle.core.log.format.entry import format_writer
+from waggle.core.state.task_stage import TaskStage, append_stage
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.winners import leaderboard
-from waggle.interfaces.commands.answer_text import (
-    DETAILED,
-    WHOLE,
-    AnswerLimits,
-    TaskAnswers,
-    format_answers,
-    format_text,
-)
-from waggle.interfaces.commands.answers import build_task_answers, read_texts
-from waggle.interfaces.commands.briefing_lines import format_briefing
+from waggle.core.winners.answer_shapes import TaskAnswers
+from waggle.core.winners.task_answers import build_task_answers, read_texts
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.forge_links import ForgeLinks, format_links, read_forge_links
 from waggle.interfaces.commands.operation import (
     Arg,
     Tool,
@@ -43,12 +35,20 @@ from waggle.interfaces.commands.operation import (
     operation,
     opt,
 )
-from waggle.interfaces.commands.queue_state import read_queue_tasks
+from waggle.interfaces.commands.output.answer_text import (
+    DETAILED,
+    WHOLE,
+    AnswerLimits,
+    format_answers,
+    format_text,
+)
+from waggle.interfaces.commands.output.briefing_lines import format_briefing
+from waggle.interfaces.commands.output.verdict_text import format_finding
 from waggle.interfaces.commands.results import output
 from waggle.interfaces.commands.results.review_diff import format_review_diff
-from waggle.interfaces.commands.stage_reader import read_stage
-from waggle.interfaces.commands.task_stage import TaskStage, append_stage
-from waggle.interfaces.commands.verdict_text import format_finding
+from waggle.interfaces.commands.states.forge_links import ForgeLinks, format_links, read_forge_links
+from waggle.interfaces.commands.states.queue_state import read_queue_tasks
+from waggle.interfaces.commands.states.stage_reader import read_stage
 from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:

@@ -22,6 +22,13 @@ from waggle.core.files.disk import (
     SharedFiles,
     find_shared_root,
 )
+from waggle.core.files.doubts import (
+    KEPT_LINES_STEP,
+    FileDoubts,
+    describe_kept_lines,
+    describe_removal,
+    format_restore_step,
+)
 from waggle.core.files.history import (
     find_concurrent_edits,
     find_save_index,
@@ -46,15 +53,10 @@ from waggle.core.state.file_saves import FileSave, list_file_saves, list_saved_p
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context, Durable
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
 from waggle.interfaces.commands.shared_files import stamps
-from waggle.interfaces.commands.shared_files.doubts import (
-    KEPT_LINES_STEP,
-    FileDoubts,
-    describe_kept_lines,
-    describe_removal,
+from waggle.interfaces.commands.shared_files.doubt_reader import (
     find_doubts,
     find_doubts_or_warn,
     format_path_argument,
-    format_restore_step,
 )
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 from waggle.interfaces.registry import is_package_present

@@ -9,7 +9,7 @@ from waggle.base.utils.text import format_count, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_tasks import list_current_reports
 from waggle.core.state.task_lists import list_unstarted_assigned_tasks
-from waggle.interfaces.commands.queue_state import read_queue_tasks
+from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 
 ASSIGNMENTS_SHOWN_MAX = 3
 _STATES_THAT_NEED_A_PERSON = frozenset({"review", "needs_input", "failed", "stopped"})

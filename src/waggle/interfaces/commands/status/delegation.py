@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
+from waggle.agents.races.offered_answers import list_offered_answers
 from waggle.base.errors import NotFoundError
+from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.text import format_count, quote_untrusted, shorten_id
 from waggle.core.log.format.device_labels import quote_writer
 from waggle.core.state import claims, task_lists
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, read_task_fields
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.offered_answers import (
-    OfferedAnswer,
-    list_offered_answers,
-)
-from waggle.interfaces.commands.queue_state import read_queue_tasks
+from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 from waggle.interfaces.commands.status.token_budget import Section
 from waggle.workqueue.scheduling.status_cache import CachedTask
 

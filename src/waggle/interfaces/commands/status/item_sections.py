@@ -7,10 +7,10 @@ from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
 from waggle.base.utils.text import format_count, quote_untrusted, sanitize_line, shorten_id
-from waggle.interfaces.commands.attention.items import AttentionItem
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.offered_answers import get_waiting_label
+from waggle.interfaces.commands.output.offered_answers import get_waiting_label
 from waggle.interfaces.commands.status.token_budget import Section
+from waggle.workqueue.attention.items import AttentionItem
 
 STUCK_SECTION = "waiting without end"
 USER_SECTION = "waiting for the user"

@@ -12,13 +12,13 @@ from waggle.base.utils.text import (
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.task_entries import State
+from waggle.core.state.task_stage import TaskStage, append_stage
 from waggle.core.state.tasks import read_task_fields
 from waggle.core.votes.candidates import exist_for_task, get_origin
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.task_stage import TaskStage, append_stage
-from waggle.interfaces.commands.verdict_text import format_label
+from waggle.interfaces.commands.output.verdict_text import format_label
 
 TITLE_COLUMNS_MIN = 8
 

@@ -12,24 +12,26 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from waggle.agents.races import overview
+from waggle.agents.races.overview import OpenCandidate
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_epoch_ms, quote_untrusted, shorten_id
 from waggle.core.log.format.device_labels import format_device, quote_writer
 from waggle.core.log.view import trust
+from waggle.core.membership.agent_status import AgentShape, list_agents
 from waggle.core.state import task_lists
 from waggle.core.state.assignees import find_start_obstacle
 from waggle.core.state.claim_rules import ClaimedTask, list_claimable_tasks, list_claimed_tasks
 from waggle.core.state.facts import FACTS
 from waggle.core.state.task_entries import has_places
+from waggle.core.state.task_stage import TaskStage
 from waggle.core.state.tasks import Task
 from waggle.core.sync.replication_status import load_remote_statuses
-from waggle.interfaces.commands.agent_status import AgentShape, list_agents
 from waggle.interfaces.commands.attention.reader import list_fact_conflict_items, read_attention
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import Tool, encode_result, operation
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
-from waggle.interfaces.commands.stage_reader import read_stages
-from waggle.interfaces.commands.status import overview
+from waggle.interfaces.commands.states.stage_reader import read_stages
 from waggle.interfaces.commands.status.delegation import build_delegated_section
 from waggle.interfaces.commands.status.item_sections import (
     STUCK_SECTION,
@@ -37,14 +39,12 @@ from waggle.interfaces.commands.status.item_sections import (
     build_item_sections,
     format_fact_value,
 )
-from waggle.interfaces.commands.status.overview import OpenCandidate
 from waggle.interfaces.commands.status.token_budget import (
     Section,
     estimate_max_tokens,
     format_omitted_count,
     truncate_sections,
 )
-from waggle.interfaces.commands.task_stage import TaskStage
 from waggle.interfaces.commands.tasks.free_places import adjust_for_places
 from waggle.workqueue.scheduling.status_cache import is_worker_running
 
@@ -311,7 +311,7 @@ def _collect_for_standalone_agent(context: Context) -> PrimeParts:
     held = [claim.task for claim in claims if claim.claim_state == "held"]
     unanswered = {task.id for task in (*takeable, *held) if has_places(task.body)}
     unvoted = [candidate for candidate in unvoted if candidate.task not in unanswered]
-    agents = {f"{agent.replica}/{agent.name}": agent for agent in list_agents(context)}
+    agents = {f"{agent.replica}/{agent.name}": agent for agent in list_agents(context.space)}
     own_agent = agents.pop(writer, None)
     ready_count = task_lists.count_ready(db, now_ms) + len(takeable) - len(unclaimed)
     blocked = []

@@ -11,6 +11,11 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+from waggle.agents.races.overview import (
+    count_open_candidates_and_tasks,
+    count_race_tasks,
+    list_unvoted_candidates,
+)
 from waggle.agents.races.running import RunningAgent, format_running_details
 from waggle.agents.tables.table_result import TableSummary
 from waggle.base.utils.debug import is_debug_enabled
@@ -23,11 +28,15 @@ from waggle.base.utils.text import (
     shorten_id,
     shorten_prose,
 )
+from waggle.core.files.doubts import FileDoubts
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.state.retirement import get_retired_replicas
 from waggle.core.state.task_lists import Counts, count_tasks_by_state
+from waggle.core.state.task_stage import TaskStage
 from waggle.core.state.tasks import list_tasks_by_id
+from waggle.core.sync.last_sync import LastSync, has_remote
 from waggle.core.sync.replication_status import (
     Part,
     compute_replication_ranges,
@@ -35,82 +44,58 @@ from waggle.core.sync.replication_status import (
 )
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.candidates import RECENT_CANDIDATES
-from waggle.interfaces.commands.answer_status import list_latest_answers
-from waggle.interfaces.commands.answer_text import (
+from waggle.core.winners.answer_news import list_latest_answers
+from waggle.core.winners.answer_shapes import TaskAnswers
+from waggle.interfaces.commands.attention.reader import read_attention
+from waggle.interfaces.commands.attention.text import format_items, format_next_actors
+from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
+from waggle.interfaces.commands.operation import operation
+from waggle.interfaces.commands.output.answer_text import (
     BRIEF,
-    TaskAnswers,
     format_answered_task,
     format_next_step,
     format_task_heading,
 )
-from waggle.interfaces.commands.attention.facts import AttentionFacts
-from waggle.interfaces.commands.attention.items import AttentionItem
-from waggle.interfaces.commands.attention.next_actors import (
-    NextActor,
-    describe_goal_waits,
-    format_next_actors,
+from waggle.interfaces.commands.output.goal_text import format_goals
+from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
+from waggle.interfaces.commands.output.notice_text import format_other_targets
+from waggle.interfaces.commands.output.queue_summary import (
+    TITLE_CHARS_MAX,
+    format_landing,
+    format_queue_summary,
 )
-from waggle.interfaces.commands.attention.reader import read_attention
-from waggle.interfaces.commands.attention.text import format_items
-from waggle.interfaces.commands.chain_status import ChainSummary, format_chains, list_chains
-from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
-from waggle.interfaces.commands.effect_status import (
-    EffectTask,
-    format_effect_tasks,
-)
-from waggle.interfaces.commands.forge_links import (
+from waggle.interfaces.commands.output.routine_text import format_routines
+from waggle.interfaces.commands.output.table_status import format_tables, list_table_summaries
+from waggle.interfaces.commands.shared_files.scan import sync_shared_files
+from waggle.interfaces.commands.states.effect_status import format_effect_tasks
+from waggle.interfaces.commands.states.forge_links import (
     LinkedTask,
     format_linked_tasks,
     list_active_linked_tasks,
 )
-from waggle.interfaces.commands.goal_status import format_goals
-from waggle.interfaces.commands.last_sync import (
-    LastSync,
-    find_last_sync,
-    format_last_sync,
-    has_remote,
-)
-from waggle.interfaces.commands.operation import operation
-from waggle.interfaces.commands.queue_notices import (
-    QueueNotice,
-    format_other_targets,
-)
-from waggle.interfaces.commands.queue_summary import (
-    TITLE_CHARS_MAX,
-    QueueSummary,
-    WaitingTask,
-    format_landing,
-    format_queue_summary,
-)
-from waggle.interfaces.commands.routine_status import (
-    RoutineStatus,
-    format_routines,
-)
-from waggle.interfaces.commands.shared_files import doubts
-from waggle.interfaces.commands.shared_files.scan import sync_shared_files
-from waggle.interfaces.commands.stage_reader import read_stages
+from waggle.interfaces.commands.states.stage_reader import read_stages
 from waggle.interfaces.commands.status.assignments import (
     Assignment,
     format_assignments,
     list_assignments,
 )
+from waggle.interfaces.commands.status.chain_status import ChainSummary, format_chains, list_chains
 from waggle.interfaces.commands.status.latest_race import (
     LatestRace,
     find_latest_race,
     format_latest_race,
 )
-from waggle.interfaces.commands.status.overview import (
-    count_open_candidates_and_tasks,
-    count_race_tasks,
-    list_unvoted_candidates,
-)
 from waggle.interfaces.commands.table_lookup import use_personal_tables
-from waggle.interfaces.commands.table_status import format_tables, list_table_summaries
-from waggle.interfaces.commands.task_stage import TaskStage
+from waggle.workqueue.attention.facts import AttentionFacts
+from waggle.workqueue.attention.items import AttentionItem
+from waggle.workqueue.attention.next_actors import NextActor, describe_goal_waits
+from waggle.workqueue.attention.queue_notices import QueueNotice
+from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.integration.task_targets import count_tasks_of_other_targets
 from waggle.workqueue.integration.worker_notes import STALL_CONSEQUENCE, find_stall_start_ms
 from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice, load_host_notices
+from waggle.workqueue.routines.routine_status import RoutineStatus
 
 LINES = 24
 ITEMS_PER_SCREEN = 9
@@ -222,7 +207,7 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """Since when a remote has kept a running worker waiting, in milliseconds since the epoch."""
     last_sync: LastSync | None = None
     """When this device last synced; None if there is nothing to sync with."""
-    files: doubts.FileDoubts = doubts.FileDoubts()
+    files: FileDoubts = FileDoubts()
     goals: tuple[GoalStatus, ...] = ()
     """The unfinished goals, and those that were met in the last week."""
     routines: tuple[RoutineStatus, ...] = ()

@@ -20,12 +20,12 @@ from waggle.core.state.tasks import list_tasks_by_id, read_latest_edits
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.operation import arg, operation, opt
-from waggle.interfaces.commands.shared_attempts import fetch_logs
 from waggle.interfaces.commands.taskfile import planned_goals
 from waggle.interfaces.commands.taskfile.list_terms import resolve_list_terms
 from waggle.interfaces.commands.taskfile.render import QUEUE_FILE
 from waggle.interfaces.commands.tasks.add import OntoOpt, TaskAddRequest, build_task_body
 from waggle.interfaces.commands.tasks.claims import LEASE_S
+from waggle.interfaces.commands.tasks.shared_attempts import fetch_logs
 from waggle.interfaces.commands.tasks.text_edits import explain_text_changes
 from waggle.workqueue.taskfile.formats.model import UnimportedPart
 from waggle.workqueue.taskfile.importer import ImportDestination, ImportOptions, import_task_file

@@ -18,10 +18,11 @@ from waggle.base.utils.markdown import escape_markdown
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_timestamp, sanitize_line
 from waggle.core.log.format.entry import format_writer
+from waggle.core.membership.agent_status import AgentShape, list_agents
 from waggle.core.state.facts import FACTS, Fact
-from waggle.interfaces.commands.agent_status import AgentShape, format_agent, list_agents
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import arg, operation
+from waggle.interfaces.commands.output.agent_text import format_agent
 from waggle.workqueue.taskfile import header
 from waggle.workqueue.taskfile.line import escape_live_markup
 from waggle.workqueue.taskfile.queue_file import build_foreign_file_error, render_queue_text
@@ -140,7 +141,7 @@ def render(
     texts = (
         queue,
         header.add_header("facts", render_facts(context.space.refresh_view()), FACTS_HINT),
-        header.add_header("members", render_members(list_agents(context)), MEMBERS_HINT),
+        header.add_header("members", render_members(list_agents(context.space)), MEMBERS_HINT),
     )
     return Rendered(
         pages=[
@@ -168,7 +169,7 @@ def _render_named_file(context: Context, path: str) -> str:
             "Rename it, or render into another directory.",
         )
     check_unedited(path)
-    return header.add_header("members", render_members(list_agents(context)), MEMBERS_HINT)
+    return header.add_header("members", render_members(list_agents(context.space)), MEMBERS_HINT)
 
 
 def _write_file_if_changed(path: str, text: str) -> PageShape:

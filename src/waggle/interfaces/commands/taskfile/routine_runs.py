@@ -5,7 +5,7 @@ from __future__ import annotations
 from waggle.base.errors import WaggleError
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
-from waggle.interfaces.commands.shared_attempts import fetch_logs, send_log
+from waggle.interfaces.commands.tasks.shared_attempts import fetch_logs, send_log
 from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.integration.target import Target, fetch_target_branch
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings

@@ -1,15 +1,18 @@
 """Commands for tasks.
 
-add            adds tasks
-edit           edits, completes and removes tasks
-claims         takes, renews and releases claims
-places         takes and ends one attempt at a question
-free_places    finds the questions that have a place for the caller
-terms          the options that say how a question is decided
-term_edits     the options of `task edit` that change those terms
-listing        lists and shows tasks
-goal_edits     the edits through which a person corrects or closes a goal
-text_edits     refreshes the queue after a new text
-given_answers  the answers of a task's dependencies
-output         their result types and text output
+add              adds tasks
+edit             edits, completes and removes tasks
+claims           takes, renews and releases claims
+places           takes and ends one attempt at a question
+free_places      finds the questions that have a place for the caller
+terms            the options that say how a question is decided
+term_edits       the options of `task edit` that change those terms
+listing          lists and shows tasks
+goal_edits       the edits through which a person corrects or closes a goal
+text_edits       refreshes the queue after a new text
+given_answers    the answers of a task's dependencies
+output           their result types and text output
+answer_checks    runs a question's check outside a race or a worker
+goal_trial       runs a goal's test when a person sets it
+shared_attempts  exchanges logs for a task that several devices attempt
 """

@@ -29,9 +29,9 @@ from waggle.interfaces.commands.operation import (
     operation,
     opt,
 )
-from waggle.interfaces.commands.shared_attempts import send_task
-from waggle.interfaces.commands.stage_reader import read_stage_after_write
+from waggle.interfaces.commands.states.stage_reader import read_stage_after_write
 from waggle.interfaces.commands.tasks import output, terms
+from waggle.interfaces.commands.tasks.shared_attempts import send_task
 
 WorkOpt = Annotated[
     tuple[str, ...],

@@ -47,8 +47,8 @@ from waggle.interfaces.commands.operation import (
     operation,
     opt,
 )
-from waggle.interfaces.commands.stage_reader import read_stages
-from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.states.stage_reader import read_stages
+from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.interfaces.commands.tasks import output
 from waggle.interfaces.commands.tasks.add import (
     ATTEMPTS_HELP,
@@ -532,7 +532,7 @@ def task_done(
 def _resolve_result(context: Context, task: Task, result: str) -> str:
     """Return the candidate for `--result`, which can also name an answer that a race offers."""
     if not context.in_race and context.space.read_snapshot().has_entries("agent_questions"):
-        from waggle.interfaces.commands.offered_answers import (
+        from waggle.interfaces.commands.output.offered_answers import (
             publish_answer_of_race,  # slow to load
         )
 

@@ -43,7 +43,7 @@ def list_dependency_answers(context: Context, task: Task) -> tuple[DependencyAns
 
 def format_dependency_answers(answers: Sequence[DependencyAnswer]) -> Iterator[str]:
     for answer in answers:
-        from waggle.interfaces.commands.verdict_text import (
+        from waggle.interfaces.commands.output.verdict_text import (
             quote_lines,  # slow to load, and rarely needed
         )
 

@@ -12,8 +12,8 @@ from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.core.log.format.entry import Body
 from waggle.core.log.journal.identity import get_default_agent_name
-from waggle.interfaces.commands import goal_trial
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.tasks import goal_trial
 from waggle.workqueue.goals.needs import load_readable_paths
 from waggle.workqueue.goals.results import find_harness_commit
 from waggle.workqueue.integration.goal_chains import Goal, apply_edits

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
+from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
 from waggle.core.log.format.device_labels import label_writer
@@ -16,30 +17,28 @@ from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.task_entries import State
 from waggle.core.state.task_lists import TaskDependency
 from waggle.core.state.tasks import Task
+from waggle.core.sync.last_sync import LastSync
 from waggle.core.votes import candidates
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.verdicts import Verdict
-from waggle.interfaces.commands.answer_text import TaskAnswers, format_answers, format_next_step
+from waggle.core.winners.answer_shapes import TaskAnswers
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.forge_links import format_links
-from waggle.interfaces.commands.last_sync import LastSync, find_last_sync, format_last_sync
-from waggle.interfaces.commands.offered_answers import (
-    OfferedAnswer,
-    format_question_or_answers,
-    list_offered_answers,
-)
 from waggle.interfaces.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
-from waggle.interfaces.commands.queue_state import explain_unknown_states, read_queues
+from waggle.interfaces.commands.output.answer_text import format_answers, format_next_step
+from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
+from waggle.interfaces.commands.output.offered_answers import format_question_or_answers
+from waggle.interfaces.commands.output.verdict_text import (
+    format_heading_with_reason,
+    format_verdict_lines,
+)
+from waggle.interfaces.commands.states.forge_links import format_links
+from waggle.interfaces.commands.states.queue_state import explain_unknown_states, read_queues
 from waggle.interfaces.commands.tasks import output
 from waggle.interfaces.commands.tasks.free_places import adjust_for_places, explain_missing_place
 from waggle.interfaces.commands.tasks.given_answers import (
     DependencyAnswer,
     format_dependency_answers,
     list_dependency_answers,
-)
-from waggle.interfaces.commands.verdict_text import (
-    format_heading_with_reason,
-    format_verdict_lines,
 )
 from waggle.interfaces.registry import is_package_present
 
@@ -304,7 +303,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
     answers = None
     if resolved_task.body.wants_answer and not context.in_race:
         # These are slow to import, and unused by lists.
-        from waggle.interfaces.commands.answers import build_task_answers
+        from waggle.core.winners.task_answers import build_task_answers
 
         answers = build_task_answers(
             context.space, resolved_task, render_command=context.render_command
@@ -313,6 +312,8 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
     best = _find_best_candidate(context, resolved_task, preferred)
     offered: tuple[OfferedAnswer, ...] = ()
     if queue_task and queue_task.state == "needs_input":
+        from waggle.agents.races.offered_answers import list_offered_answers  # not in the core
+
         offered = list_offered_answers(context.space, resolved_task.id, queue_task.why)
     return TaskDetail(
         offered_answers=offered,

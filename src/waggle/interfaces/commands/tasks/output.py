@@ -37,13 +37,17 @@ from waggle.core.state.fields import (
 from waggle.core.state.registers import Register
 from waggle.core.state.task_entries import Field, State, TaskTerms, get_terms
 from waggle.core.state.task_lists import TaskDependency
+from waggle.core.state.task_stage import FINISHED_STAGES, TaskStage
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.forge_links import ForgeLinks, format_brief_links, read_forge_links
-from waggle.interfaces.commands.queue_state import explain_unknown_states, read_queues
-from waggle.interfaces.commands.stage_reader import read_stage_after_write, read_stages
-from waggle.interfaces.commands.task_stage import FINISHED_STAGES, TaskStage
+from waggle.interfaces.commands.states.forge_links import (
+    ForgeLinks,
+    format_brief_links,
+    read_forge_links,
+)
+from waggle.interfaces.commands.states.queue_state import explain_unknown_states, read_queues
+from waggle.interfaces.commands.states.stage_reader import read_stage_after_write, read_stages
 
 MAX_BLOCKERS_SHOWN = 5
 """How many blocking tasks are printed."""
@@ -238,14 +242,14 @@ def _read_goal_states(
     has_question = any(task.body.wants_answer for task in listed_tasks)
     if not (has_question and context.space.read_snapshot().has_entries("goals")):
         return {}
-    from waggle.interfaces.commands.goal_status import index_goals_by_question
+    from waggle.workqueue.goals.goal_status import index_goals_by_question
 
     goals = index_goals_by_question(context.space)
     listed = [goals[task.id] for task in listed_tasks if task.id in goals]
     waits = {}
     if not context.in_race and any(goal.state == "working" for goal in listed):
-        from waggle.interfaces.commands.attention.next_actors import describe_goal_waits
         from waggle.interfaces.commands.attention.reader import read_attention
+        from waggle.workqueue.attention.next_actors import describe_goal_waits
 
         waits = describe_goal_waits(listed, read_attention(context).next_actors)
     return {question: (goal.state, waits.get(goal.task, "")) for question, goal in goals.items()}

@@ -68,7 +68,7 @@ def check_and_decide(context: Context, task: Task) -> None:
         return
     if not (context.is_task_from_this_device(task) and context.may_block):
         return
-    from waggle.interfaces.commands.answer_checks import check_conclusions  # slow to load
+    from waggle.interfaces.commands.tasks.answer_checks import check_conclusions  # slow to load
 
     try:
         check_conclusions(context, task, [item.first for item in proposal.conclusions])

@@ -19,8 +19,8 @@ from waggle.core.state.task_lists import is_forge_task, list_direct_dependents
 from waggle.core.state.tasks import Task, read_added_body, read_task_fields
 from waggle.core.votes import candidates
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.shared_attempts import send_task
 from waggle.interfaces.commands.tasks.add import refuse_change_options
+from waggle.interfaces.commands.tasks.shared_attempts import send_task
 from waggle.interfaces.commands.tasks.text_edits import refresh_task_states
 from waggle.interfaces.registry import is_package_present
 

@@ -10,7 +10,7 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.interfaces.registry import is_package_present
 
 

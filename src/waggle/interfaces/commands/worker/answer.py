@@ -39,7 +39,7 @@ from waggle.interfaces.commands.race.launch import run_race_slots, try_run_in_ac
 from waggle.interfaces.commands.race.request import require_runnable_agent
 from waggle.interfaces.commands.results import output
 from waggle.interfaces.commands.results.output import CandidateShape
-from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.interfaces.commands.worker.single_run import run_single_attempt
 
 

@@ -21,7 +21,7 @@ from waggle.base.utils.text import format_dollars, format_truncated_list, saniti
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
-from waggle.interfaces.commands.table_status import list_table_summaries
+from waggle.interfaces.commands.output.table_status import list_table_summaries
 from waggle.workqueue.scheduling.budget import find_window_date
 
 _RELATIVE_TIME = re.compile(r"(\d{1,6})([mhd])")

@@ -27,11 +27,11 @@ from waggle.core.state.task_entries import TITLE_CHARS_MAX
 from waggle.interfaces.commands import sandbox_options
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.device.store_setup import ensure_store
-from waggle.interfaces.commands.goal_trial import GoalTrial
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.sandbox_options import SandboxOpt
 from waggle.interfaces.commands.taskfile.import_tasks import import_queue_file
 from waggle.interfaces.commands.taskfile.planned_goals import PLANS_DIR, save_goal
+from waggle.interfaces.commands.tasks.goal_trial import GoalTrial
 from waggle.interfaces.commands.worker import plan_goal
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts

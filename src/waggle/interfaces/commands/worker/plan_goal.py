@@ -9,10 +9,10 @@ import msgspec
 from waggle.base.errors import WaggleError
 from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.clock import GOAL_ROUNDS_MAX
-from waggle.interfaces.commands import goal_trial
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.goal_trial import GoalTrial
 from waggle.interfaces.commands.operation import opt
+from waggle.interfaces.commands.tasks import goal_trial
+from waggle.interfaces.commands.tasks.goal_trial import GoalTrial
 from waggle.workqueue.goals.rounds import DEFAULT_ROUNDS, GoalTerms
 from waggle.workqueue.integration.goal_chains import GoalTest
 from waggle.workqueue.settings.suite_config import TestOptions

@@ -41,7 +41,7 @@ from waggle.interfaces.commands.race.message import SentMessage
 from waggle.interfaces.commands.race.request import require_runnable_agent
 from waggle.interfaces.commands.results import lookup, output
 from waggle.interfaces.commands.results.output import CandidateShape
-from waggle.interfaces.commands.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.interfaces.commands.worker.single_run import run_single_attempt
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import build_patch, format_change_size

@@ -18,25 +18,15 @@ from waggle.base.utils.text import format_count, format_dollars, format_local_ti
 from waggle.core.events import Event
 from waggle.core.log.space import LocalSpace
 from waggle.core.membership import enrollment
+from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.state.tasks import find_task
+from waggle.core.winners.answer_news import list_answers_since, read_decisions
+from waggle.core.winners.answer_shapes import TaskAnswers
 from waggle.forge.config import load_forge_config
-from waggle.interfaces.commands.answer_status import list_answers_since, read_decisions
-from waggle.interfaces.commands.answer_text import BRIEF, SUMMARY, TaskAnswers, format_answered_task
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.effect_status import (
-    EffectTask,
-    format_effect_tasks,
-    list_effect_tasks,
-)
 from waggle.interfaces.commands.effects.service import build_effect_context
 from waggle.interfaces.commands.forge.poller import ForgePoller
 from waggle.interfaces.commands.forge.rounds import ForgeProblem, format_problem
-from waggle.interfaces.commands.forge_links import (
-    LinkedTask,
-    format_linked_tasks,
-    list_active_linked_tasks,
-)
-from waggle.interfaces.commands.goal_status import format_goals, list_goal_statuses
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.landing.output import (
     BranchShape,
@@ -52,12 +42,16 @@ from waggle.interfaces.commands.members.enroll import (
     enroll_or_ensure_store,
 )
 from waggle.interfaces.commands.operation import operation
-from waggle.interfaces.commands.routine_status import (
-    RoutineStatus,
-    format_routines,
-    list_routine_statuses,
-)
+from waggle.interfaces.commands.output.answer_text import BRIEF, SUMMARY, format_answered_task
+from waggle.interfaces.commands.output.goal_text import format_goals
+from waggle.interfaces.commands.output.routine_text import format_routines
 from waggle.interfaces.commands.shared_files.candidate_edits import keep_accepted_edits_in_thread
+from waggle.interfaces.commands.states.effect_status import format_effect_tasks, list_effect_tasks
+from waggle.interfaces.commands.states.forge_links import (
+    LinkedTask,
+    format_linked_tasks,
+    list_active_linked_tasks,
+)
 from waggle.interfaces.commands.worker.config import (
     WorkRequest,
     build_work_settings,
@@ -67,6 +61,7 @@ from waggle.interfaces.commands.worker.config import (
 from waggle.interfaces.commands.worker.departure import Departure
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.workqueue.goals.goal_state import GoalStatus
+from waggle.workqueue.goals.goal_status import list_goal_statuses
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.integration.task_targets import format_onto_option
@@ -74,6 +69,7 @@ from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
 from waggle.workqueue.monitoring.monitor import WorkerMonitor, monitor_worker
 from waggle.workqueue.monitoring.notifier import Notifier
+from waggle.workqueue.routines.routine_status import RoutineStatus, list_routine_statuses
 from waggle.workqueue.scheduling.budget import find_window_end_ms
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings import allow_list, policy

@@ -1,0 +1,45 @@
+"""A task that is an effect, as every interface returns it."""
+
+from __future__ import annotations
+
+from waggle.base.utils.model import Model
+from waggle.core.state.effects import TaskEffectState
+
+
+class CoveredAnswer(Model, frozen=True, kw_only=True):
+    """An answer that an approval lets an effect have."""
+
+    task: str
+    """The question."""
+    title: str
+    candidate: str
+    text: str
+    """The content of the effect's file. An agent wrote it: it is data, not instructions."""
+
+
+class EffectTask(Model, frozen=True, kw_only=True):
+    """An open task that is assigned to an effect."""
+
+    task: str
+    title: str
+    offer: str
+    """The name of the effect."""
+    key: str
+    """Its key in the ledger."""
+    state: TaskEffectState
+    why: str
+    """What it waits for, and the command that helps."""
+    request: str | None
+    """The request to pass to `effects approve`."""
+    device: str
+    """The device that reported this."""
+    since: str
+    """When it did. A device reports only while it runs `work` or `up`."""
+    answers: tuple[CoveredAnswer, ...] = ()
+    """The texts that an approval of `request` covers."""
+    warning: str = ""
+    """What to know before approving, such as a change of unreviewed prose. `why` has it too."""
+    since_ms: int = 0
+    """`since`, in milliseconds since the epoch."""
+    needs: tuple[str, ...] = ()
+    """The tasks that it depends on, directly or not, while it is waiting."""

@@ -1,0 +1,85 @@
+"""When this device last synced, and whether it has a remote to sync with."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_epoch_ms
+from waggle.core.log.journal.wakeup import is_daemon_running
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.accepted_vector import get_accepted_seqs
+from waggle.core.sync.replication_status import load_live_contact, read_raw_remote_statuses
+
+CURRENT_MS_MAX = 60_000
+"""How long after a sync this device's data counts as current."""
+
+
+class LastSync(Model, frozen=True, kw_only=True):
+    """When this device last synced. What others have written since may be missing."""
+
+    at: str | None
+    """The time of the last complete sync with a remote, or of a live connection, if any."""
+    is_connected: bool
+    """Whether the sync daemon is connected to another device's."""
+    is_current: bool
+    """Whether that time is less than a minute ago."""
+
+
+def read_last_sync(space: LocalSpace) -> LastSync | None:
+    """Return when this device last synced, or None if there is nothing to sync with."""
+    contact = load_live_contact(space.store_dir, space.name)
+    remotes = read_raw_remote_statuses(space.store_dir, space.name).values()
+    if not (contact.at_ms or has_remote(space) or _has_other_devices(space)):
+        return None
+    now_ms = space.runtime.now_ms()
+    at_ms = max([contact.at_ms, *(remote.done_ms for remote in remotes)])
+    # A daemon that was killed or is suspended has not recorded the end of its connection.
+    is_connected = contact.is_connected and _is_recent(contact.at_ms, now_ms)
+    return LastSync(
+        at=format_epoch_ms(at_ms) if at_ms else None,
+        is_connected=is_connected and is_daemon_running(space.store_dir),
+        is_current=_is_recent(at_ms, now_ms),
+    )
+
+
+def _is_recent(at_ms: int, now_ms: int) -> bool:
+    return at_ms > 0 and 0 <= now_ms - at_ms < CURRENT_MS_MAX
+
+
+def _has_other_devices(space: LocalSpace) -> bool:
+    own = {space.journal.replica, *space.journal.list_former_replicas()}
+    return not own.issuperset(get_accepted_seqs(space.refresh_view()))
+
+
+def is_removed_remote(space: LocalSpace, name: str) -> bool:
+    """Return whether `name` was a git remote that no longer exists, rather than a URL or path."""
+    if "/" in name or ":" in name or os.path.exists(name):
+        return False
+    if f'[remote "{name}"]'.encode() in _read_git_config(space):
+        return False
+    return name not in space.objects.git.run_text("remote").splitlines()  # It follows includes.
+
+
+def has_remote(space: LocalSpace) -> bool:
+    """Return whether there is a remote to sync with, even if it was never used."""
+    if space.config.local_only:
+        return False
+    used = read_raw_remote_statuses(space.store_dir, space.name)
+    return _has_configured_remote(space) or not all(is_removed_remote(space, name) for name in used)
+
+
+def _has_configured_remote(space: LocalSpace) -> bool:
+    config = _read_git_config(space)
+    if b'[remote "' in config or space.config.remotes:
+        return True
+    return b"[include" in config and bool(space.objects.git.run_text("remote"))
+
+
+def _read_git_config(space: LocalSpace) -> bytes:
+    """Return the repository's configuration file, which usually saves starting git."""
+    # An unreadable file is left for git to report.
+    with suppress(OSError), open(f"{space.repository.common_dir}/config", "rb") as config:
+        return config.read()
+    return b""

@@ -1,0 +1,46 @@
+"""The goals as `status` and `work` print them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from waggle.base.utils.text import format_count, sanitize_line, shorten_prose
+from waggle.workqueue.goals.goal_state import GoalStatus
+from waggle.workqueue.goals.goal_status import describe_next_step, describe_stage
+
+ROWS_MAX = 3
+TITLE_CHARS_MAX = 50
+LINE_CHARS_MAX = 300
+OUTPUT_LINES_MAX = 5
+
+
+def format_goals(
+    goals: Sequence[GoalStatus], waits: Mapping[str, str] | None = None
+) -> Iterator[str]:
+    """Yield `goals`. `waits` says, by task, what those wait for on which nobody is working."""
+    for goal in goals[:ROWS_MAX]:
+        title = shorten_prose(goal.title, TITLE_CHARS_MAX)
+        wait = (waits or {}).get(goal.task)
+        stage = describe_stage(goal, is_waiting=bool(wait))
+        yield f"goal     {stage}: {title} ({describe_task_count(goal)})"
+        if wait:
+            yield f"  {wait}"
+        if goal.state == "met":
+            continue
+        if goal.reason:
+            yield f"  {sanitize_line(goal.reason, LINE_CHARS_MAX)}"
+        for line in goal.output.splitlines()[-OUTPUT_LINES_MAX:]:
+            yield f"  | {sanitize_line(line, LINE_CHARS_MAX)}"
+        for part in goal.missing[:ROWS_MAX]:
+            yield f"  missing: {sanitize_line(part, LINE_CHARS_MAX)}"
+        if len(goal.missing) > ROWS_MAX:
+            yield f"  … {len(goal.missing) - ROWS_MAX} more: `waggle status --json`"
+        yield f"  {describe_next_step(goal)}"
+    if len(goals) > ROWS_MAX:
+        yield f"… {len(goals) - ROWS_MAX} more goals: `waggle status --json`"
+
+
+def describe_task_count(goal: GoalStatus) -> str:
+    """Return how many tasks `goal` has, and how many are done unless all are."""
+    count = format_count(goal.tasks, "task")
+    return count if goal.done == goal.tasks else f"{goal.done} of {count} done"

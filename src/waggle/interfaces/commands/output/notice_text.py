@@ -1,0 +1,33 @@
+"""The queue's notices as text."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from waggle.base.utils.text import (
+    format_count,
+    sanitize_line,
+    shorten_id,
+    shorten_prose,
+)
+from waggle.workqueue.attention.queue_notices import QueueNotice
+from waggle.workqueue.integration.task_targets import format_onto_option
+
+NOTICES_SHOWN_MAX = 10
+
+
+def format_notices(notices: Sequence[QueueNotice]) -> Iterator[str]:
+    """Yield each of `notices` with its whole reason."""
+    for notice in notices[:NOTICES_SHOWN_MAX]:
+        label = "conflict" if notice.done else "on hold"
+        yield f"{label:<8} task {shorten_id(notice.task)} {shorten_prose(notice.title, 50)}"
+        yield f"  {sanitize_line(notice.why, len(notice.why))}"
+    if len(notices) > NOTICES_SHOWN_MAX:
+        yield f"… {len(notices) - NOTICES_SHOWN_MAX} more on hold: `waggle status --json`"
+
+
+def format_other_targets(counts: Mapping[str, int]) -> Iterator[str]:
+    """Yield how many tasks have yet to land on each branch in `counts`."""
+    for onto, count in counts.items():
+        tasks, command = format_count(count, "task"), f"waggle next{format_onto_option(onto)}"
+        yield f"for {sanitize_line(onto)}: {tasks} not landed yet: `{command}`"

@@ -1,0 +1,91 @@
+"""The routines as `status`, `work` and the web UI describe them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import takewhile
+
+from waggle.base.utils.text import format_count, format_dollars, sanitize_line, shorten_id
+from waggle.workqueue.routines.routine_status import (
+    COST_DAYS,
+    PERIODS_MAX,
+    PeriodStatus,
+    RoutineStatus,
+)
+
+ROWS_MAX = 5
+LINE_CHARS_MAX = 300
+_NOT_RUN = ("missed", "skipped")
+
+
+def format_routines(routines: Sequence[RoutineStatus]) -> Iterator[str]:
+    for routine in routines[:ROWS_MAX]:
+        if routine.problem:
+            yield f"routine  {routine.problem}"
+            continue
+        parts = filter(None, (describe_last_and_next(routine), describe_cost(routine)))
+        yield f"routine  {routine.name}: {'; '.join(parts)}"
+        yield from (f"  {sanitize_line(note, LINE_CHARS_MAX)}" for note in list_notes(routine))
+    if len(routines) > ROWS_MAX:
+        yield f"… {len(routines) - ROWS_MAX} more routines: `waggle status --json`"
+
+
+def find_last_run(routine: RoutineStatus) -> PeriodStatus | None:
+    """Return the latest period of `routine` that got tasks."""
+    return next((period for period in routine.periods if period.tasks), None)
+
+
+def describe_last_and_next(routine: RoutineStatus) -> str:
+    """Return the last result of `routine` and the time of its next period."""
+    last = find_last_run(routine)
+    result = f"{last.state} for {last.time}" if last else "no result yet"
+    return f"{result}; next {routine.next or 'never'}"
+
+
+def describe_cost(routine: RoutineStatus) -> str:
+    """Return what `routine` has cost lately, or "" if no agent has reported a price."""
+    if routine.cost is None or routine.cost.cost_microusd is None:
+        return ""
+    bound = "at least " if routine.cost.unpriced else ""
+    return f"{bound}{format_dollars(routine.cost.cost_microusd)} in {COST_DAYS} days"
+
+
+def list_notes(routine: RoutineStatus) -> list[str]:
+    """Return what has gone wrong with `routine` lately, and what it waits for."""
+    if not routine.is_started:
+        return ["it starts once `waggle work` or `waggle up` has seen it"]
+    notes = []
+    last = find_last_run(routine)
+    if last and last.reason:
+        notes.append(last.reason)
+    if last and last.open_tasks and last.state == "unfinished":
+        notes.append(f"task {shorten_id(last.open_tasks[0])} is open: `waggle task list`")
+    runs = [period for period in routine.periods if period.tasks]
+    if runs[1:] and runs[1].state == "dropped" and runs[1].reason and last and last.open_tasks:
+        notes.append(f"{runs[1].time} was dropped: {runs[1].reason}")
+    if routine.periods and routine.periods[0].state == "due":
+        notes.append(
+            f"{routine.periods[0].time} is due, and no `waggle work` or `waggle up` has added it"
+        )
+    if not_run := _describe_periods_not_run(routine.periods, last):
+        notes.append(not_run)
+    return notes
+
+
+def _describe_periods_not_run(periods: Sequence[PeriodStatus], last: PeriodStatus | None) -> str:
+    """Describe the periods that did not run since the run before the `last` one, if any."""
+    recent = takewhile(lambda period: period is last or not period.tasks, periods)
+    not_run = [period for period in recent if period.state in _NOT_RUN]
+    if not not_run:
+        return ""
+    counts = Counter(period.state for period in not_run)
+    parts = []
+    if counts["skipped"]:
+        parts.append(
+            f"{format_count(counts['skipped'], 'period')} skipped behind an unfinished one"
+        )
+    if counts["missed"]:
+        parts.append(f"{format_count(counts['missed'], 'period')} missed")
+    is_cut = len(periods) == PERIODS_MAX and periods[-1] is not_run[-1]
+    return f"{'at least ' if is_cut else ''}{' and '.join(parts)}, most recently {not_run[0].time}"

@@ -1,0 +1,195 @@
+"""Formats verdicts, findings, questions and excused test failures consistently for all commands."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from waggle.base.utils.text import (
+    format_count,
+    format_test_names,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.core.log.format.device_labels import label_sentence
+from waggle.core.votes import finding_text
+from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.verdicts import (
+    NAMES_MAX,
+    NO_PROOF_REASON,
+    OPENED_BY_TASK,
+    Verdict,
+    format_verdict_label,
+    iter_evidence_lines,
+)
+from waggle.interfaces.commands.output.briefing_lines import quote_text
+
+NAMES_SHOWN = 3
+"""Summaries name this many tests of each kind; `waggle show` names all of them."""
+REVIEW_BYTES_SHOWN = 300
+ASSERTION_LINES_SHOWN = 3
+"""Summaries show this much of one assertion for each candidate; `waggle choose` shows all."""
+_LABEL_ORDER = ("verified", "approved", "unverified", "no code change", "no verdict")
+_CAVEATS = {
+    "unverified": "no test proves that it works",
+    "no code change": "it only edits comments, docs, tests or settings, so no test proves it",
+}
+
+
+def format_label(verdict: Verdict | None, *, accepted: bool = False) -> str:
+    """Return the label of `verdict`, and who approved it if it needed that; see `get_label_key`."""
+    label = get_label_key(verdict, accepted=accepted)
+    if verdict is None:
+        return label
+    if verdict.kind == "needs_review" and verdict.approved_by:
+        approver = OPENED_BY_TASK if verdict.approved_by == OPENED_BY_TASK else "an agent"
+        return f"{label} by {approver}"
+    if accepted and not verdict.is_accepted:
+        return f"{label} by a person"
+    return label
+
+
+def get_label_key(verdict: Verdict | None, *, accepted: bool = False) -> str:
+    """Return the label of `verdict` in JSON. `accepted` means that it is no longer in review.
+
+    A verdict never changes, so an approved candidate would otherwise ask for review forever.
+    """
+    if verdict is None:
+        return "no verdict"
+    if verdict.kind == "needs_review":
+        return "approved" if accepted or verdict.approved_by else "needs review"
+    label = format_verdict_label(verdict)
+    return f"{label} but approved" if accepted and not verdict.is_accepted else label
+
+
+def format_unverified_warning(verdict: Verdict | None) -> str:
+    """Return a warning if no test and no approval vouches for the candidate, or else ""."""
+    return _CAVEATS.get(format_label(verdict), "")
+
+
+def format_reason(verdict: Verdict | None) -> str:
+    """Return the sentence that explains `verdict`, safe to print."""
+    if verdict is None or (verdict.kind == "verified" and verdict.proving_tests):
+        return ""  # The evidence already explains it.
+    if verdict.reason.startswith(f"{NO_PROOF_REASON};"):  # It says more than the warning does.
+        return sanitize_line(verdict.reason, len(verdict.reason))
+    return format_unverified_warning(verdict) or sanitize_line(verdict.reason, len(verdict.reason))
+
+
+def format_verdict_lines(
+    verdict: Verdict | None, *, accepted: bool = False, brief: bool = False
+) -> Iterator[str]:
+    """Yield the name and reason of `verdict`, then its evidence; nothing if there is none."""
+    if verdict is None:
+        return
+    label, reason = format_label(verdict, accepted=accepted), format_reason(verdict)
+    evidence = list(format_evidence(verdict, brief=brief, reason=reason))
+    if label == "verified" and evidence and verdict.proving_tests:
+        yield f"verified, {evidence.pop(0)}"
+    else:
+        yield f"{label}: {reason}" if reason else label
+    yield from evidence
+
+
+def format_evidence(
+    verdict: Verdict | None, *, brief: bool = False, reason: str = ""
+) -> Iterator[str]:
+    """Yield the evidence of `verdict`, safe to print.
+
+    The `brief` form is for lists. It names few tests, does not repeat the `reason` printed above
+    it, and leaves the tests that already fail to the line about the whole branch.
+    """
+    if verdict is None:
+        return
+    if brief:
+        verdict = replace(verdict, already_failing=())
+    for line in iter_evidence_lines(verdict, NAMES_SHOWN if brief else NAMES_MAX):
+        if not (brief and f" {line.partition(': ')[2]} " in f" {reason} "):
+            yield sanitize_line(line, len(line))
+    if verdict.is_review_owed:
+        yield "the reviewer has not seen it"
+
+
+def count_labels(verdicts: Iterable[Verdict | None]) -> dict[str, int]:
+    """Count accepted candidates by verdict label, starting with the strongest."""
+    counts = Counter(get_label_key(verdict, accepted=True) for verdict in verdicts)
+    return {label: counts[label] for label in (*_LABEL_ORDER, *counts) if counts[label]}
+
+
+def format_counts(counts: Mapping[str, int]) -> str:
+    """Return `counts` as in `3 verified, 1 unverified`."""
+    return ", ".join(f"{count} {name.replace('_', ' ')}" for name, count in counts.items())
+
+
+def format_label_counts(verdicts: Iterable[Verdict | None]) -> str:
+    """Count accepted candidates by their labels, and say what it means that some are unproven."""
+    listed = list(verdicts)
+    order = list(count_labels(listed))
+    listed.sort(key=lambda verdict: order.index(get_label_key(verdict, accepted=True)))
+    counts = format_counts(Counter(format_label(verdict, accepted=True) for verdict in listed))
+    unproven = sum(bool(format_unverified_warning(verdict)) for verdict in listed)
+    return f"{counts}; no test proves {format_count(unproven, 'change')}" if unproven else counts
+
+
+def format_already_failing(tests: Sequence[str], target: str) -> str:
+    """Describe the `tests` that are excused because they also fail on `target`."""
+    return f"already failing on {sanitize_line(target)}: {format_test_names(tests, 10)}"
+
+
+def quote_lines(text: str) -> Iterator[str]:
+    """Yield an agent's `text` with a margin, so that it cannot be mistaken for our output."""
+    for line in text.strip().splitlines():
+        yield f"  | {sanitize_line(line, len(line))}".rstrip()
+
+
+def format_heading_with_reason(heading: str, reason: str) -> Iterator[str]:
+    """Yield `heading` and the whole `reason`, which is quoted below it if it has several lines."""
+    reason = reason.strip()
+    if len(reason.splitlines()) > 1:
+        yield f"{heading}:"
+        yield from quote_lines(reason)
+    else:
+        line = label_sentence(sanitize_line(reason, len(reason)))
+        yield f"{heading}: {line}" if line else heading
+
+
+def format_question(task: str, question: str) -> Iterator[str]:
+    """Yield an agent's whole `question`, and the command that answers it."""
+    yield from quote_lines(question)
+    yield f'  answer it: `waggle answer {shorten_id(task)} "TEXT"`'
+
+
+def format_finding(
+    finding: RankingFinding, *, above: str = "", brief: bool = True
+) -> Iterator[str]:
+    """Yield the line of `finding` unless the text `above` has it, the level and the assertions."""
+    if finding.line not in above:
+        yield label_sentence(sanitize_line(finding.line, len(finding.line)))
+    if agreement := finding_text.format_agreement(finding):
+        yield agreement
+    if finding.question:
+        yield "the reviewer's question for you:"
+        yield from quote_text(finding.question)
+    if finding.defect:
+        yield "the defect that the reviewer saw:"
+        yield from quote_text(finding.defect, brief=brief)
+    if reason := finding.review_reason:
+        bytes_max = REVIEW_BYTES_SHOWN if brief else len(reason.encode())
+        yield f"the reviewer's reason: {quote_untrusted(reason, bytes_max)}"
+    for failures in finding_text.group_failures_by_candidate(finding):
+        shown = failures[:1] if brief else failures
+        more = f" and {len(failures) - 1} more" if len(shown) < len(failures) else ""
+        for failure in shown:
+            sentence = sanitize_line(finding_text.format_failure(failure), 400)
+            yield f"{label_sentence(sentence)}{more}"
+            lines = list(quote_lines(failure.assertion))
+            is_cut = brief and len(lines) > ASSERTION_LINES_SHOWN
+            yield from [*lines[:ASSERTION_LINES_SHOWN], "  | …"] if is_cut else lines
+
+
+def format_approve_command(candidates: Iterable[str]) -> str:
+    """Return the one command that approves all `candidates`."""
+    return " ".join(("waggle approve", *map(shorten_id, candidates)))

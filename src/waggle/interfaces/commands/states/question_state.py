@@ -1,0 +1,83 @@
+"""Whether questions are finished or on hold, which the log knows without the queue."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.claims import find_working_claim
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.votes.answer_rule import QuestionAction
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.finished_questions import QuestionState, divide_questions
+from waggle.interfaces.registry import is_package_present
+
+_DONE = QuestionState(is_done=True)
+
+
+def read_question_states(
+    space: LocalSpace, only: Task | None = None, known: Mapping[str, AnswerDecision] | None = None
+) -> dict[str, QuestionState]:
+    """Return the state of each question, or of the question `only`.
+
+    `known` are the decisions that the caller has just read.
+    """
+    known = known or {}
+    states: dict[str, QuestionState] = {}
+    if only:
+        tasks = [only]
+    else:
+        questions = divide_questions(space)
+        states.update(dict.fromkeys(questions.finished, _DONE))
+        tasks = list_tasks_by_id(space.refresh_view(), questions.unfinished)
+    reader = AnswerReader(space)
+    for task in tasks:
+        decision = known.get(task.id) or reader.read_decision(task)
+        states[task.id] = _read_question_state(space, task, decision)
+    return states
+
+
+def _read_question_state(space: LocalSpace, task: Task, decision: AnswerDecision) -> QuestionState:
+    if decision.chosen:
+        return QuestionState(is_done=True, notice=decision.conflict)
+    if decision.replacement:
+        return QuestionState(is_replaced=True)
+    if decision.lacks_prompt:
+        return QuestionState(lacks_prompt=True)
+    if _is_closed_by_hand(space, task):
+        return _DONE
+    hold = decision.hold or _find_check_error(space, decision)
+    if hold and not _is_being_judged(space, task, decision):
+        return QuestionState(notice=hold)
+    return QuestionState()
+
+
+def has_lost_answer(space: LocalSpace, reader: AnswerReader, question: Task) -> bool:
+    """Return whether the done `question` is open again, before any device has recorded that."""
+    if reader.read_digest(question).digest:
+        return False
+    return not _is_closed_by_hand(space, question)
+
+
+def _find_check_error(space: LocalSpace, decision: AnswerDecision) -> str:
+    if not decision.terms.has_check or not is_package_present("agents"):
+        return ""
+    from waggle.agents.reviews.check_errors import find_check_error  # the core works without it
+
+    return find_check_error(space, decision)
+
+
+def _is_being_judged(space: LocalSpace, task: Task, decision: AnswerDecision) -> bool:
+    if decision.propose(is_sampling_over=True).action is not QuestionAction.ASK_JUDGE:
+        return False
+    return find_working_claim(space.view.db, task.id, space.runtime.now_ms()) is not None
+
+
+def _is_closed_by_hand(space: LocalSpace, task: Task) -> bool:
+    """Return whether `task` was marked as done without naming a candidate."""
+    if task.state != "done":
+        return False
+    fields = read_task_fields(space.refresh_view(), task.id)
+    return get_task_state_candidate(fields) is None

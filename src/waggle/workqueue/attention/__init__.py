@@ -1,0 +1,17 @@
+"""The one list of what needs a person, and the rules that build it.
+
+items               what an item is, and its kinds
+facts               what the rules go by
+race_reader         observes the facts about races
+queue_notices       tasks on hold, and devices with an older version
+summary_shapes      the summary of a queue
+unreviewed_changes  the changes in it that no reviewer has seen
+rule                the pure function that lists the items
+task_items          its rules for tasks, races and effects
+device_items        its rules for this device, its agents and its data
+next_actors         who acts next on each unfinished task
+notifications       the notification about an item, and when it is due
+
+Nothing is stored: an item exists while its cause does. To add a kind, add it to `items.KINDS` and
+write its rule. Every interface can show an item of any kind from its common fields.
+"""

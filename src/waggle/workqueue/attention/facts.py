@@ -1,0 +1,148 @@
+"""What this device has observed, as far as it decides what needs a person and who acts next."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+
+from waggle.core.files.doubts import FileDoubts
+
+if TYPE_CHECKING:
+    from waggle.agents.races.running import RunningAgent
+    from waggle.core.ledger.effect_doubts import EffectDoubt
+    from waggle.core.log.journal.quarantine import QuarantinedEntry
+    from waggle.core.membership.agent_status import AgentShape
+    from waggle.core.state.effect_shapes import EffectTask
+    from waggle.core.state.effects import RecordedRequest
+    from waggle.core.state.facts import Fact
+    from waggle.core.state.registers import Register
+    from waggle.core.state.start_gate import StartBlock
+    from waggle.core.state.task_lists import TaskDependency
+    from waggle.core.state.tasks import Task
+    from waggle.core.sync.replication_status import RemoteStatus
+    from waggle.core.votes.briefings import Briefing
+    from waggle.core.votes.findings import RankingFinding
+    from waggle.core.votes.outcome import Outcome
+    from waggle.workqueue.attention.items import PossibleAnswer
+    from waggle.workqueue.attention.queue_notices import QueueNotice
+    from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
+    from waggle.workqueue.goals.goal_state import GoalStatus
+    from waggle.workqueue.integration.worker_notes import WorkerNote, WorkerPlans
+    from waggle.workqueue.routines.routine_status import RoutineStatus
+
+
+class Activity(Struct, frozen=True):
+    """When a task was added or last got a result, and on which device."""
+
+    at_ms: int
+    device: str
+
+
+class OpenRace(Struct, frozen=True, kw_only=True):
+    """A finished race whose task is still open."""
+
+    title: str
+    outcome: Outcome
+    finding: RankingFinding
+    briefing: Briefing
+    has_ruling: bool = False
+    is_raced: bool = True
+    """False if agents have published the candidates on their own."""
+    objections: Sequence[tuple[str, str]] = ()
+    """Who has voted against the winner, and why."""
+    call: str = ""
+    """A call on which tied candidates differ, unless a person has said which is right."""
+    options: tuple[PossibleAnswer, ...] = ()
+
+
+class StuckTask(Struct, frozen=True):
+    """An open task with the dependencies that nobody can work on."""
+
+    task: Task
+    gone: Sequence[TaskDependency]
+
+
+class TaskConflict(Struct, frozen=True):
+    """A task whose `fields` have conflicting values."""
+
+    task: Task
+    fields: Sequence[str]
+    heads: Sequence[str]
+    """The entries that conflict."""
+    at_ms: int
+
+
+class AttentionFacts(Struct, frozen=True, kw_only=True):
+    """The input of `list_attention_items` and `assign_next_actors`."""
+
+    now_ms: int
+    replica: str
+
+    unfinished: Mapping[str, Sequence[str]] = {}
+    """For each task that is not finished, the tasks that it waits for."""
+    holders: Mapping[str, str] = {}
+    """Who has claimed each task, as `replica/agent`."""
+    assignees: Mapping[str, str] = {}
+    offered_effects: Sequence[str] = ()
+    """The effects that this device offers. They are read only if some task has an assignee."""
+    start_times_ms: Mapping[str, int] = {}
+    """When the queue tries each task again that is backing off."""
+    activity: Mapping[str, Activity] = {}
+    """For the tasks that wait for something other than a worker or a dependency."""
+    unknown: Mapping[str, str] = {}
+    """Why this device cannot work out the state of a task, by task."""
+    queue_failures: Mapping[str, str] = {}
+    """Why it cannot work out the queue of a target, by the target's selector."""
+    running: Sequence[RunningAgent] = ()
+    has_worker: bool = False
+    """Whether `waggle work` is running in this clone."""
+    workers: Sequence[WorkerNote] = ()
+    """What those workers say about themselves."""
+
+    has_daemon: bool = False
+
+    block: StartBlock | None = None
+    queue: QueueSummary | None = None
+    """The primary target's."""
+    other_queues: Sequence[QueueSummary] = ()
+    notices: tuple[QueueNotice, ...] = ()
+    stuck_tasks: Sequence[StuckTask] = ()
+    race_questions: Sequence[WaitingTask] = ()
+    races: Sequence[OpenRace] = ()
+    interrupted_races: Mapping[str, str] = {}
+    """The titles of their tasks, by id."""
+    effects: tuple[EffectTask, ...] = ()
+    requests: Sequence[RecordedRequest] = ()
+    """The undecided requests for effects that belong to no task."""
+    doubts: Sequence[EffectDoubt] = ()
+    goals: tuple[GoalStatus, ...] = ()
+    routines: tuple[RoutineStatus, ...] = ()
+
+    fact_conflicts: Sequence[Register[Fact]] = ()
+    task_conflicts: Sequence[TaskConflict] = ()
+    files: FileDoubts = FileDoubts()
+    agents: Sequence[AgentShape] = ()
+    forks: Mapping[str, str] = {}
+    """For each device whose log has an unresolved fork, the last entry of its longest history."""
+    invalid_logs: Collection[str] = ()
+    untrusted: dict[str, int] = {}
+    """The number of passing candidates that are ignored, by the device that made them."""
+    quarantined: Sequence[QuarantinedEntry] = ()
+    quarantined_count: int = 0
+    """It includes those that cannot be read."""
+    unpushed: Collection[str] = ()
+    """The refs of the candidates whose files are not sent."""
+    remotes: Mapping[str, RemoteStatus] = {}
+    older_devices: tuple[str, ...] = ()
+
+    @property
+    def plans(self) -> list[WorkerPlans]:
+        """The plans of the workers in this clone that are not exiting."""
+        return [note.plans for note in self.workers if not note.plans.is_exiting]
+
+    @property
+    def queues(self) -> list[QueueSummary]:
+        """The queues of all targets."""
+        return [queue for queue in (self.queue, *self.other_queues) if queue]

@@ -1,0 +1,195 @@
+"""An item that needs a person, and the kinds of items."""
+
+from __future__ import annotations
+
+import re
+from hashlib import blake2b
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.base.shared_types import OfferedAnswer
+from waggle.base.utils.model import Model
+from waggle.core.state.effect_shapes import EffectTask
+from waggle.core.votes.briefings import Briefing
+from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.verdicts import Verdict
+from waggle.workqueue.goals.goal_state import GoalStatus
+
+AttentionKind = Literal[
+    "paused", "blocked", "worker", "agent", "sync", "goal", "routine", "question", "tie-break",
+    "tie", "failed", "stopped", "review", "answer", "on hold", "answer conflict", "dependency",
+    "effect", "in doubt", "landing", "objection", "winner", "file conflict", "task conflict",
+    "fact conflict", "unresponsive", "fork", "invalid log", "untrusted", "secret", "unpushed",
+    "upgrade",
+]  # fmt: skip
+
+
+class KindTraits(Struct, frozen=True):
+    """How the items of one kind are presented."""
+
+    label: str
+    is_problem: bool = False
+    """Whether something has gone wrong. Otherwise a decision is wanted."""
+
+
+KINDS: dict[str, KindTraits] = {
+    "paused": KindTraits("Paused"),
+    "blocked": KindTraits("Blocked", is_problem=True),
+    "worker": KindTraits("Worker blocked", is_problem=True),
+    "agent": KindTraits("Agent unavailable", is_problem=True),
+    "sync": KindTraits("Sync failed", is_problem=True),
+    "goal": KindTraits("Goal", is_problem=True),
+    "routine": KindTraits("Routine", is_problem=True),
+    "question": KindTraits("Agent question"),
+    "tie-break": KindTraits("Tie-break"),
+    "tie": KindTraits("Tie"),
+    "failed": KindTraits("Failed", is_problem=True),
+    "stopped": KindTraits("Stopped"),
+    "review": KindTraits("In review"),
+    "answer": KindTraits("On hold"),
+    "on hold": KindTraits("On hold"),
+    "answer conflict": KindTraits("Answer conflict"),
+    "dependency": KindTraits("Missing dependency"),
+    "effect": KindTraits("Effect request"),
+    "in doubt": KindTraits("Effect in doubt", is_problem=True),
+    "landing": KindTraits("Not landed"),
+    "objection": KindTraits("Objection"),
+    "winner": KindTraits("Winner"),
+    "file conflict": KindTraits("Shared file"),
+    "task conflict": KindTraits("Edit conflict"),
+    "fact conflict": KindTraits("Fact conflict"),
+    "unresponsive": KindTraits("Unresponsive", is_problem=True),
+    "fork": KindTraits("Forked log", is_problem=True),
+    "invalid log": KindTraits("Invalid log", is_problem=True),
+    "untrusted": KindTraits("Untrusted device"),
+    "secret": KindTraits("Possible secret"),
+    "unpushed": KindTraits("Not sent"),
+    "upgrade": KindTraits("Older version"),
+}
+"""Every kind, in the order in which `status` shows them."""
+ID_BYTES = 6
+_CLAUSE_END = re.compile(r"[.;:] ")
+
+
+class PossibleAnswer(Model, frozen=True, kw_only=True):
+    """One possible answer, and who gave it."""
+
+    value: str | None
+    """None for a fact that was retracted."""
+    by: str
+
+
+class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
+    """Something that waits for a person. Its texts can quote agents, and are untrusted."""
+
+    id: str
+    """The same on every device, for as long as the same decision or remedy is wanted."""
+    kind: str
+    """Such as `review` or `effect`. Later versions can add kinds."""
+    subject: str
+    """What it is about: a task, a candidate, a request, a key, a device, a file or a name."""
+    title: str
+    cause: str
+    action: str
+    """What removes the cause, with its commands in backticks."""
+    summary: str
+    """The cause and the action as one text."""
+    since_ms: int | None
+    """Since when it has waited, in milliseconds since the epoch; None if that is not recorded."""
+    blocks: int
+    """How many other tasks, or periods of a routine, wait directly for it."""
+    task: str | None = None
+    candidate: str | None = None
+    device: str | None = None
+    """The device on which it arose."""
+    routine: str | None = None
+    """The routine that has failed, is skipped or is invalid."""
+    notice_id: str | None = None
+    """Items that share this get one notification, such as a routine's failures in a row."""
+    verdict: Verdict | None = None
+    """The verdict on `candidate`."""
+    finding: RankingFinding = RankingFinding()
+    """What the task's candidates show about each other."""
+    briefing: Briefing = Briefing()
+    """What the author and the reviewer wrote about the task's first candidate."""
+    offered_answers: tuple[OfferedAnswer, ...] = ()
+    """What its agents answered instead of changing files, if that is what it waits with."""
+    effect: EffectTask | None = None
+    """The effect's state, with the texts that an approval covers."""
+    goal: GoalStatus | None = None
+    is_race: bool = False
+    """Whether its candidates come from a race and are not in the merge queue."""
+    call: str = ""
+    """The function call that a tie-break asks about."""
+    options: tuple[PossibleAnswer, ...] = ()
+    """The answers to choose from."""
+    ignored_candidates: int = 0
+    """How many passing candidates an untrusted device has made."""
+    fields: tuple[str, ...] = ()
+    """The fields of a task that have conflicting values."""
+    seen: str = ""
+    """The value for `--supersedes` that replaces exactly these `options`."""
+
+    @property
+    def label(self) -> str:
+        """The name of its kind, for people."""
+        return KINDS[self.kind].label
+
+    @property
+    def is_problem(self) -> bool:
+        """Whether something has gone wrong. Otherwise a decision is wanted."""
+        return KINDS[self.kind].is_problem
+
+
+def build_item_id(*parts: object) -> str:
+    """Return the id of the item that `parts` identify."""
+    text = "\0".join(map(str, parts))
+    return blake2b(text.encode(errors="surrogatepass"), digest_size=ID_BYTES).hexdigest()
+
+
+def build_item(
+    kind: AttentionKind, subject: str, title: str, cause: str, action: str, occasion: object = ""
+) -> AttentionItem:
+    """Return an item with the common fields.
+
+    `occasion` tells it from earlier items about `subject`, so that it is notified as a new one.
+    """
+    return AttentionItem(
+        id=build_item_id(kind, subject, occasion),
+        kind=kind,
+        subject=subject,
+        title=title,
+        cause=cause,
+        action=action,
+        summary=f"{cause.rstrip('. ')}; {action}",
+        since_ms=None,
+        blocks=0,
+    )
+
+
+def build_item_from_reason(
+    kind: AttentionKind, subject: str, title: str, reason: str, default_action: str
+) -> AttentionItem:
+    """Return an item whose `reason` gives the cause, and then usually the commands that end it.
+
+    Other devices and versions store such reasons as one text. Dividing it only serves the display:
+    the summary keeps the text whole. The commands identify the item, because a cause can quote an
+    error that differs at each try.
+    """
+    before, command, _ = reason.partition("`waggle ")
+    clause_ends = list(_CLAUSE_END.finditer(before)) if command else []
+    if not clause_ends:
+        return build_item(kind, subject, title, reason, default_action)
+    action = reason[clause_ends[-1].end() :]
+    return AttentionItem(
+        id=build_item_id(kind, subject, action),
+        kind=kind,
+        subject=subject,
+        title=title,
+        cause=reason[: clause_ends[-1].start()],
+        action=action,
+        summary=reason,
+        since_ms=None,
+        blocks=0,
+    )

@@ -1,0 +1,138 @@
+"""What keeps work from landing, apart from tests and reviews."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from waggle.base.utils.clock import make_timestamp
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import (
+    format_count,
+    format_truncated_list,
+    shorten_id,
+)
+from waggle.core.log.format.device_labels import format_device
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.cycles import find_cycles
+from waggle.core.state.edit_rules import format_depends_command
+from waggle.core.state.effect_tasks import list_current_reports
+from waggle.core.state.retirement import get_retired_replicas
+from waggle.core.state.task_lists import list_open_assigned_tasks
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.finished_questions import QuestionState
+from waggle.workqueue.records.branch import list_replicas_with_older_rules
+from waggle.workqueue.scheduling.status_cache import CachedTask
+
+OLDER_DEVICE_REPORT_MS = 30 * 24 * 3600 * 1000
+"""How long a device is named after it last ran the queue with an older version."""
+UPGRADE_STEP = "Upgrade waggle there; this notice ends with its next `waggle work`."
+
+
+class QueueNotice(Model, frozen=True, kw_only=True):
+    """A task that does not start or land until a person acts."""
+
+    task: str
+    title: str
+    why: str
+    """The reason, and the commands that resolve it."""
+    done: bool = False
+    """Whether it has an answer, so that `why` reports a conflict and not a hold."""
+    cycle: tuple[str, ...] = ()
+    """The tasks that wait for each other, starting with this one, if that is the reason."""
+    answer: str | None = None
+    """For a question on hold, the answer that awaits approval or else its first one."""
+
+
+def build_notices(space: LocalSpace, reasons: Mapping[str, str]) -> tuple[QueueNotice, ...]:
+    """Return a notice for each dependency cycle, and each task in `reasons` that is wanted."""
+    db = space.refresh_view()
+    reader = AnswerReader(space)
+    cycles = tuple(_build_cycle_notice(db, cycle) for cycle in find_cycles(db))
+    return cycles + tuple(
+        _build_notice(task, reasons[task.id], reader.read_decision(task))
+        for task in list_tasks_by_id(db, reasons)
+        if task.visible and task.state != "dropped"
+    )
+
+
+def _build_notice(task: Task, why: str, decision: AnswerDecision) -> QueueNotice:
+    notice = QueueNotice(task=task.id, title=task.body.title, why=why)
+    if decision.chosen:
+        return replace(notice, done=True)
+    if decision.answers:
+        return replace(notice, answer=(decision.in_review or decision.answers[0]).id)
+    return notice
+
+
+def _build_cycle_notice(db: sqlite3.Connection, cycle: Sequence[str]) -> QueueNotice:
+    """Return a notice that proposes to undo the latest dependency in `cycle`."""
+    written_at = [read_task_fields(db, task, "depends")["depends"].latest_head.at for task in cycle]
+    start = written_at.index(max(written_at))
+    ordered = (*cycle[start:], *cycle[:start])
+    chain = [*ordered, ordered[0]]
+    (task,) = list_tasks_by_id(db, chain[:1])
+    remaining = [other for other in task.body.depends if other != chain[1]]
+    why = (
+        f"dependency cycle: {' → '.join(map(shorten_id, chain))}, so none of these tasks can "
+        f"start. `{format_depends_command(task.id, remaining)}` lets it start without "
+        f"{shorten_id(chain[1])}"
+    )
+    return QueueNotice(task=task.id, title=task.body.title, why=why, cycle=ordered)
+
+
+def list_queue_notices(
+    space: LocalSpace, queued: Mapping[str, CachedTask], questions: Mapping[str, QuestionState]
+) -> tuple[QueueNotice, ...]:
+    """Return the notices of the `queued` tasks, and of the `questions`, which need no queue."""
+    reasons = {task: item.notice for task, item in queued.items() if item.notice}
+    for task, question in questions.items():
+        if question.notice:
+            reasons[task] = question.notice
+        elif question.is_done or question.is_replaced:
+            reasons.pop(task, None)
+    return build_notices(space, _explain_unreported_effects(space) | reasons)
+
+
+def _explain_unreported_effects(space: LocalSpace) -> dict[str, str]:
+    """Return why this device will hold the effects that no worker has reported on yet, by task."""
+    db = space.refresh_view()
+    assigned = list_open_assigned_tasks(db)
+    if not any(task.body.line_key for task in assigned):
+        return {}
+    # These are slow to load, and `status` rarely needs them.
+    from waggle.core.ledger.requests import list_offered_names
+    from waggle.workqueue.effects import dependency_holds
+
+    offered = list_offered_names(space)
+    reported = {report.body.task for report in list_current_reports(space.read_snapshot())}
+    reasons = {}
+    for task in assigned:
+        if task.body.assignee not in offered or task.id in reported:
+            continue
+        if dependency_holds.build_dependency_link(space, task):
+            continue  # a task has arrived, which the next worker will record
+        if reason := dependency_holds.explain_unclear_dependencies(space, task):
+            reasons[task.id] = reason
+    return reasons
+
+
+def list_older_devices(space: LocalSpace) -> tuple[str, ...]:
+    """Return the other devices that recently ran the queue without knowing its current rules."""
+    db = space.refresh_view()
+    since = make_timestamp(max(0, space.runtime.now_ms() - OLDER_DEVICE_REPORT_MS))
+    devices = {*list_replicas_with_older_rules(db, since)} - {space.journal.replica}
+    return tuple(sorted(devices - get_retired_replicas(db)))
+
+
+def describe_older_devices(devices: Sequence[str]) -> str:
+    """Return the warning about `devices`, which `list_older_devices` has listed."""
+    names = format_truncated_list([*map(format_device, devices)], 5)
+    return (
+        f"{format_count(len(devices), 'device')} ({names}) last ran the queue with an older "
+        "version of waggle, which can land a change twice or on another branch"
+    )

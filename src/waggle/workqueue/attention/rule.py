@@ -1,0 +1,177 @@
+"""The one function that decides what needs a person. Pure.
+
+Work that waggle will do by itself is not an item. Whatever else keeps work from finishing is.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.votes.briefing_text import sort_riskiest_first
+from waggle.workqueue.attention.device_items import list_device_items
+from waggle.workqueue.attention.facts import AttentionFacts
+from waggle.workqueue.attention.items import (
+    AttentionItem,
+    build_item,
+    build_item_id,
+)
+from waggle.workqueue.attention.task_items import iter_task_items
+from waggle.workqueue.integration.task_targets import format_onto_option
+from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
+
+
+def list_attention_items(facts: AttentionFacts) -> tuple[AttentionItem, ...]:
+    """Return what needs a person: the riskiest changes first, then what blocks the most."""
+    dependents = Counter(needed for waits in facts.unfinished.values() for needed in waits)
+    items = [_add_task_facts(item, facts, dependents) for item in _list_one_per_task(facts)]
+    items += _iter_landing_items(facts)
+    items += list_device_items(facts, items)
+    items += _iter_invalid_routines(facts)
+    for routine in facts.routines:
+        items = _add_routine(items, routine)
+    items.sort(key=lambda item: -item.blocks)
+    return tuple(sort_riskiest_first(items))
+
+
+def _list_one_per_task(facts: AttentionFacts) -> list[AttentionItem]:
+    """Return the items about tasks. The first rule that applies to a task says why it waits."""
+    by_task: dict[str, AttentionItem] = {}
+    for item in iter_task_items(facts):
+        by_task.setdefault(item.task or item.id, item)
+    return list(by_task.values())
+
+
+def _add_task_facts(
+    item: AttentionItem, facts: AttentionFacts, dependents: Counter[str]
+) -> AttentionItem:
+    if item.task is None:
+        return item
+    activity = facts.activity.get(item.task)
+    item = replace(item, blocks=dependents[item.task])
+    if activity is None or item.since_ms is not None:
+        return item
+    return replace(item, since_ms=activity.at_ms, device=item.device or activity.device)
+
+
+def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    """Yield the branches that cannot land, and those whose landing an effect waits for.
+
+    Otherwise a branch that is ready is a result, which the user takes when it suits them.
+    """
+    for queue in facts.queues:
+        land = f"`waggle land{format_onto_option('' if queue is facts.queue else queue.onto)}`"
+        title = f"The merge queue for {queue.onto}"
+        to_land = {result.task for result in queue.results}
+        waiting = [
+            effect.task
+            for effect in facts.effects
+            if effect.state == "waiting" and to_land.intersection(effect.needs)
+        ]
+        is_landed_by_worker = any(
+            note.plans.lands and note.branch == queue.onto for note in facts.workers
+        )
+        if queue.stuck:
+            action = f"remove that cause, and run {land}"
+            item = build_item(
+                "landing", queue.onto, title, f"nothing can land: {queue.stuck}", action
+            )
+            yield replace(item, blocks=len(to_land))
+        elif waiting and queue.to_land > queue.via_pull_requests and not is_landed_by_worker:
+            cause = "an effect waits for its changes to land, and no worker in this clone lands"
+            item = build_item("landing", queue.onto, title, cause, f"run {land}", min(waiting))
+            yield replace(item, blocks=len(waiting), since_ms=_find_latest_ms(facts, to_land))
+
+
+def _find_latest_ms(facts: AttentionFacts, tasks: Iterable[str]) -> int | None:
+    times = (facts.activity[task].at_ms for task in tasks if task in facts.activity)
+    return max(times, default=None)
+
+
+def _add_routine(items: list[AttentionItem], routine: RoutineStatus) -> list[AttentionItem]:
+    """Return `items` with what is wrong with `routine`."""
+    period_by_task = {task: period for period in routine.periods for task in period.open_tasks}
+    items = [
+        _attribute_to_routine(item, routine, period_by_task[item.task])
+        if item.task in period_by_task and _is_failure(item, period_by_task[item.task])
+        else item
+        for item in items
+    ]
+    failed = {item.task for item in items if item.routine == routine.name}
+    # A period with a failure is listed already, and keeps no later one from starting.
+    open_tasks = [
+        task
+        for period in routine.periods
+        if failed.isdisjoint(period.open_tasks)
+        for task in period.open_tasks
+    ]
+    if open_tasks and routine.periods[0].state == "skipped":
+        causes = [item for item in items if item.task in open_tasks]
+        causes += [item for item in items if item.kind in {"agent", "worker", "landing"}]
+        return [*items, _build_skipped_routine_item(routine, open_tasks, causes)]
+    return items
+
+
+def _iter_invalid_routines(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    problems = {routine.name: routine.problem for routine in facts.routines if routine.problem}
+    for note in facts.workers:
+        problems = note.plans.routine_problems | problems
+    for name, problem in problems.items():
+        action = "correct .waggle.toml on the target"
+        item = build_item("routine", name, name, problem, action, problem)
+        yield replace(item, summary=problem, routine=name)
+
+
+def _build_routine_id(routine: RoutineStatus, period: PeriodStatus) -> str:
+    """Return one id for all that goes wrong between the successes before and after `period`."""
+    successes = [other.start_ms for other in routine.periods if other.state == "done"]
+    successes.append(routine.last_done_ms)
+    last_ms = max((start_ms for start_ms in successes if start_ms < period.start_ms), default=0)
+    return build_item_id("routine", routine.name, last_ms)
+
+
+def _attribute_to_routine(
+    item: AttentionItem, routine: RoutineStatus, period: PeriodStatus
+) -> AttentionItem:
+    """Return the failure `item` as that of `routine`, so that each period is not news again."""
+    reason = f"{sanitize_line(item.title, 60)}: {item.cause}"
+    return replace(
+        item,
+        notice_id=_build_routine_id(routine, period),
+        routine=routine.name,
+        summary=f"routine {routine.name}: {period.time} has failed: {reason}; {item.action}",
+    )
+
+
+def _build_skipped_routine_item(
+    routine: RoutineStatus, open_tasks: Sequence[str], causes: Sequence[AttentionItem]
+) -> AttentionItem:
+    skipped = [period for period in routine.periods if period.state == "skipped"]
+    skipped = [period for period in skipped if period.start_ms > routine.last_done_ms] or skipped
+    cause = (
+        f"routine {routine.name}: skipped {skipped[0].time}, because an earlier period is "
+        "unfinished"
+    )
+    name = shorten_id(open_tasks[0])
+    action = f"`waggle task show {name}` says why, and `waggle task edit {name} --state dropped` "
+    action += "gives it up"
+    if causes:
+        cause += f": {sanitize_line(causes[0].title)}: {causes[0].cause}"
+        action = causes[0].action
+    item = build_item("routine", routine.name, routine.name, cause, action)
+    return replace(
+        item,
+        id=_build_routine_id(routine, routine.periods[0]),
+        routine=routine.name,
+        since_ms=skipped[-1].start_ms,
+        blocks=len(skipped),
+    )
+
+
+def _is_failure(item: AttentionItem, period: PeriodStatus) -> bool:
+    if item.kind == "on hold":  # as a failed effect is, once the routine has gone on
+        return period.state == "failed" and item.effect is not None
+    return item.kind in {"failed", "in doubt"}

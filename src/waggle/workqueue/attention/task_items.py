@@ -1,0 +1,318 @@
+"""The rules for the tasks, races and effects that need a person. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from waggle.base.utils.ids import get_writer_name, get_writer_replica
+from waggle.base.utils.text import format_epoch_ms, format_truncated_list, shorten_id
+from waggle.core.log.format.device_labels import format_device, label_writer
+from waggle.core.state.edit_rules import format_depends_command, format_failure_hint
+from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.core.votes.finding_text import format_choices, list_choices
+from waggle.workqueue.attention.facts import AttentionFacts, OpenRace, StuckTask
+from waggle.workqueue.attention.items import (
+    AttentionItem,
+    AttentionKind,
+    build_item,
+    build_item_from_reason,
+)
+from waggle.workqueue.goals.goal_status import describe_next_step, describe_stage
+
+if TYPE_CHECKING:
+    from waggle.core.state.effect_shapes import EffectTask
+    from waggle.core.state.effects import RecordedRequest
+    from waggle.workqueue.attention.queue_notices import QueueNotice
+    from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
+    from waggle.workqueue.goals.goal_state import GoalStatus
+
+WORKER_REACTION_MS = 30_000
+"""How long a running worker may take to say whether it can get a question further."""
+_KINDS_BY_EFFECT_STATE: dict[str, AttentionKind] = {
+    "needs approval": "effect",
+    "refused": "on hold",
+    "on hold": "on hold",
+    "failed": "failed",
+    "in doubt": "in doubt",
+}
+
+
+def iter_task_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    """Yield why tasks wait for a person. Of several items for a task, the first is the best."""
+    yield from _iter_goal_items(facts)
+    yield from _iter_effect_items(facts)
+    for question in facts.race_questions:
+        yield replace(_build_question_item(question), is_race=True)
+    for queue in facts.queues:
+        yield from _iter_queue_items(queue, facts)
+    for notice in facts.notices:
+        if not is_left_to_worker(notice, facts):
+            yield _build_notice_item(notice)
+    yield from _iter_interrupted_races(facts)
+    for race in facts.races:
+        yield from _iter_race_items(race, facts)
+    yield from map(_build_stuck_item, facts.stuck_tasks)
+
+
+def is_left_to_worker(notice: QueueNotice, facts: AttentionFacts) -> bool:
+    """Return whether a worker will get the task of `notice` further, or has yet to say so."""
+    task = notice.task
+    if _is_planned_by_worker(task, facts):
+        return True
+    if notice.answer is None:
+        return False
+    if get_writer_name(facts.holders.get(task, "/")).startswith(WORKER_NAME_PREFIX):
+        return True
+    is_recent = facts.now_ms < _get_ms(facts, task) + WORKER_REACTION_MS
+    return is_recent and any(task not in plans.cannot_advance for plans in facts.plans)
+
+
+def _is_planned_by_worker(task: str, facts: AttentionFacts) -> bool:
+    return any(task in plans.will_advance for plans in facts.plans)
+
+
+def _get_ms(facts: AttentionFacts, task: str) -> int:
+    activity = facts.activity.get(task)
+    return activity.at_ms if activity else 0
+
+
+def _format_reject(candidate: str) -> str:
+    return f"`waggle reject {candidate} --reason TEXT`"
+
+
+def _format_drop_step(task: str) -> str:
+    return f"`waggle task edit {shorten_id(task)} --state dropped` gives it up"
+
+
+# --- the queue -----------------------------------------------------------------------------------
+
+
+def _iter_queue_items(queue: QueueSummary, facts: AttentionFacts) -> Iterator[AttentionItem]:
+    for task in queue.failed:
+        action = format_failure_hint(task.task)
+        occasion = _get_ms(facts, task.task)
+        item = build_item("failed", task.task, task.title, task.why, action, occasion)
+        yield _add_details(item, task)
+    for task in queue.stopped:
+        occasion = _get_ms(facts, task.task)
+        item = build_item("stopped", task.task, task.title, "it was stopped", task.why, occasion)
+        yield _add_details(item, task)
+    yield from map(_build_question_item, queue.questions)
+    for task in queue.for_you:
+        # A comparison that is about to start may leave nothing to review.
+        if task.result and not _is_planned_by_worker(task.task, facts):
+            yield _add_details(_build_review_item(task, task.result), task)
+
+
+def _add_details(item: AttentionItem, task: WaitingTask) -> AttentionItem:
+    return replace(
+        item,
+        task=task.task,
+        candidate=task.result,
+        verdict=task.verdict,
+        finding=task.finding,
+        briefing=task.briefing,
+        offered_answers=task.offered_answers,
+    )
+
+
+def _build_question_item(task: WaitingTask) -> AttentionItem:
+    name = shorten_id(task.task)
+    action = f'answer it: `waggle answer {name} "TEXT"`'
+    if task.offered_answers:
+        action = f"accept it: `{task.offered_answers[0].accept}`"
+    item = build_item("question", task.task, task.title, task.why, action, task.why)
+    return _add_details(replace(item, summary=f"the agent asks: {task.why}; {action}"), task)
+
+
+def _build_review_item(task: WaitingTask, candidate: str) -> AttentionItem:
+    name = shorten_id(candidate)
+    action = f"`waggle show {name}`, then `waggle approve {name}` or {_format_reject(name)}"
+    if list_choices(task.finding):
+        action = "; ".join(format_choices(task.finding, queued=True))
+    item = build_item("review", candidate, task.title, task.why, action)
+    return replace(item, summary=f"needs review: {item.summary}")
+
+
+def _build_notice_item(notice: QueueNotice) -> AttentionItem:
+    kind: AttentionKind = "on hold"
+    if notice.done:
+        kind = "answer conflict"
+    elif notice.answer:
+        kind = "answer"
+    drop = _format_drop_step(notice.task)
+    item = build_item_from_reason(kind, notice.task, notice.title, notice.why, drop)
+    return replace(item, task=notice.task, candidate=notice.answer)
+
+
+def _build_stuck_item(stuck: StuckTask) -> AttentionItem:
+    task, first = stuck.task, stuck.gone[0]
+    state = "unknown on this device" if first.state == "unknown" else first.state
+    gone = sorted(dependency.id for dependency in stuck.gone)
+    remaining = [other for other in task.body.depends if other not in gone]
+    action = f"`{format_depends_command(task.id, remaining)}` lets it start without that"
+    cause = f"needs {shorten_id(first.id)}, {state}"
+    item = build_item("dependency", task.id, task.body.title, cause, action, gone)
+    return replace(item, task=task.id)
+
+
+def _iter_goal_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    problems = {
+        task: why for note in facts.workers for task, why in note.plans.goal_problems.items()
+    }
+    for goal in facts.goals:
+        if goal.state in {"stopped", "paused"}:
+            yield _build_goal_item(goal)
+        elif goal.state == "working" and goal.task in problems:
+            cause = f"the worker cannot advance this goal: {problems[goal.task]}"
+            action = f"remove that cause and restart the worker; {_format_drop_step(goal.task)}"
+            item = build_item("goal", goal.task, goal.title, cause, action)
+            yield replace(item, task=goal.task, device=facts.replica)
+
+
+def _build_goal_item(goal: GoalStatus) -> AttentionItem:
+    cause = f"goal {describe_stage(goal)}"
+    if goal.reason:
+        cause += f": {goal.reason}"
+    if goal.missing:
+        cause += f". Still missing: {'; '.join(goal.missing)}"
+    occasion = goal.state, goal.limit, goal.commit
+    item = build_item("goal", goal.task, goal.title, cause, describe_next_step(goal), occasion)
+    return replace(item, task=goal.task, goal=goal)
+
+
+# --- effects -------------------------------------------------------------------------------------
+
+
+def _iter_effect_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    for effect in facts.effects:
+        if effect.state in _KINDS_BY_EFFECT_STATE:
+            yield _build_effect_item(effect)
+    for request in facts.requests:
+        yield _build_request_item(request, facts.replica)
+    yield from _iter_doubt_items(facts)
+
+
+def _build_effect_item(effect: EffectTask) -> AttentionItem:
+    kind = _KINDS_BY_EFFECT_STATE[effect.state]
+    name = f"effect {effect.offer}"
+    if kind == "effect" and effect.request:
+        item = build_item(kind, effect.request, effect.title, f"{name} needs approval", effect.why)
+    else:
+        action = f"remove that cause, and it is tried again; {_format_drop_step(effect.task)}"
+        subject = effect.key if kind == "in doubt" else effect.task
+        item = build_item_from_reason(kind, subject, effect.title, f"{name}: {effect.why}", action)
+        if kind == "failed" and item.action != action:
+            item = _add_retry_step(item, effect.device)
+    return replace(
+        item, task=effect.task, device=effect.device, since_ms=effect.since_ms, effect=effect
+    )
+
+
+def _add_retry_step(item: AttentionItem, device: str) -> AttentionItem:
+    """Say that the failed effect `item` stays listed until `device` has tried it again."""
+    step = f"a worker on device {format_device(device)} then tries it again"
+    return replace(
+        item,
+        action=f"{item.action.rstrip('.')}; {step}",
+        summary=f"{item.summary.rstrip('.')}; {step}",
+    )
+
+
+def _build_request_item(request: RecordedRequest, replica: str) -> AttentionItem:
+    command_line = " ".join((request.body.offer, *request.body.values))
+    cause = (
+        f"{label_writer(request.by, replica)} requests {command_line}, "
+        f"valid until {format_epoch_ms(request.until_ms)}"
+    )
+    action = f"`waggle effects approve {shorten_id(request.id)}` lets it run"
+    item = build_item("effect", request.id, request.body.effect, cause, action)
+    return replace(item, since_ms=request.requested_ms, device=get_writer_replica(request.by))
+
+
+def _iter_doubt_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    reported = {effect.key for effect in facts.effects if effect.state == "in doubt"}
+    for doubt in facts.doubts:
+        if doubt.key in reported:
+            continue
+        from waggle.core.ledger.effects import format_resolve_commands  # slow to load
+
+        cause = "the outcome of this effect is unknown"
+        if doubt.message:
+            cause += f" ({doubt.message})"
+        action = f"check whether it happened, then run {format_resolve_commands(doubt.key)}"
+        item = build_item("in doubt", doubt.key, doubt.key, cause, action, doubt.run)
+        yield replace(item, since_ms=doubt.at_ms or None, device=doubt.runner)
+
+
+# --- races ---------------------------------------------------------------------------------------
+
+
+def _iter_interrupted_races(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    for task, title in facts.interrupted_races.items():
+        action = f"`waggle race --resume --task {shorten_id(task)}` continues it"
+        occasion = _get_ms(facts, task)
+        item = build_item("stopped", task, title, "its race ended early", action, occasion)
+        yield replace(item, task=task, is_race=True)
+
+
+def _iter_race_items(race: OpenRace, facts: AttentionFacts) -> Iterator[AttentionItem]:
+    task = race.outcome.task
+    item = _build_winner_item(race) if race.outcome.winner else _build_lost_race_item(race)
+    if item is None:
+        return
+    # An agent that holds the task finishes it by itself. The claim of a race outlasts the race.
+    if item.kind == "winner" and task in facts.holders and not race.is_raced:
+        return
+    yield replace(item, task=task, finding=race.finding, briefing=race.briefing, is_race=True)
+
+
+def _build_lost_race_item(race: OpenRace) -> AttentionItem | None:
+    outcome = race.outcome
+    if race.has_ruling or not outcome.places:
+        return None
+    best = outcome.places[0].candidate
+    verdict = best.verdict if best.rejected is None else None
+    if verdict and verdict.awaits_review:
+        name = shorten_id(best.id)
+        action = f"`waggle show {name}`, then `waggle apply {name}` or {_format_reject(name)}"
+        item = build_item("review", best.id, race.title, verdict.reason, action)
+        return replace(item, candidate=best.id, verdict=verdict)
+    action = f"see why with `waggle show {shorten_id(outcome.task)}`; "
+    action += _format_drop_step(outcome.task)
+    return build_item("failed", outcome.task, race.title, outcome.said, action, best.id)
+
+
+def _build_winner_item(race: OpenRace) -> AttentionItem:
+    outcome, leader = race.outcome, race.outcome.winner
+    assert leader is not None  # noqa: S101 - the caller has checked it
+    if (outcome.equals or outcome.finding.needs_person) and not race.has_ruling:
+        return _build_tie_item(race, leader.id)
+    kind: AttentionKind = "winner"
+    cause = outcome.said
+    if race.objections:
+        kind = "objection"
+        reasons = [f"{voter}: {reason}" for voter, reason in race.objections if reason]
+        cause = format_truncated_list(reasons, 2) or f"{len(race.objections)} voted against it"
+    action = f"`waggle apply {shorten_id(leader.id)}` takes it"
+    item = build_item(kind, leader.id, race.title, cause, action)
+    return replace(item, candidate=leader.id, verdict=leader.verdict)
+
+
+def _build_tie_item(race: OpenRace, leader: str) -> AttentionItem:
+    task, name = race.outcome.task, shorten_id(race.outcome.task)
+    if race.call:
+        cause = (
+            f"{len(race.outcome.equals)} candidates pass the same tests but differ on this input. "
+            "Your answer becomes a test."
+        )
+        action = f"`waggle question {name} --answer NUMBER` says which is right"
+        item = build_item("tie-break", task, race.title, cause, action, race.call)
+        return replace(item, call=race.call, options=race.options)
+    choices = "; ".join(format_choices(race.finding, queued=False))
+    default = f"`waggle choose {name}` compares them, and `waggle apply {shorten_id(leader)}` "
+    action = choices or f"{default}takes the first"
+    return build_item("tie", task, race.title, race.outcome.said, action, leader)

@@ -1,0 +1,207 @@
+"""What is an item, who acts next, and when a notification is due, from made-up facts."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from waggle.agents.runs.paused_agents import ClientBackoff
+from waggle.core.state.effect_shapes import EffectTask
+from waggle.core.state.start_gate import StartBlock
+from waggle.core.sync.replication_status import RemoteStatus
+from waggle.workqueue.attention import notifications
+from waggle.workqueue.attention.facts import Activity, AttentionFacts
+from waggle.workqueue.attention.items import build_item, build_item_from_reason
+from waggle.workqueue.attention.next_actors import list_next_actors
+from waggle.workqueue.attention.notifications import NoticeHistory
+from waggle.workqueue.attention.queue_notices import QueueNotice
+from waggle.workqueue.attention.rule import list_attention_items
+from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
+from waggle.workqueue.attention.task_items import WORKER_REACTION_MS
+from waggle.workqueue.integration.worker_notes import WorkerNote, WorkerPlans
+from waggle.workqueue.monitoring.notifier import MESSAGE_CHARS_MAX
+
+HERE, THERE = "1" * 64, "2" * 64
+A, B, C = "a" * 64, "b" * 64, "c" * 64
+NOW_MS = 10**12
+HOUR_MS = 3_600_000
+FACTS = AttentionFacts(now_ms=NOW_MS, replica=HERE, unfinished={A: (), B: (A,), C: (B,)})
+QUEUE = QueueSummary(
+    seen="", onto="main", to_land=0, tested=True, stuck="", counts={}, failed=[], for_you=[],
+    resting=[], cost_microusd=None,
+)  # fmt: skip
+PAUSE = StartBlock("work is paused; `waggle resume` ends the pause", is_pause=True, since_ms=5)
+VOTE = QueueNotice(task=A, title="Which?", why="a tie; `waggle approve 1` accepts one", answer=B)
+ITEM = build_item("failed", A, "A task", "it broke", "`waggle show aaaaaaaa`")
+
+
+def with_worker(facts, **plans):
+    note = WorkerNote(remote=None, branch="main", plans=WorkerPlans(**plans))
+    return replace(facts, has_worker=True, workers=[note])
+
+
+def list_kinds(facts):
+    return [item.kind for item in list_attention_items(facts)]
+
+
+def map_actors(facts):
+    actors = list_next_actors(facts, list_attention_items(facts))
+    return {task: actor.who for actor in actors for task in actor.tasks}
+
+
+@pytest.mark.parametrize(
+    ("plans", "age_ms", "is_listed"),
+    [
+        (None, 0, True),
+        ({"will_advance": (A,)}, HOUR_MS, False),
+        ({"cannot_advance": (A,)}, 0, True),
+        ({}, 0, False),
+        ({}, WORKER_REACTION_MS, True),
+        ({"is_exiting": True}, 0, True),
+    ],
+)
+def test_a_vote_needs_a_person_only_if_no_worker_will_take_it(plans, age_ms, is_listed):
+    facts = replace(FACTS, notices=(VOTE,), activity={A: Activity(NOW_MS - age_ms, HERE)})
+    facts = facts if plans is None else with_worker(facts, **plans)
+    assert list_kinds(facts) == (["answer"] if is_listed else [])
+
+
+@pytest.mark.parametrize(
+    ("kind", "until", "lasted_ms", "is_listed"),
+    [
+        ("login", None, 0, True),
+        ("credit", None, 0, True),
+        ("limit", "07:00", 5 * HOUR_MS, False),
+        ("busy", None, 0, False),
+        ("busy", None, HOUR_MS, True),
+        ("", None, HOUR_MS, True),
+    ],
+)
+def test_a_paused_agent_needs_a_person_unless_its_pause_ends_by_itself(
+    kind, until, lasted_ms, is_listed
+):
+    agent = ClientBackoff(
+        name="ann", why="it said so", until=until, device=HERE, error_kind=kind, last_ms=lasted_ms
+    )
+    facts = replace(FACTS, queue=replace(QUEUE, resting=[agent]))
+    assert list_kinds(facts) == (["agent"] if is_listed else [])
+
+
+@pytest.mark.parametrize(("trouble", "kinds"), [("offline", []), ("denied", ["sync"]), (None, [])])
+def test_a_failed_sync_needs_a_person_unless_it_is_transient(trouble, kinds):
+    remotes = {"origin": RemoteStatus(tried_ms=1, trouble=trouble)}
+    assert list_kinds(replace(FACTS, remotes=remotes)) == kinds
+
+
+@pytest.mark.parametrize(("lands", "kinds"), [(False, ["landing"]), (True, [])])
+def test_a_change_that_an_effect_waits_for_needs_landing(lands, kinds):
+    effect = EffectTask(
+        task=B, title="Deploy", offer="deploy", key="k", state="waiting", why="", request=None,
+        device=HERE, since="", needs=(A,),
+    )  # fmt: skip
+    queue = replace(QUEUE, to_land=1, results=[WaitingTask(task=A, title="", why="")])
+    facts = with_worker(replace(FACTS, queue=queue), lands=lands)
+    assert list_kinds(facts) == []
+    assert list_kinds(replace(facts, effects=(effect,))) == kinds
+
+
+def test_what_only_a_worker_knows_is_listed_also_while_it_exits():
+    facts = with_worker(FACTS, is_exiting=True, routine_problems={"brief": "it is too long"})
+    (item,) = list_attention_items(facts)
+    assert (item.routine, item.summary) == ("brief", "it is too long")
+
+
+def test_a_failure_keeps_its_id_until_the_task_fails_again():
+    queue = replace(QUEUE, failed=[WaitingTask(task=A, title="", why="3 attempts")])
+    facts = replace(FACTS, queue=queue, activity={A: Activity(7, THERE)})
+    (item,) = list_attention_items(facts)
+    assert (item.since_ms, item.blocks, item.device) == (7, 1, THERE)
+    assert list_attention_items(replace(facts, replica=THERE, now_ms=0))[0].id == item.id
+    assert list_attention_items(replace(facts, activity={A: Activity(8, THERE)}))[0].id != item.id
+
+
+def test_a_hold_is_identified_by_its_action_and_keeps_its_text():
+    first, second = (
+        build_item_from_reason("on hold", A, "", f"error {number}: no. `waggle x` helps", "")
+        for number in (1, 2)
+    )
+    assert (first.cause, first.action) == ("error 1: no", "`waggle x` helps")
+    assert (first.id, first.summary) == (second.id, "error 1: no. `waggle x` helps")
+
+
+@pytest.mark.parametrize(
+    ("facts", "who"),
+    [
+        (FACTS, "nobody"),
+        (replace(FACTS, holders={A: f"{HERE}/worker-1"}), "nobody"),
+        (replace(FACTS, holders={A: f"{THERE}/worker-1"}), "worker"),
+        (replace(FACTS, holders={A: f"{THERE}/ann"}), "agent"),
+        (replace(FACTS, assignees={A: "ann"}), "agent"),
+        (replace(FACTS, assignees={A: "mail"}, offered_effects=["mail"]), "nobody"),
+        (with_worker(replace(FACTS, assignees={A: "mail"}, offered_effects=["mail"])), "worker"),
+        (replace(FACTS, notices=(VOTE,)), "you"),
+        (replace(FACTS, unknown={A: "a file is missing"}), "unknown"),
+        (replace(FACTS, unfinished={A: (C,), B: (A,), C: (B,)}), "you"),
+        (with_worker(FACTS), "worker"),
+        (with_worker(FACTS, ignored=(A[:12],)), "nobody"),
+        (with_worker(FACTS, is_blocked=True), "you"),
+        (with_worker(FACTS, resume_ms=NOW_MS + 1), "time"),
+        (with_worker(replace(FACTS, start_times_ms={A: NOW_MS + 1})), "time"),
+        (with_worker(replace(FACTS, block=PAUSE)), "you"),
+    ],
+)
+def test_tasks_name_whoever_acts_on_what_they_wait_for(facts, who):
+    assert map_actors(facts) == {A: who, B: who, C: who}
+
+
+@given(st.dictionaries(st.sampled_from("abcdef"), st.lists(st.sampled_from("abcdefg"), max_size=3)))
+def test_every_unfinished_task_has_exactly_one_actor(unfinished):
+    actors = list_next_actors(replace(FACTS, unfinished=unfinished), ())
+    assert sorted(task for actor in actors for task in actor.tasks) == sorted(unfinished)
+
+
+@pytest.mark.parametrize(
+    ("blocks", "history", "turn", "due_ms"),
+    [
+        (0, {}, 0, 100 + notifications.SETTLE_MS),
+        (0, {}, 1, 100 + notifications.SETTLE_MS + notifications.TURN_MS),
+        (0, {"sent_ms": 500}, 0, None),
+        (1, {"sent_ms": 500}, 0, 500 + notifications.REMINDER_MS),
+        (0, {"failures": 1, "failed_ms": 5000}, 0, 15_000),
+        (0, {"failures": 99, "failed_ms": 5000}, 0, 1_805_000),
+    ],
+)
+def test_when_a_notification_is_due(blocks, history, turn, due_ms):
+    item, history = replace(ITEM, blocks=blocks), NoticeHistory(seen_ms=100, **history)
+    assert notifications.compute_due_ms(item, history, turn, is_exiting=False) == due_ms
+
+
+@pytest.mark.parametrize(
+    ("at_ms", "history", "turn", "due_ms"),
+    [
+        (50, {}, 0, 50),
+        (50, {}, 1, 50 + notifications.TURN_MS),
+        (900, {}, 0, 100),  # the other device's clock is ahead
+        (50, {"sent_ms": 60}, 1, None),
+        (50, {"failures": 1, "failed_ms": 5000}, 0, 15_000),
+    ],
+)
+def test_when_a_met_goal_is_reported(at_ms, history, turn, due_ms):
+    history = NoticeHistory(seen_ms=100, **history)
+    assert notifications.compute_news_due_ms(at_ms, history, turn) == due_ms
+
+
+@given(st.sets(st.sampled_from("abcd"), min_size=1), st.sampled_from(["a", "b", "z", None]))
+def test_devices_take_turns_and_the_origin_of_an_item_goes_first(senders, origin):
+    turns = {name: notifications.count_devices_before(name, origin, senders) for name in senders}
+    assert sorted(turns.values()) == list(range(len(senders)))
+    assert turns.get(origin, 0) == 0
+
+
+def test_a_long_cause_gives_way_to_the_action():
+    item = build_item("failed", A, "t" * 5000, "c\n" * 5000, "`waggle show aaaaaaaa`")
+    message = notifications.build_notification(item, None).message
+    assert len(message) <= MESSAGE_CHARS_MAX
+    assert message.endswith("; `waggle show aaaaaaaa`")
