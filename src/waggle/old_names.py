@@ -1,10 +1,9 @@
 """Keep the module names of earlier versions importable.
 
-Pickles name the modules of their classes, programs import modules such as `waggle.errors`, and a
-worker of an earlier version starts some modules with `python -m`. An old name gives the same module
-object as the new one, and nothing is imported before it is asked for. When you move a module, add
-it to the table. No line may be removed. tools/old_paths.py builds the wheel's files at the old
-paths from the same table.
+Pickles name the modules of their classes, and programs import modules such as `waggle.errors`. An
+old name gives the same module object as the new one, and nothing is imported before it is asked
+for. When you move a module that tests/released_modules.txt lists, add it to the table. No line may
+be removed. Any other module is internal, and needs no line.
 """
 
 from __future__ import annotations
@@ -290,9 +289,3 @@ def install_finder() -> None:
     """Make the old names importable in this process."""
     # It must come first, or Python would load a second copy of a module from its package's path.
     sys.meta_path.insert(0, _AliasFinder())
-
-
-def is_old_process() -> bool:
-    """Return whether this process has loaded a version from before the modules moved."""
-    error_class = getattr(sys.modules.get("waggle.errors"), "WaggleError", None)
-    return error_class is not None and error_class.__module__ == "waggle.errors"

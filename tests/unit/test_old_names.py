@@ -11,18 +11,17 @@ from pathlib import Path
 import pytest
 from tests.support.source_tree import SOURCE
 
-from waggle.old_names import NEW_NAMES, find_new_name
+from waggle.old_names import NEW_NAMES, SPLIT_MODULES, find_new_name
 
 ROOT = SOURCE.parents[1]
 RELEASED_MODULES = (ROOT / "tests" / "released_modules.txt").read_text().split()
+"""The modules of 0.7.1 to 0.22.0. The list is closed: later modules are internal, and may move."""
 
 CHECKED_DIRECTORIES = ("src", "tests", "bench", "tools", "examples", "docs")
 CHECKED_SUFFIXES = {".py", ".pyi", ".md", ".sh", ".toml", ".yaml", ".yml"}
 FILES_ABOUT_OLD_NAMES = {
     "src/waggle/__init__.py",
     "src/waggle/old_names.py",
-    "src/waggle/old_processes.py",
-    "tests/e2e/test_upgrade.py",
     "tests/unit/test_old_names.py",
 }
 DOTTED_NAME = re.compile(r"waggle(?<![\w./-]waggle)(?:\.\w+)+")
@@ -53,12 +52,32 @@ def find_old_names(text: str) -> set[str]:
 
 
 def test_every_released_module_exists_or_has_a_new_name() -> None:
-    assert len(RELEASED_MODULES) > 1000
+    assert len(RELEASED_MODULES) == 2042, "the list neither grows nor shrinks"
     assert [name for name in RELEASED_MODULES if not is_module(find_new_name(name) or name)] == []
 
 
 def test_every_line_of_the_table_leads_to_a_module() -> None:
     assert [name for name in NEW_NAMES.values() if not is_module(f"waggle.{name}")] == []
+
+
+def test_every_part_of_a_split_module_exists() -> None:
+    names = [name for module, parts in SPLIT_MODULES.items() for name in (module, *parts)]
+    assert [name for name in names if not is_module(f"waggle.{name}")] == []
+
+
+def test_module_that_has_moved_twice_is_found() -> None:
+    assert find_new_name("waggle.commands.task_stage") == "waggle.core.state.task_stage"
+
+
+def test_old_name_of_a_split_module_has_the_names_of_its_parts() -> None:
+    run_python("""
+        from waggle.commands.goal_status import format_goals, list_goal_statuses
+        from waggle.interfaces.commands import queue_summary
+
+        assert format_goals.__module__ == "waggle.interfaces.commands.output.goal_text"
+        assert list_goal_statuses.__module__ == "waggle.workqueue.goals.goal_status"
+        assert queue_summary.Morning is queue_summary.QueueSummary
+    """)
 
 
 def test_no_old_name_hides_a_module() -> None:
@@ -159,7 +178,7 @@ def test_every_released_module_is_imported_as_its_successor() -> None:
 @pytest.mark.parametrize(
     "name", ["waggle.broker.server", "waggle.cli.effect_runner", "waggle.sandbox.scratch_dir"]
 )
-def test_module_that_old_workers_start_runs_as_under_its_new_name(name: str) -> None:
+def test_module_runs_under_its_old_name_as_under_its_new_one(name: str) -> None:
     def start(module: str) -> tuple[int, str, list[str]]:
         argv = [sys.executable, "-P", "-m", module]
         process = subprocess.run(argv, input="", capture_output=True, text=True, check=False)
