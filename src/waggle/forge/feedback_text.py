@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 
 from waggle.base.secretscan.line_redaction import REDACTED, Scanner, redact_secrets
+from waggle.base.utils.terminal_codes import strip_terminal_codes
 from waggle.base.utils.text import sanitize_line
 from waggle.forge.driver import CHECK_LOG_BYTES_MAX
 from waggle.forge.log_excerpt import LINE_CHARS_MAX, select_lines
@@ -16,7 +17,6 @@ _CUT_NOTICE = "\n[waggle left out the rest: too long.]"
 _LOG_LINES_MAX = 200_000
 _SCANNED_CHARS_MAX = 64_000
 _SCANNED_LINE_CHARS_MAX = 16_000
-_TERMINAL_CODES = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]|\x1b\][^\x07\x1b\n]*(?:\x07|\x1b\\)?")
 _TIMESTAMP = re.compile(
     # GitLab adds the number of the stream, and a plus sign if the previous line continues.
     r"\n\d{4}-\d\d-\d\dT[\d:.]+Z \w\w[OE]\+|^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z (?:\d\w[OE] )?",
@@ -54,7 +54,7 @@ def excerpt_log(log: str, chars_max: int, scan: Scanner) -> str:
     """Return the lines that best explain a failure and fit, without terminal codes and secrets."""
     if len(log.encode(errors="replace")) > CHECK_LOG_BYTES_MAX - 4:
         log = log.partition("\n")[2]  # the driver may have cut a secret in two
-    text = _TERMINAL_CODES.sub("", _TIMESTAMP.sub("", log)).rstrip()
+    text = strip_terminal_codes(_TIMESTAMP.sub("", log)).rstrip()
     rows = text.rsplit("\n", _LOG_LINES_MAX)[-_LOG_LINES_MAX:]
     # A progress bar overwrites its line, and only the last state was visible.
     visible = [row.rstrip("\r").rpartition("\r")[2][:_SCANNED_LINE_CHARS_MAX] for row in rows]

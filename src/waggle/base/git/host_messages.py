@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 
 from waggle.base.git.remote_errors import redact_credentials
+from waggle.base.utils.terminal_codes import strip_terminal_codes
 
 _HOST_PREFIX = "remote:"
 """git puts this before each line that it relays from the host, in every language."""
-_COLOR_PATTERN = r"\x1b\[[0-9;]*[mK]"
 _PROGRESS_PATTERN = (
     r"(Resolving deltas|Checking connectivity|(Unpacking|Receiving|Indexing) objects): +"
     r"(\d+% \(\d+/\d+\)|\d+)"
@@ -24,7 +24,7 @@ def extract_host_message(stderr: str) -> str:
     """
     lines = []
     # A meter ends its lines with a carriage return.
-    for line in re.split(r"[\r\n]", re.sub(_COLOR_PATTERN, "", stderr)):
+    for line in re.split(r"[\r\n]", strip_terminal_codes(stderr)):
         text = line.removeprefix(_HOST_PREFIX).strip()
         if line.startswith(_HOST_PREFIX) and text and not re.fullmatch(_PROGRESS_PATTERN, text):
             lines.append(text)

@@ -9,6 +9,8 @@ from __future__ import annotations
 import re
 from typing import Literal
 
+from waggle.base.utils.terminal_codes import strip_terminal_codes
+
 RefusalCause = Literal["secret", "size", "signature", "identity", "message", "protected", "other"]
 REJECTED_MARKER = "[remote rejected]"
 CONTENT_CAUSES: frozenset[RefusalCause] = frozenset({"secret", "size"})
@@ -66,7 +68,7 @@ def list_explanation_lines(output: str) -> list[str]:
     """Return the distinct lines of `output` that explain a refusal, without their decoration."""
     lines = (
         " ".join(line.strip().removeprefix("remote:").strip(_DECORATION).split())
-        for line in re.sub(r"\x1b\[[0-9;]*[mK]", "", output).splitlines()
+        for line in strip_terminal_codes(output).splitlines()
     )
     return [line for line in dict.fromkeys(lines) if line and not re.match(_PROGRESS_PATTERN, line)]
 

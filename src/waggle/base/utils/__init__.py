@@ -23,6 +23,7 @@ shared_input    standard input that both a command and its caller may want
 spelling        file names on disks that ignore case or Unicode normalization
 sqlite          SQLite connections, disposable databases, inter-process locks
 streams         inspecting a pipe or a socket without reading from it
+terminal_codes  removing colors and other escape sequences
 text            sanitizing untrusted text; formatting sizes, times and ids
 text_encodings  the encodings in which editors, shells and spreadsheets save text
 user_dirs       the user's home and cache directories

@@ -12,7 +12,6 @@ Agents and tests can run for hours and must be found again after a crash; see sa
 from __future__ import annotations
 
 import os
-import re
 import signal
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
@@ -20,6 +19,7 @@ from hashlib import blake2b, file_digest
 from typing import IO, TYPE_CHECKING, NamedTuple, Self
 
 from waggle.base.utils.signals import defer_interrupts
+from waggle.base.utils.terminal_codes import strip_terminal_codes
 
 if TYPE_CHECKING:
     from subprocess import Popen
@@ -354,5 +354,5 @@ def read_last_lines(log_path: str, lines: int = TAIL_LINES) -> str:
     with open(log_path, "rb") as file:
         file.seek(max(0, os.path.getsize(log_path) - lines * TAIL_BYTES_PER_LINE))
         text = file.read().decode(errors="replace")
-    rows = re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", text).rstrip().splitlines()
+    rows = strip_terminal_codes(text).rstrip().splitlines()
     return "\n".join(rows[-lines:])

@@ -19,6 +19,7 @@ from types import MappingProxyType
 
 from msgspec import structs
 
+from waggle.base.utils.terminal_codes import strip_terminal_codes
 from waggle.isolation.sandbox.access_advice import Grant, advise_access
 from waggle.testrunner.discovery.detect import find_any_test_file, find_test_command
 from waggle.testrunner.ecosystems import ECOSYSTEMS
@@ -136,7 +137,7 @@ def list_missing_files(output: str) -> list[str]:
 
 
 def _clean_output(output: str) -> str:
-    return re.sub(r"\x1b\[[\d;?]*[A-Za-z]|\r", "", output[-OUTPUT_CHARS_MAX:])
+    return strip_terminal_codes(output[-OUTPUT_CHARS_MAX:]).replace("\r", "")
 
 
 def _find_missing_resource_blocker(run: _ParsedRun) -> Blocker | None:

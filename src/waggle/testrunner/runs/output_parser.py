@@ -16,6 +16,7 @@ from types import MappingProxyType
 
 from msgspec import Struct
 
+from waggle.base.utils.terminal_codes import strip_terminal_codes
 from waggle.testrunner.ecosystems import ECOSYSTEMS, REPORTING_COMMAND
 from waggle.testrunner.runs.results import NAME_CHARS_MAX, TestResults
 
@@ -151,7 +152,7 @@ class TestOutput(Struct, frozen=True, kw_only=True, dict=True):
 
     def quote_first_error(self) -> str:
         """Return the lines of the output around its first error, or else its last lines."""
-        rows = [row.rstrip() for row in _NOISE.sub("", self.text).splitlines() if row.strip()]
+        rows = [row.rstrip() for row in _remove_noise(self.text).splitlines() if row.strip()]
         messages = (
             [*self.unloaded.values(), *self.results.messages.values()] if self.results else []
         )
@@ -201,16 +202,20 @@ def is_assertion_failure(text: str) -> bool:
 _COUNT = re.compile(
     r"(\d+) (?:tests? )?(passed|failed|passing|failing|errors?)\b|\b(pass|fail) +(\d+)"
 )
-_NOISE = re.compile(r"\x1b\[[\d;?]*[A-Za-z]|\r|^\S+ test\S*: ", re.MULTILINE)
-"""Color codes, and the package names that some tools print before each line."""
+_NOISE = re.compile(r"\r|^\S+ test\S*: ", re.MULTILINE)
+"""Carriage returns, and the package names that some tools print before each line."""
 _ENDLESS_NUMBER = re.compile(r"\d{100,}")
 """No count is this long, and `int` refuses much longer ones."""
 _TIME = re.compile(r" (?:# time=)?\(?\d[\d.]* ?m?s\)?$")
 
 
+def _remove_noise(output: str) -> str:
+    return _NOISE.sub("", strip_terminal_codes(output))
+
+
 def parse_summary(output: str) -> TestResults | None:
     """Return the test results summarized in `output`, or None if it has no summary."""
-    text = _ENDLESS_NUMBER.sub("*", _NOISE.sub("", output))
+    text = _ENDLESS_NUMBER.sub("*", _remove_noise(output))
     for patterns in (summary for ecosystem in ECOSYSTEMS for summary in ecosystem.summaries):
         totals = list(re.finditer(patterns.totals, text, re.MULTILINE))
         if totals:

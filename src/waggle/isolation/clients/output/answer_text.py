@@ -9,6 +9,7 @@ import re
 
 from msgspec import Struct
 
+from waggle.base.utils.terminal_codes import strip_terminal_codes
 from waggle.core.votes.markers import (
     ANSWER_LINE,
     ANSWER_MARKER,
@@ -18,7 +19,6 @@ from waggle.core.votes.markers import (
 )
 from waggle.isolation.clients.output import reply
 from waggle.isolation.clients.output.final_message import (
-    ANSI_ESCAPE,
     find_commit_message,
     find_marked_question,
 )
@@ -52,7 +52,7 @@ def parse_answer(message: str) -> ParsedAnswer:
 
     That marker stays if a later one corrects it.
     """
-    lines = ANSI_ESCAPE.sub("", message).replace("\r\n", "\n").split("\n")
+    lines = strip_terminal_codes(message).replace("\r\n", "\n").split("\n")
     confidence = None
     for index, line in reversed(list(enumerate_outside_fences(lines))):
         if stated := CONFIDENCE_LINE.fullmatch(line):

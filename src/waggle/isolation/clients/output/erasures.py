@@ -8,18 +8,14 @@ from __future__ import annotations
 import re
 import unicodedata
 
+from waggle.base.utils.terminal_codes import TERMINAL_CODE_PATTERN
 from waggle.base.utils.text import count_columns
 
 WRAPPED_COLUMNS_MIN = 40
 """No program wraps a shorter line."""
 
 _HAS_CONTROL = re.compile(r"[\x08\x1b]|\r(?!\n)")
-_CONTROL = re.compile(
-    r"([\r\x08]"
-    r"|\x1b\[[0-?]*[ -/]*[@-~]"  # a control sequence, such as a color or a private mode
-    r"|\x1b[]P^_][^\x07\x1b]*(?:\x07|\x1b\\)"  # a string for the terminal, such as a title
-    r"|\x1b[ -/]*[0-~])"
-)
+_CONTROL = re.compile(rf"([\r\x08]|{TERMINAL_CODE_PATTERN})")
 _LINE_EDIT = re.compile(r"\x1b\[([0-9]{0,9})([CDGK])")
 _WRAP = re.compile(r"([^\r\x08\x1b]+)(\x1b\[[0-9]{1,9}D)?\x1b\[K")
 """Matches a line that `ollama run` has wrapped, even in a file. It erases a word that it began."""

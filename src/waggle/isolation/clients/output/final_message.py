@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from waggle.base.utils.terminal_codes import strip_terminal_codes
 from waggle.base.utils.text import WORD_CHARS_MAX, replace_control_chars
 from waggle.core.votes.markers import ANSWER_LINE, FENCE, MARKER_LINE, enumerate_outside_fences
 
@@ -25,7 +26,6 @@ LINE_CHARS_MAX = 2000
 """Only the end of a longer line is searched for a question without a marker."""
 CUT_MARK = " [...] "
 
-ANSI_ESCAPE = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]")
 _QUESTION_LINE = re.compile(MARKER_LINE % "QUESTION")
 _COMMIT_LINE = re.compile(MARKER_LINE % "COMMIT MESSAGE")
 _CHANGE_SUMMARY = re.compile(
@@ -90,7 +90,7 @@ def truncate_middle(text: str, chars_max: int) -> str:
 
 def strip_terminal_controls(text: str) -> str:
     """Return `text` with its line breaks, but without anything that could control a terminal."""
-    lines = ANSI_ESCAPE.sub("", text).splitlines()
+    lines = strip_terminal_codes(text).splitlines()
     return "\n".join(replace_control_chars(line).rstrip() for line in lines).strip()
 
 

@@ -6,7 +6,6 @@ as they are. Agents wrote all of this, so it is treated only as text.
 
 from __future__ import annotations
 
-import re
 from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
@@ -14,6 +13,7 @@ from itertools import groupby
 from typing import Any, Literal
 
 from waggle.base.utils.model import Model
+from waggle.base.utils.terminal_codes import strip_terminal_codes
 from waggle.isolation.clients.output.client_errors import ClientErrorKind
 from waggle.isolation.clients.output.transcript_parser import OutputFormat, TranscriptReader
 
@@ -24,7 +24,6 @@ TOOL_OUTPUT_LINES_MAX = 5
 PASSAGE_CHARS_MAX = 20_000
 MATCHING_LINES_MAX = 5
 """The number of matching lines that a search shows per passage."""
-_ANSI_COLOR = re.compile(r"\x1b\[[0-9;]*m")
 """Matches terminal color codes."""
 
 
@@ -52,7 +51,7 @@ def parse_passages(
     reader = _PassageCollector(output_format, now, directory=directory)
     if output_format is None:
         rows = log.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n").split("\n")
-        rows = [_ANSI_COLOR.sub("", row.strip("\0"))[:PASSAGE_CHARS_MAX] for row in rows]
+        rows = [strip_terminal_codes(row.strip("\0"))[:PASSAGE_CHARS_MAX] for row in rows]
         return [("prints", row) for row in _collapse_blank_lines(rows)], reader
     reader.feed(log)
     reader.feed(b"\n")
@@ -75,7 +74,7 @@ class _PassageCollector(TranscriptReader):
         self.passages: list[RawPassage] = []
 
     def _add_passage(self, kind: PassageKind, text: str) -> None:
-        text = _ANSI_COLOR.sub("", text).replace("\r\n", "\n").strip("\n")[:PASSAGE_CHARS_MAX]
+        text = strip_terminal_codes(text).replace("\r\n", "\n").strip("\n")[:PASSAGE_CHARS_MAX]
         if (
             self._format.streams_pieces
             and kind == "says"

@@ -15,6 +15,7 @@ from msgspec import structs
 from waggle.base.utils.parsing import (
     NESTING_MAX,
 )
+from waggle.base.utils.terminal_codes import strip_terminal_codes
 from waggle.testrunner.ecosystems.reporter_env import (
     MESSAGE_CHARS_MAX,
     REPORTED_TESTS_MAX,
@@ -26,7 +27,6 @@ from waggle.testrunner.ecosystems.reporter_env import (
 )
 
 _NAME_CHARS_MAX = 2000
-_COLOR = re.compile(r"\x1b\[[\d;]*m")
 _START = re.compile(
     rb"^(?:\xef\xbb\xbf|\x1b\[[\d;]*m)*+(?:TAP version \d|1\.\.\d|(?:not )?ok 1(?!\S))",
     re.MULTILINE,
@@ -66,7 +66,7 @@ def parse_tap(report: bytes) -> Iterator[ReportedTest]:
     require_count_within(sum(1 for _ in test_starts), REPORTED_TESTS_MAX, "tests")
     parents: list[tuple[int, str]] = []  # the indentation and full name of each open subtest
     lines = (
-        _COLOR.sub("", line.decode(errors="replace")).removeprefix("\ufeff")
+        strip_terminal_codes(line.decode(errors="replace")).removeprefix("\ufeff")
         for line in iterate_report_lines(report)
     )
     tests: list[ReportedTest] = []
