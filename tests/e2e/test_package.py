@@ -42,6 +42,8 @@ def test_package_contains_everything_for_the_demo_and_a_build(tmp_path: Path) ->
     }
     needed |= {"_examples/bugs/ferry/fares.py", "_examples/bugs_hidden/test_hidden.py"}
     assert {f"waggle/{name}" for name in needed} <= names
+    packaged = [name for name in names if re.match(r"waggle/(?!_examples/)", name)]
+    assert [name for name in packaged if not (ROOT / "src" / name).exists()] == []
     assert re.search(r"^Requires-Dist: pytest\S*$", package_metadata, re.MULTILINE)
     assert "# waggle" in package_metadata
 
