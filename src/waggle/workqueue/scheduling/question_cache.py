@@ -2,7 +2,8 @@
 
 A question is waiting if it is open, has no chosen answer, and nobody has claimed it. What the
 loader and the scheduler make of it then stays the same until an entry names it, a task that it
-needs changes, or its round ends. The finished questions that it needs are kept with it.
+needs changes, or its round ends. The finished questions that it needs are kept with it. If a new
+rule makes a question's state depend on anything else, this cache must stop keeping the question.
 
 Nothing is derived here. A question that may have changed is loaded like any other task. As with a
 settled task, a snapshot lacks the attempts of a kept question if all have succeeded long ago. They
