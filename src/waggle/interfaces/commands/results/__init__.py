@@ -12,4 +12,5 @@ apply           `diff` and `apply`
 review_diff     the changes to test files that `show` prints
 lookup          finds the candidate that an argument names
 output          result types and text for candidates and rankings
+task_tests      compares a task's candidates after a test run
 """

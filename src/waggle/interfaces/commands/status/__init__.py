@@ -7,4 +7,5 @@ item_sections   the items that need a person, as `prime` shows them
 token_budget    truncates `prime`'s output to a number of tokens
 assignments     lists the tasks that wait for their assignees
 delegation      what became of the tasks that an agent added
+chain_status    each chain of `decide` as one line
 """
