@@ -24,6 +24,11 @@ def test_only_the_text_is_left(text: str) -> None:
     assert strip_terminal_codes(text) == "1 failed"
 
 
+def test_colors_can_be_stripped_alone() -> None:
+    text = "\x1b[1;31m\x1b]0;a title\x07\x1b[2J"
+    assert strip_terminal_codes(text, only_colors=True) == "\x1b]0;a title\x07\x1b[2J"
+
+
 def test_other_characters_stay() -> None:
     text = "[31m a\r\nb\tc\x08 é\n"
     assert strip_terminal_codes(text) == text

@@ -51,11 +51,16 @@ def parse_passages(
     reader = _PassageCollector(output_format, now, directory=directory)
     if output_format is None:
         rows = log.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n").split("\n")
-        rows = [strip_terminal_codes(row.strip("\0"))[:PASSAGE_CHARS_MAX] for row in rows]
+        rows = [_strip_colors(row.strip("\0"))[:PASSAGE_CHARS_MAX] for row in rows]
         return [("prints", row) for row in _collapse_blank_lines(rows)], reader
     reader.feed(log)
     reader.feed(b"\n")
     return reader.passages, reader
+
+
+def _strip_colors(text: str) -> str:
+    """Keep the other sequences, which may contain text: a transcript must hide nothing."""
+    return strip_terminal_codes(text, only_colors=True)
 
 
 def _collapse_blank_lines(rows: Sequence[str]) -> list[str]:
@@ -74,7 +79,7 @@ class _PassageCollector(TranscriptReader):
         self.passages: list[RawPassage] = []
 
     def _add_passage(self, kind: PassageKind, text: str) -> None:
-        text = strip_terminal_codes(text).replace("\r\n", "\n").strip("\n")[:PASSAGE_CHARS_MAX]
+        text = _strip_colors(text).replace("\r\n", "\n").strip("\n")[:PASSAGE_CHARS_MAX]
         if (
             self._format.streams_pieces
             and kind == "says"
