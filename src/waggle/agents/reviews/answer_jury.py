@@ -15,6 +15,7 @@ from waggle.agents.reviews.answer_check import ConclusionChecker
 from waggle.agents.reviews.answer_vote import BallotCollector, JudgeFailure
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import NAME_CHARS_MAX
+from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.text import shorten_id
 from waggle.core.events import EventName
 from waggle.core.log.format.entry import Agent
@@ -45,6 +46,20 @@ class QuestionStalledError(WaggleError):
     """The names of the judges whose services are unavailable."""
 
 
+def _name_judge(agent: str, decision: AnswerDecision | None) -> str:
+    """Return the name under which `agent` votes. Avoid `judge-judge` where nothing relies on it."""
+    with_suffix = agent[: NAME_CHARS_MAX - len(JUDGE_SUFFIX)] + JUDGE_SUFFIX
+    if not agent.endswith("judge"):
+        return with_suffix
+    if decision is None:
+        return agent
+    is_author = agent in map(get_writer_name, decision.tally.authors)
+    expected_voters = [*decision.electorate, *decision.tally.judges]
+    if is_author or with_suffix in map(get_writer_name, expected_voters):
+        return with_suffix
+    return agent
+
+
 class Judges(Struct, frozen=True, kw_only=True):
     """The agents that can vote on this device."""
 
@@ -53,13 +68,13 @@ class Judges(Struct, frozen=True, kw_only=True):
     agents: Sequence[str] = ()
     """Without one, the known clients among these vote."""
 
-    def list_specs(self) -> dict[str, str]:
-        """Return each judge's command, by the name that it votes under."""
+    def list_specs(self, decision: AnswerDecision | None = None) -> dict[str, str]:
+        """Return each judge's command, by the name that it votes under in `decision`."""
         specs = {}
         for spec in [self.named] if self.named else self.agents:
             command = command_lines.resolve_agent_spec(spec)
             if self.named or command.judges_unasked:
-                specs[command.name[: NAME_CHARS_MAX - len(JUDGE_SUFFIX)] + JUDGE_SUFFIX] = spec
+                specs[_name_judge(command.name, decision)] = spec
         return dict(list(specs.items())[:JUDGES_MAX])
 
     def select(self, decision: AnswerDecision, replica: str) -> dict[str, str]:
@@ -72,7 +87,7 @@ class Judges(Struct, frozen=True, kw_only=True):
             return {}
         unheard = {
             name: spec
-            for name, spec in self.list_specs().items()
+            for name, spec in self.list_specs(decision).items()
             if not tally.has_voted_on_all(f"{replica}/{name}")
         }
         electors = {
@@ -86,7 +101,7 @@ class Judges(Struct, frozen=True, kw_only=True):
         is_wanted = not decision.terms.lead and (self.named or len(tally.standing) > 1)
         if action is QuestionAction.ASK_JUDGE and tally.owing_judges and not unheard:
             # Their request replaces that of a device which may never give the votes that it owes.
-            return self.list_specs()
+            return self.list_specs(decision)
         is_needed = action is QuestionAction.ASK_JUDGE
         if decision.terms.margin and not (is_wanted or tally.owing_judges):
             is_needed = False  # agents that agree must not make up the margin as their own judges
