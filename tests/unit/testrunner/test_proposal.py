@@ -13,6 +13,7 @@ from tests.support.testrunner.sample_projects import write_project
 
 from waggle.testrunner.discovery.check_trace import explain_early_stop
 from waggle.testrunner.discovery.ci_coverage import CheckSettings
+from waggle.testrunner.discovery.detect import PackageTests
 from waggle.testrunner.discovery.proposal import Proposal, propose_tests
 from waggle.testrunner.ecosystems.project_files import Project
 
@@ -381,3 +382,64 @@ def test_steps_after_a_failing_test_are_named(command: str, hidden: str, tmp_pat
     explanation = explain_early_stop(Project(write_project(tmp_path, FILES), {}), command)
     assert hidden in explanation
     assert bool(explanation) == bool(hidden)
+
+
+@pytest.mark.parametrize(
+    ("script", "commands", "missing"),
+    [
+        ("pip install .\n# mypy old\npytest  # all\nmypy \\\n  src", ["pytest"], ["mypy src"]),
+        ("export A=$PWD\npytest\ncd web\nnpm test", ["pytest", "npm test"], ["cd web && npm test"]),
+        ("DB=a pytest\nDB=b pytest", ["DB=a pytest"], ["DB=b pytest"]),
+        ("pytest && mypy .", ["pytest", "mypy . || true"], ["mypy ."]),
+        ("if true; then mypy .; fi\npytest | cat", ["pytest"], ["mypy .", "cat"]),
+        ("set -e\nexport A=$PWD\npytest\nmypy .", [". env.sh && pytest", "mypy ."], []),
+    ],
+)
+def test_replaced_step_shows_the_lines_that_no_command_has(
+    script: str, commands: list[str], missing: list[str], tmp_path: Path
+) -> None:
+    files = {WORKFLOW: make_workflow({"name": "Check", "run": script})}
+    (check,) = propose(tmp_path, files, *commands, replaced={"ci.yml/ci/Check": commands[0]}).checks
+    assert (check.state, list(check.missing_commands)) == ("replaced", missing)
+
+
+@pytest.mark.parametrize(
+    ("script", "env", "state", "reason"),
+    [
+        ("export A=1\npytest", {"A": "1"}, "run", ""),
+        ("export A=1\npytest", {"A": "2"}, "not run", ""),
+        ("pytest\nexport A=1", {"A": "1"}, "not run", "its script sets"),
+        ("(export A=1)\npytest", {"A": "1"}, "not run", "its script sets"),
+        ("export A=1\npytest", {"A": "1", "B": "1"}, "not run", "[env] sets B, which"),
+        ("export A=$PWD\npytest", {"A": "1"}, "not run", "its script sets"),
+    ],
+)
+def test_step_has_the_variables_that_it_exports(
+    script: str, env: dict[str, str], state: str, reason: str, tmp_path: Path
+) -> None:
+    (check,) = propose(tmp_path, {WORKFLOW: make_workflow(script)}, "pytest", env=env).checks
+    assert check.state == state
+    assert check.reason.startswith(reason)
+    assert "sets A" not in check.reason
+
+
+def test_two_suites_in_one_directory_have_a_key_each(tmp_path: Path) -> None:
+    project = Project(write_project(tmp_path, {WORKFLOW: make_workflow("echo")}), {})
+    packages = [
+        PackageTests(directory="web", command=f"cd web && {command}", reason="", ecosystem=name)
+        for name, command in (("python", "pytest"), ("node", "jest"))
+    ]
+
+    def classify(**settings: Any) -> list[Any]:
+        declared = CheckSettings(tests=("make check",), **settings)
+        return propose_tests(project, packages, declared, 16).checks[:2]
+
+    assert [check.keys[-1] for check in classify()] == ["web/python", "web/node"]
+    pinned = f"web/@{classify()[1].fingerprint}"
+    for settings, states in (
+        ({"skipped": {"web/node": "slow"}}, ["not run", "skipped"]),
+        ({"skipped": {"web/": "slow"}}, ["skipped", "skipped"]),
+        ({"replaced": {"web/python": "make check"}}, ["replaced", "not run"]),
+        ({"replaced": {pinned: "make check"}}, ["not run", "replaced"]),
+    ):
+        assert [check.state for check in classify(**settings)] == states

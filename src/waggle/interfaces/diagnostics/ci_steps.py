@@ -22,6 +22,7 @@ from waggle.workqueue.settings.detection import (
 )
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 
+LINE_CHARS_MAX = 300
 _SETTLED_CODE = "ci-steps"
 _HOW_TO_SETTLE = f"""\
 To run one, add its command to `tests`, `slow_tests` or `setup` in {POLICY_FILE}, with the same
@@ -39,6 +40,7 @@ def check_ci_steps(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
     checks = build_proposal(checkout, settings).checks
     for state in ("no check", "run", "replaced", "skipped"):
         yield from _report_settled([check for check in checks if check.state == state])
+    yield from _report_missing_commands(checks)
     if unrun := [check for check in checks if check.state == "not run"]:
         lines = [*_list_unrun(unrun), _HOW_TO_SETTLE]
         yield make_warning("unrun-checks", summarize_unrun_checks(unrun), "\n".join(lines))
@@ -73,6 +75,16 @@ def _report_settled(checks: Sequence[ProjectCheck]) -> Diagnoses:
         yield make_ok(_SETTLED_CODE, f"CI, {label}: {': '.join(filter(None, details))}")
 
 
+def _report_missing_commands(checks: Sequence[ProjectCheck]) -> Diagnoses:
+    """Show what each replaced step runs that the settings do not, since it may be a check."""
+    for check in checks:
+        if check.missing_commands:
+            lines = [f'"{check.keys[-1]}" is replaced, but no command has these lines of it:']
+            lines += [f"  {sanitize_line(line, LINE_CHARS_MAX)}" for line in check.missing_commands]
+            next_step = "If one checks what your commands do not, add it to `tests`."
+            yield make_note("replaced-lines", "\n".join(lines), next_step)
+
+
 def _label_state(check: ProjectCheck) -> str:
     if check.state == "replaced":
         return f"replaced by `{sanitize_line(check.replacement)}`"
@@ -90,7 +102,7 @@ def _check_replacements(checks: Sequence[ProjectCheck], settings: WorkPolicy) ->
     """Warn of each entry of `replaces` whose step has changed, is gone, or is not watched."""
     entries = {entry for entries in settings.replaced_steps.values() for entry in entries}
     for check in checks:
-        if not check.replacement or check.pinned_key in entries:
+        if not check.replacement or entries.intersection(check.pinned_keys):
             continue
         key = check.keys[-1]
         command = sanitize_line(check.replacement)
@@ -102,7 +114,7 @@ def _check_replacements(checks: Sequence[ProjectCheck], settings: WorkPolicy) ->
             message = f'"{key}" has changed since `{command}` was declared to replace it'
             next_step = f"If the command still checks the same, {update}."
             yield make_warning("changed-step", message, next_step)
-    known = {check.keys[-1] for check in checks}
+    known = {key for check in checks for key in (check.keys[-1], *check.pinned_keys)}
     for entry in sorted(entries - known):
         if strip_fingerprint(entry) not in known:
             yield make_warning(

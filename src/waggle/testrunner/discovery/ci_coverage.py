@@ -66,6 +66,8 @@ class ProjectCheck(Struct, frozen=True, kw_only=True):
     """Why it is skipped, or why waggle proposes no command for it."""
     replacement: str = ""
     """The command that is declared to replace it, even if the step has changed since."""
+    missing_commands: tuple[str, ...] = ()
+    """If it is replaced, the commands of its script that no command of the settings has."""
     is_automation: bool = False
     """Whether it looks like a deployment or a bot. That affects only summaries, not its state."""
 
@@ -73,6 +75,13 @@ class ProjectCheck(Struct, frozen=True, kw_only=True):
     def pinned_key(self) -> str:
         """The entry of `replaces` that stands for the step as it is now."""
         return f"{self.keys[-1]}@{self.fingerprint}"
+
+    @property
+    def pinned_keys(self) -> tuple[str, ...]:
+        """Every such entry. A directory's key and a fingerprint also name one of its suites."""
+        if self.keys[0].endswith("/"):
+            return self.pinned_key, f"{self.keys[0]}@{self.fingerprint}"
+        return (self.pinned_key,)
 
     @property
     def job_key(self) -> str:
@@ -88,9 +97,18 @@ class ProjectCheck(Struct, frozen=True, kw_only=True):
         if self.state != "not run":
             return self
         # Only a step's own key counts, because a command cannot stand for steps added later.
-        for entry in (self.pinned_key, self.keys[-1]):
+        for entry in (*self.pinned_keys, self.keys[-1]):
             if command := settings.replaced.get(entry):
-                return structs.replace(self, state="replaced", reason="", replacement=command)
+                lines = step_matching.list_missing_commands(
+                    self.step, settings.commands, settings.env
+                )
+                return structs.replace(
+                    self,
+                    state="replaced",
+                    reason="",
+                    replacement=command,
+                    missing_commands=tuple(lines),
+                )
         for entry, command in settings.replaced.items():
             if strip_fingerprint(entry) == self.keys[-1]:
                 # The key of a job in [skipped] must not hide the change.

@@ -50,6 +50,8 @@ class PackageTests(Struct, frozen=True, kw_only=True):
     command: str
     """The command, to be run in the repository's root."""
     reason: str
+    ecosystem: str = ""
+    """Tells the suites of one directory apart."""
     is_run: bool = True
     """False if they cannot run here yet, or there are too many packages. Tell the user then."""
     install: str = ""
@@ -94,6 +96,7 @@ def _find_tests_below(
         package = project.enter(directory)
         for ecosystem, detected in _find_commands_in_dir(package):
             tests = _locate_tests(top, directory, detected, setup)
+            tests = structs.replace(tests, ecosystem=ecosystem.name)
             invocations = mark_as_checks(tracer.trace_script(tests.command))
             if found and tracer.is_covered(invocations, running):
                 continue

@@ -130,13 +130,23 @@ def _list_untested_packages(
             continue
         script = strip_leading_cd(package.directory, package.command)
         check = ProjectCheck(
-            keys=(f"{sanitize_line(package.directory)}/" if package.directory else script,),
+            keys=_list_package_keys(package, packages),
             step=CiStep(script=script, directory=package.directory, variables=dict(settings.env)),
             fingerprint=compute_fingerprint(CiStep(script=script, directory=package.directory)),
             reason=package.obstacle,
         )
         install = package.install and prepend_cd(package.directory, package.install)
         yield check.apply_declarations(settings), install
+
+
+def _list_package_keys(package: PackageTests, packages: Sequence[PackageTests]) -> tuple[str, ...]:
+    """Return the key of the directory of `package`, and its own if it shares that directory."""
+    if not package.directory:
+        return (strip_leading_cd("", package.command),)
+    key = f"{sanitize_line(package.directory)}/"
+    if sum(other.directory == package.directory for other in packages) == 1:
+        return (key,)
+    return key, f"{key}{package.ecosystem}"
 
 
 def _localize_step(project: Project, step: CiStep) -> CiStep:
@@ -160,7 +170,10 @@ def _find_obstacle(project: Project, step: CiStep, settings: CheckSettings) -> s
     if reason := _find_unknown_command(project, step):
         return reason
     if not step_matching.is_run(step, set(step_matching.list_executions(command, settings.env))):
-        extra = ", ".join(sorted(settings.env.keys() - step.variables.keys()))
+        own = step.variables.keys() | step_matching.list_assigned_names(step.script)
+        extra = ", ".join(sorted(settings.env.keys() - own))
+        if not extra:
+            return "its script sets variables of [env] itself, so waggle cannot compare them"
         return f"[env] sets {extra}, which this step does not; `env -u NAME COMMAND` unsets one"
     return ""
 

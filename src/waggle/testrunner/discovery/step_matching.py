@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from waggle.testrunner.changes.relative_paths import prepend_cd
 from waggle.testrunner.discovery.ci_workflows import CiStep
@@ -31,6 +31,9 @@ _DEPENDS_ON_ORDER = re.compile(
     r"(?: |$)"
 )
 """A command that changes the shell, or inspects what the commands before it did."""
+_SHELL_STATE = frozenset({"export", "unset", "set", "shopt", "pushd", "popd", "true", ":", "exit"})
+"""Programs that only prepare or end a script."""
+_LITERAL_ASSIGNMENT = re.compile(r"\w+=[^$~]*")
 _SHELL_OPTIONS = re.compile(r"(?:ba)?sh(?: -[eux]+| -[eux]*o pipefail)* -[eux]*c")
 _UNSET = re.compile(r"(?s)env((?: -u \w+)+) ([\w.].*)")
 _EXPRESSION = re.compile(r"\$\{\{[^}]{0,60}\}*|\$\[\[|!reference|\$\{?(?:CI|GITHUB|RUNNER)_\w+\}?")
@@ -115,6 +118,47 @@ def is_run(step: CiStep, running: Collection[Execution]) -> bool:
     )
 
 
+def list_missing_commands(
+    step: CiStep, scripts: Sequence[str], env: Mapping[str, str]
+) -> list[str]:
+    """Return the commands of `step` that may check something, and that none of `scripts` has.
+
+    Of the variables, only those in front of a command count. They can select another suite.
+    """
+    running: set[Execution] = set()
+    for script in scripts:
+        running.update(list_executions(script, env))
+        commands = parse_script(script).commands
+        if all(item.operator in {"&&", ""} for item in commands):  # even after `source` or `export`
+            running.update(_describe_command(item, env) for item in commands)
+    if is_run(step, running):
+        return []
+    missing = []
+    for command in parse_script(step.script, join_path("", step.directory)).commands:
+        if not command.argv or command.argv[0] in _SHELL_STATE or _is_preparation(command):
+            continue
+        wanted = _describe_command(command, {})
+        is_present = any(
+            (item.command, item.directory) == (wanted.command, wanted.directory)
+            and item.variables >= wanted.variables
+            for item in running
+        )
+        if not is_present:
+            text = " ".join(command.text.replace("\\\n", " ").split())
+            missing.append(prepend_cd(command.directory, text))
+    return list(dict.fromkeys(missing))
+
+
+def list_assigned_names(script: str) -> set[str]:
+    """Return the variables that `script` exports, or sets for one of its commands."""
+    words: list[str] = []
+    for command in parse_script(script).commands:
+        words += command.assignments
+        if command.argv[:1] == ("export",):
+            words += command.argv[1:]
+    return {word.partition("=")[0] for word in words}
+
+
 def list_executions(
     script: str, variables: Mapping[str, str], directory: str = "", shell: str = "sh"
 ) -> Iterator[Execution]:
@@ -127,7 +171,7 @@ def list_executions(
     # Even with -e, the shell ignores a failure of `a` in `a && b; c`.
     if re.search(r"[;\n]", operators) and ("&&" in operators or not _exits_on_error(shell)):
         return
-    for written in parsed.commands if parsed.is_sequence else ():
+    for written in _apply_exports(script, parsed.commands) if parsed.is_sequence else ():
         command, remaining = _apply_unset(written, variables)
         execution = _describe_command(command, remaining)
         yield execution
@@ -139,6 +183,22 @@ def list_executions(
             return
 
 
+def _apply_exports(script: str, commands: Sequence[SimpleCommand]) -> list[SimpleCommand]:
+    """Return the `commands` of `script`, with exported constants in front of the later ones."""
+    if "(" in script:  # an export ends with its subshell
+        return list(commands)
+    exported: tuple[str, ...] = ()
+    applied = []
+    for command in commands:
+        words = command.argv[1:]
+        is_export = command.argv[:1] == ("export",) and words and not command.redirections
+        if is_export and all(map(_LITERAL_ASSIGNMENT.fullmatch, words)):
+            exported += words
+        else:
+            applied.append(structs.replace(command, assignments=exported + command.assignments))
+    return applied
+
+
 def _apply_unset(
     command: SimpleCommand, variables: Mapping[str, str]
 ) -> tuple[SimpleCommand, Mapping[str, str]]:
@@ -147,13 +207,15 @@ def _apply_unset(
     if match is None:
         return command, variables
     remaining = {name: value for name, value in variables.items() if name not in match[1].split()}
-    return parse_script(match[2], command.directory).commands[0], remaining
+    inner = parse_script(match[2], command.directory).commands[0]
+    exported = [word for word in command.assignments if word.split("=")[0] not in match[1].split()]
+    return structs.replace(inner, assignments=(*exported, *inner.assignments)), remaining
 
 
 def _split_independent(text: str, directory: str) -> list[SimpleCommand]:
     """Return the checking commands of a script if they mean the same apart, or else nothing."""
     script = parse_script(text, directory)
-    commands = [command for command in script.commands if not _is_preparation(command)]
+    commands = [item for item in _apply_exports(text, script.commands) if not _is_preparation(item)]
     depends_on_order = any(map(_DEPENDS_ON_ORDER.match, map(normalize_command, commands)))
     if not script.is_sequence or (depends_on_order and len(commands) > 1):
         return []

@@ -175,6 +175,9 @@ class BaseTree(Struct, frozen=True, kw_only=True):
 class Ecosystem:
     """A language and its tools."""
 
+    name: str = "other"
+    """Settings store it in the key of a package's tests, so it must not change."""
+
     # --- files: what a candidate may change (path_classifier.py, checkout.py) ---------------------
 
     source_suffixes: tuple[str, ...] = ()

@@ -180,6 +180,7 @@ def _is_gradle_project(project: Project, _command: str, directory: str) -> bool:
 
 
 class _Java(Ecosystem):
+    name = "java"
     source_suffixes = (".java", ".kt", ".scala", ".groovy", ".clj")
     test_globs = (
         "**/*Test.java", "**/*Tests.java", "**/*TestCase.java", "**/*IT.java", "**/*Test.kt",

@@ -47,6 +47,7 @@ def _find_cmake_command(project: Project) -> TestCommand | None:
 
 
 class _Make(Ecosystem):
+    name = "make"
     is_extension_language = True
     source_suffixes = (
         ".c", ".h", ".cc", ".cpp", ".cxx", ".hh", ".hpp", ".m", ".mm", ".s", ".asm",

@@ -17,6 +17,7 @@ _SETTINGS = ("phpunit.xml", "phpunit.xml.dist", "phpunit.dist.xml")
 
 
 class _Php(Ecosystem):
+    name = "php"
     source_suffixes = (".php",)
     test_globs = ("**/*Test.php",)
     driver_globs = ("**/composer.json", "**/phpunit.*")

@@ -20,6 +20,7 @@ from waggle.testrunner.ecosystems.project_files import Project
 
 
 class _Ruby(Ecosystem):
+    name = "ruby"
     source_suffixes = (".rb",)
     test_globs = ("**/*_spec.rb", "**/*_test.rb")
     driver_globs = (

@@ -58,6 +58,7 @@ def _list_tests(paths: Iterable[str], read: Callable[[str], str | None]) -> list
 
 
 class _Bun(Ecosystem):
+    name = "bun"
     test_globs = ("**/*_spec.[jt]s", "**/*_spec.[jt]sx")
     driver_globs = ("**/bunfig.toml",)
     ci_patterns = CiPatterns(

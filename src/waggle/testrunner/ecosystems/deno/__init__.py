@@ -45,6 +45,7 @@ Deno.test("{container} {fails}", async () => {{
 
 
 class _Deno(Ecosystem):
+    name = "deno"
     test_globs = ("**/*_test.[jt]s", "**/*_test.[jt]sx", "**/*_test.m[jt]s")
     driver_globs = ("**/deno.json*",)
     lock_files = ("deno.lock",)

@@ -34,6 +34,7 @@ def _is_in_module(project: Project, _command: str, directory: str) -> bool:
 
 
 class _Go(Ecosystem):
+    name = "go"
     source_suffixes = (".go",)
     test_globs = ("**/*_test.go",)
     driver_globs = (

@@ -78,6 +78,7 @@ def _may_drop_variables(reporter_env: ReporterEnv, path: str) -> bool:
 
 
 class _JavaScript(Ecosystem):
+    name = "node"
     source_suffixes = (
         ".js", ".mjs", ".cjs", ".jsx", ".ts", ".mts", ".cts", ".tsx", ".vue", ".svelte", ".astro",
     )  # fmt: skip

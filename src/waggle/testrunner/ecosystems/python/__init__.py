@@ -75,6 +75,7 @@ _CREATES_VENV = re.compile(
 
 
 class _Python(Ecosystem):
+    name = "python"
     source_suffixes = (".py", ".pyi", ".pyx", ".pxd")
     test_globs = ("**/test_*.py", "**/*_test.py", "**/test.py", "**/tests.py")
     driver_globs = (

@@ -56,6 +56,7 @@ def _is_selected_member(project: Project, command: str, directory: str) -> bool:
 
 
 class _Rust(Ecosystem):
+    name = "rust"
     is_extension_language = True
     source_suffixes = (".rs",)
     test_globs = ("**/test.rs", "**/tests.rs")
