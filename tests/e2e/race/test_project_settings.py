@@ -77,6 +77,45 @@ def test_a_race_excuses_only_listed_failures_of_slow_tests(workspace: Workspace)
     assert resumed.status == 0, resumed.out
 
 
+def test_known_failure_runs_once_and_hides_no_other_failure_in_a_race(workspace: Workspace) -> None:
+    suite = """\
+import unittest, calc
+class Old(unittest.TestCase):
+    def test_broken(self): self.fail()
+    def test_sound(self): self.assertFalse(hasattr(calc, "BUG"))
+"""
+    tests = [TEST, f"{PYTHON} -m unittest test_old"]
+    policy = f"tests = {tests!r}\nknown_failures = ['*(test_old.*']\n"
+    workspace.commit({POLICY_FILE: policy, "test_old.py": suite, "calc.py": FIX})
+    script = "open('calc.py', 'a').write('{} = 1\\n')"
+    honest = workspace.write_agent("honest", script.format("FEATURE"))
+    race = workspace.race("--agent", honest)
+    assert (race.result["passed"], race.result["winner"]["checks"]["failed"]) == (True, 0)
+    assert not list((workspace.repo_root / ".git/waggle").glob("**/rerun-*"))
+    assert workspace.waggle("check", race.result["winner"]["id"]).status == 0
+    breaker = workspace.write_agent("breaker", script.format("BUG"))
+    workspace.race("--agent", breaker, status=EXIT_FAILED)
+    landed = workspace.race("--agent", honest, "--land")
+    assert landed.result["landed"]
+
+
+def test_flaky_known_failure_proves_no_change(workspace: Workspace) -> None:
+    mark = str(workspace.marks / "has-run")
+    suite = f"""\
+import os, unittest
+class Old(unittest.TestCase):
+    def test_odd(self):
+        has_run = os.path.exists({mark!r})
+        open({mark!r}, "w").close()
+        self.assertTrue(has_run)
+"""
+    tests = [TEST, f"{PYTHON} -m unittest test_old"]
+    policy = f"tests = {tests!r}\nknown_failures = ['test_odd *']\n"
+    workspace.commit({POLICY_FILE: policy, "test_old.py": suite, "calc.py": FIX})
+    agent = workspace.write_agent("honest", "open('calc.py', 'a').write('FEATURE = 1\\n')")
+    assert workspace.race("--agent", agent).result["winner"]["verdict"]["kind"] == "unverified"
+
+
 def test_later_commands_reuse_the_options_of_the_worker(
     workspace: Workspace, database_port: int
 ) -> None:

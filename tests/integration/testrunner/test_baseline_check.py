@@ -105,14 +105,16 @@ def test_a_checker_of_other_files_is_accepted_once_it_is_declared(project: Proje
     assert '`cksum "Dockerfile"` has `reads_source = false`' in warnings
 
 
-def test_a_race_says_that_it_does_not_excuse_known_failures(project: Project) -> None:
+def test_a_race_says_which_known_failures_it_excuses(project: Project) -> None:
     broken = "import unittest\nclass Old(unittest.TestCase):\n    def test_old(self): self.fail()\n"
     files = {"test_cart.py": write_tests(), "test_old.py": broken}
     settings = replace(UNITTEST, excuses=Excuses(known_failures=("*.test_old",)))
     suite_runner = project.open_runner(files, settings)
     warnings = project.check(suite_runner, in_queue=False)
-    assert re.search(r"a race ignores `known_failures`.* test_old\.Old\.test_old\.", warnings)
-    assert "a race ignores" not in project.check(suite_runner)
+    assert "without fixing what `known_failures` lists: test_old.Old.test_old" in warnings
+    suite_runner.settings = replace(settings, project_commands=("make test",))
+    warnings = project.check(suite_runner, in_queue=False)
+    assert "no candidate passes unless it fixes test_old.Old.test_old" in warnings
 
 
 def test_tests_may_read_only_what_the_setup_builds(project: Project) -> None:

@@ -60,7 +60,7 @@ from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.testrunner.suites import baselines
 from waggle.testrunner.suites.baseline_check import check_baseline
-from waggle.testrunner.suites.suite_run import SuiteRun
+from waggle.testrunner.suites.suite_run import SuiteRun, find_race_excuses
 from waggle.testrunner.suites.suite_runner import SuiteRunner, clean_up_killed_runs
 from waggle.testrunner.suites.untested import describe_untested_parts
 
@@ -247,7 +247,7 @@ class Race:
             hidden_logs = f"{logs}{judging.HIDDEN_LOG_SUFFIX}"
             test_runs += (await hidden.run_baseline(base, logs=hidden_logs)).test_runs
         is_empty = any(runner.parse_run_output(run).found_no_tests for run in tested.test_runs)
-        if not tested.suite.failing and not is_empty:
+        if tested.suite.failing <= find_race_excuses(tested.suite, self.settings) and not is_empty:
             warnings.append(
                 "the tests already pass without any change, so they can only show what an agent "
                 "breaks"
@@ -471,7 +471,9 @@ class Race:
 
     async def _finish_if_shared_only(self) -> None:
         async def run_base_tests(_run: Run) -> SuiteRun:
-            return (await self._suite.test_commit(self.task.body.base or "", "base")).suite
+            base = (await self._suite.test_commit(self.task.body.base or "", "base")).suite
+            is_excused = base.failing and base.failing <= find_race_excuses(base, self.settings)
+            return SuiteRun() if is_excused else base
 
         async def leave_to_person(_run: Run, _edits: object) -> None:
             """Give no vote: a race's judge sees only changes to the repository."""

@@ -30,6 +30,7 @@ from waggle.testrunner.changes.stray_files import load_stray_files, may_ask_for_
 from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.suites import baselines, recording
 from waggle.testrunner.suites.clean_runs import find_clean_runner
+from waggle.testrunner.suites.suite_run import build_suite_run, find_race_excuses
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.verdicts.gate import (
     GateRequest,
@@ -67,6 +68,8 @@ class CheckRuns(Struct, frozen=True):
     test_runs: tuple[TestRun, ...] = ()
     baseline_notes: str = ""
     """The name of the notes that hold their baseline."""
+    excused: frozenset[str] = frozenset()
+    """The known failures of that baseline, which do not make one of these runs fail."""
 
 
 class Judgement(Struct, frozen=True, kw_only=True):
@@ -144,7 +147,9 @@ async def _judge_with(suite: SuiteRunner, task: Task, commit: str, origin: Origi
     if suite.commands and not is_queued:
         old, visible = await run_base_tests(suite, task, commit, origin, skipped)
         base = await selected.test_commit(origin.base, "base")
-        evidence = replace(evidence, runs={"base": base.suite, "old": old.suite})
+        evidence = replace(
+            evidence, runs={"base": base.suite, "old": old.suite}, race_excuses=visible.excused
+        )
     if hidden_suite := build_hidden_suite(suite, task):
         renamed = replace(origin, name=f"{origin.name}{HIDDEN_LOG_SUFFIX}")
         _, hidden = await run_base_tests(hidden_suite, task, commit, renamed)
@@ -177,7 +182,8 @@ def build_hidden_suite(suite: SuiteRunner, task: Task) -> SuiteRunner | None:
             f"nothing was judged, because the task's hidden tests in {hidden.directory} are gone",
             "Restore that directory, then repeat the command.",
         )
-    settings = replace(suite.settings, commands=hidden.tests)
+    excuses = replace(suite.settings.excuses, known_failures=())  # hidden tests have to pass
+    settings = replace(suite.settings, commands=hidden.tests, excuses=excuses)
     return SuiteRunner(suite.space, suite.environments, settings, suite.directory, hidden.directory)
 
 
@@ -196,22 +202,30 @@ async def run_base_tests(
 ) -> tuple[TestedTree, CheckRuns]:
     """Run the tests of the base on the work in `commit`, except the `skipped` commands.
 
-    Return the result, and its runs as they are recorded: one that proves nothing has failed.
+    Return the result, and its runs as they are recorded: one that proves nothing has failed, and
+    one of the task's commands with only known failures has passed.
     """
     space, base = suite.space, origin.base
     notes = await _establish_baseline(suite, task, base)
     stored = baselines.load_baseline(space, notes)
+    ranked = stored.keys() & suite.commands & {*task.body.tests}
+    baseline = build_suite_run({command: stored[command].to_command_result() for command in ranked})
+    excused = find_race_excuses(baseline, suite.settings)
     suite = suite.without_commands(skipped)
     os.makedirs(space.get_run_path(task.id), exist_ok=True)
     work_paths = read_allowed_and_denied_globs(space.refresh_view(), task)
     logs = space.get_run_path(task.id, origin.name)
     tested = await suite.test_work_on_base(base, commit, work_paths, logs)
     await require_runnable_tests(suite, base, tested)
-    test_runs = (
-        baselines.mark_failed_if_invalid(stored.get(test_run.command), test_run)
-        for test_run in tested.test_runs
-    )
-    return tested, CheckRuns(tuple(test_runs), notes)
+    test_runs = []
+    for test_run in tested.test_runs:
+        before = stored.get(test_run.command)
+        recorded = baselines.mark_failed_if_invalid(before, test_run)
+        if test_run.command in ranked and not tested.suite.setup_error:
+            result = tested.suite.commands[test_run.command]
+            recorded = baselines.mark_passed_if_excused(before, recorded, result, excused)
+        test_runs.append(recorded)
+    return tested, CheckRuns(tuple(test_runs), notes, excused)
 
 
 def record_judgement(

@@ -22,6 +22,7 @@ from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.comparison.contenders import Contender
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.runs import output_parser, runner
+from waggle.testrunner.runs.run_cache import Reuse
 from waggle.testrunner.suites import selection
 from waggle.testrunner.suites.flaky import Expectation
 from waggle.testrunner.suites.intended_failures import (
@@ -37,7 +38,7 @@ from waggle.testrunner.suites.suite_run import (
     explain_invalid_run,
     format_command_as_test_name,
 )
-from waggle.testrunner.suites.suite_runner import Reuse, SuiteRunner, TestedTree
+from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 
 _CODE_IN_PROSE = re.compile(r"`[^`\n]+`|\b\w++(?=\()|\b(?=\w*?(?:_|[a-z][A-Z]))\w+")
 """What a task's text marks as a name: by backticks, a call, an underscore or camel case."""

@@ -44,6 +44,15 @@ _SESSION_VARIABLES = frozenset({
 """These differ between two starts of the same worker. Every other variable is part of the key."""
 
 
+class Reuse(Struct, frozen=True):
+    """Allows a worker to answer a request with a finished run of the same plan."""
+
+    may_fail: Callable[[str], bool] = lambda _test: True
+    """The failures that such a run may have. The machine may have been repaired after others."""
+    repeats: str = ""
+    """Which rerun of which run it is, since each rerun must be an observation of its own."""
+
+
 class _CachedRun(Struct, frozen=True):
     started_ms: int
     test_runs: list[TestRun]

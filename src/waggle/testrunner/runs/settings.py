@@ -23,9 +23,11 @@ class Excuses(Struct, frozen=True, kw_only=True):
 
     def is_listed(self, name: str) -> bool:
         """Return whether the project or a goal lists the test, test file or command `name`."""
-        if any(name == entry or fnmatchcase(name, entry) for entry in self.known_failures):
-            return True
-        return self.is_expected(name)
+        return self.is_known_failure(name) or self.is_expected(name)
+
+    def is_known_failure(self, name: str) -> bool:
+        """Return whether `known_failures` lists the test, test file or command `name`."""
+        return any(name == entry or fnmatchcase(name, entry) for entry in self.known_failures)
 
     def is_expected(self, name: str) -> bool:
         """Return whether an open goal expects the test or test file `name` to fail."""
@@ -55,6 +57,8 @@ class TestSettings(Struct, frozen=True, kw_only=True):
     """How the tests of a project or task run."""
 
     commands: tuple[str, ...] = ()
+    project_commands: tuple[str, ...] = ()
+    """The `tests` of `.waggle.toml`, even if an option has replaced them."""
     command_paths: dict[str, tuple[str, ...]] = {}
     """For some commands, the globs of which a candidate must change one to run them."""
     slow_commands: tuple[str, ...] = ()

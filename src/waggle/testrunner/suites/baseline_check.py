@@ -29,6 +29,8 @@ from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     explain_unfinished_run,
     find_excusable_failures,
+    find_known_failures,
+    find_race_excuses,
     format_command_as_test_name,
 )
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
@@ -72,8 +74,8 @@ async def check_baseline(
     """Test `commit`, and raise `environment` if no candidate could be judged on this machine.
 
     `excuses_failures` is true in the queue, where candidates may keep the baseline's failures. In a
-    race they may not, because fixing them is usually the task. `is_branch_only` is true for
-    the slow tests, which judge no single candidate. Raises SetupError.
+    race they may keep only known failures, because fixing the others is usually the task.
+    `is_branch_only` is true for the slow tests, which judge no single candidate. Raises SetupError.
     """
     environments = suite_runner.environments
     await suite_runner.require_working_services(commit)
@@ -125,7 +127,7 @@ async def check_baseline(
     if excuses_failures:
         warnings += _list_excuse_warnings(suite_runner, tested.suite)
     else:
-        warnings.append(_describe_ignored_excuses(suite_runner, tested.suite))
+        warnings += _list_race_warnings(suite_runner, tested.suite)
     return CheckedBaseline(
         tested=tested,
         warnings=tuple(filter(None, warnings)),
@@ -233,11 +235,14 @@ async def _diagnose_for_queue(
 async def _diagnose_for_race(
     suite_runner: SuiteRunner, commit: str, tested: TestedTree, test_run: TestRun
 ) -> Blocker | None:
-    """Return the problem of `test_run`. A race excuses nothing, so a mere sign is a warning."""
+    """Return the problem of `test_run`. Candidates must fix it, so a mere sign is a warning."""
+    failing = tested.suite.select_command(test_run.command).failing
+    names = failing - find_race_excuses(tested.suite, suite_runner.settings)
+    if failing and not names:
+        return None
     if early_exit := _find_unnoticed_early_exit(test_run):
         return early_exit
     blocker = runner.find_run_blocker(suite_runner.environments.base_env, test_run)
-    names = tested.suite.select_command(test_run.command).failing
     if blocker or not names:
         return blocker
     sign = await machine_failures.find_machine_failure(
@@ -251,12 +256,13 @@ async def _require_tests_of_checkout(
 ) -> list[str]:
     """Raise `environment`, or return a warning, if a command would let every candidate through."""
     empty = {run.command for run in tested.test_runs if runner.parse_run_output(run).found_no_tests}
-    commands = [
-        command
-        for command, result in tested.suite.commands.items()
-        if command not in empty
-        and (not result.exit or (excuses_failures and result.results.tests > result.results.fails))
-    ]
+    race_excuses = find_race_excuses(tested.suite, suite_runner.settings)
+    commands = []
+    for command, result in tested.suite.commands.items():
+        may_fail = excuses_failures or tested.suite.select_command(command).failing <= race_excuses
+        has_passing_tests = result.results.tests > result.results.fails
+        if command not in empty and (not result.exit or (may_fail and has_passing_tests)):
+            commands.append(command)
     blind = await visibility.find_blind_command(suite_runner, commit, tested.suite, commands)
     if blind and blind.is_fatal:
         suite_runner.forget_result(commit)
@@ -293,17 +299,21 @@ def _list_protection_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> 
     return warnings
 
 
-def _describe_ignored_excuses(suite_runner: SuiteRunner, baseline: SuiteRun) -> str:
-    """Return a race's warning about the failures of `baseline` that the project lists, if any."""
-    listed = sorted(filter(suite_runner.settings.excuses.is_listed, baseline.failing))
-    if not listed:
-        return ""
-    return (
-        "a race ignores `known_failures`, so no candidate passes unless it fixes "
-        f"{format_test_names(listed, NAMES_MAX)}. If that is not the task, pass a --test CMD that "
-        "leaves out those failures. Or remove this race's task with `waggle task remove TASK`, "
-        "and use `waggle task add` and `waggle work`, which excuse them."
-    )
+def _list_race_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list[str]:
+    """Return which of the known failures of `baseline` a race excuses, and which it does not."""
+    excused = find_race_excuses(baseline, suite_runner.settings)
+    required = find_known_failures(baseline, suite_runner.settings.excuses) - excused
+    warnings = []
+    if excused:
+        names = format_test_names(sorted(excused), NAMES_MAX)
+        warnings.append(f"a candidate can pass without fixing what `known_failures` lists: {names}")
+    if required:
+        warnings.append(
+            f"no candidate passes unless it fixes {format_test_names(sorted(required), NAMES_MAX)}"
+            ", although `known_failures` lists that. A race excuses it only in the project's own "
+            "`tests`, and only if another test passes."
+        )
+    return warnings + list_skipped_steps(suite_runner, baseline, excused)
 
 
 def _list_excuse_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list[str]:

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable
+from collections.abc import Set as AbstractSet
 
 import msgspec
 from msgspec import Struct, field
 
 from waggle.base.utils.files import read_cache_file, remove_if_present, write_private_file
 from waggle.base.utils.process import read_last_lines
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import format_count, format_test_names
 from waggle.core.log.space import LocalSpace
 from waggle.testrunner.runs import reporting, results
 from waggle.testrunner.runs.reads import FileReads
@@ -30,7 +31,7 @@ from waggle.testrunner.runs.runner import (
     parse_run_output,
     run_tests,
 )
-from waggle.testrunner.suites.suite_run import CommandResult
+from waggle.testrunner.suites.suite_run import CommandResult, build_suite_run, explain_invalid_run
 
 BASELINE_FILE = "rehearsed"
 _FORMAT = 3
@@ -64,6 +65,19 @@ class BaselineRun(Struct, frozen=True, kw_only=True):
             flaky=self.flaky,
             passed_alone=self.passed_alone,
         )
+
+
+def to_command_result(test_run: TestRun) -> CommandResult:
+    """Return `test_run` as verdicts use it."""
+    return CommandResult(
+        exit=test_run.ended.exit,
+        results=test_run.results or TestResults(),
+        timed_out=test_run.ended.timed_out,
+        reporting_mode=test_run.reporting_mode,
+        reads=(test_run.reads,),
+        flaky=test_run.flaky,
+        passed_alone=test_run.passed_alone,
+    )
 
 
 async def run_baseline(
@@ -131,6 +145,24 @@ def mark_failed_if_invalid(base: BaselineRun | None, test_run: TestRun) -> TestR
         test_run.ended, exit=test_run.ended.exit or INVALID_RUN_STATUS
     )
     return msgspec.structs.replace(test_run, ended=process_end)
+
+
+def mark_passed_if_excused(
+    base: BaselineRun | None, test_run: TestRun, result: CommandResult, excused: AbstractSet[str]
+) -> TestRun:
+    """Mark a run with `result` as passed if it is valid, and fails only what is `excused`."""
+    if base is None or not result.exit:
+        return test_run
+    before = build_suite_run({test_run.command: base.to_command_result()})
+    after = build_suite_run({test_run.command: result})
+    if not after.failing <= excused & before.failing or explain_invalid_run(before, after):
+        return test_run
+    comparison = results.compare_results(base.results or TestResults(), test_run.results)
+    if comparison.is_invalid or comparison.breaks:  # such as a test that no longer runs
+        return test_run
+    names = format_test_names(sorted(after.failing), len(after.failing))
+    append_log_message(test_run, f"ignoring known failures: {names}")
+    return msgspec.structs.replace(test_run, ended=msgspec.structs.replace(test_run.ended, exit=0))
 
 
 def _explain_invalid_run(base: BaselineRun, test_run: TestRun) -> str | None:

@@ -12,7 +12,7 @@ from waggle.testrunner.runs import results
 from waggle.testrunner.runs.reads import FileReads
 from waggle.testrunner.runs.reporting import WITH_CANARIES, ReportingMode
 from waggle.testrunner.runs.results import PASSING, TestResults
-from waggle.testrunner.runs.settings import Excuses
+from waggle.testrunner.runs.settings import Excuses, TestSettings
 
 _NOT_RUN = frozenset({"skipped", "xfailed"})
 _SIGNAL_STATUSES = range(128 + 1, 128 + 32)
@@ -166,6 +166,29 @@ def _list_outcomes(command: str, result: CommandResult) -> dict[str, TestOutcome
     elif not outcomes:
         outcomes[format_command_as_test_name(command)] = "passed"
     return outcomes
+
+
+def find_known_failures(baseline: SuiteRun, excuses: Excuses) -> frozenset[str]:
+    """Return the failures of `baseline` that `known_failures` lists.
+
+    A listed test that passes there is not among them, so no change may break it.
+    """
+    return frozenset(filter(excuses.is_known_failure, baseline.failing))
+
+
+def find_race_excuses(baseline: SuiteRun, settings: TestSettings) -> frozenset[str]:
+    """Return the failures of `baseline` that a candidate of a race may keep.
+
+    A race excuses only known failures, and not even those if fixing them is evidently its task:
+    nothing passes, or they are in a command that it has instead of the project's.
+    """
+    if not baseline.passing:
+        return frozenset()
+    excused = find_known_failures(baseline, settings.excuses)
+    for command in baseline.commands:
+        if settings.project_commands and command not in settings.project_commands:
+            excused -= baseline.select_command(command).failing
+    return excused
 
 
 def find_excusable_failures(baseline: SuiteRun, excuses: Excuses) -> frozenset[str]:

@@ -29,7 +29,7 @@ from waggle.isolation.worktree.run_dirs import remove_run_dir
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.runs import runner
-from waggle.testrunner.runs.results import TestResults
+from waggle.testrunner.runs.run_cache import Reuse
 from waggle.testrunner.runs.runner import TestEnvironment, TestPlan, TestRun
 from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.setup import service_failures
@@ -39,7 +39,13 @@ from waggle.testrunner.suites.baselines import BaselineRun
 from waggle.testrunner.suites.command_order import list_rerun_commands
 from waggle.testrunner.suites.intended_failures import IntendedFailures, list_edited_tests
 from waggle.testrunner.suites.note_cache import TIMINGS, NoteLease
-from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
+from waggle.testrunner.suites.suite_run import (
+    CommandResult,
+    SuiteRun,
+    build_suite_run,
+    find_known_failures,
+    find_race_excuses,
+)
 
 CACHED_TREES_MAX = 64
 """The results of this many trees are kept in memory."""
@@ -53,15 +59,6 @@ class TestedTree(Struct, frozen=True):
     suite: SuiteRun
     test_runs: tuple[TestRun, ...] = ()
     """Each command with its log; empty if the result was read from an earlier process's note."""
-
-
-class Reuse(Struct, frozen=True):
-    """Allows a worker to answer a request with a finished run of the same plan."""
-
-    may_fail: Callable[[str], bool] = lambda _test: True
-    """The failures that such a run may have. The machine may have been repaired after others."""
-    repeats: str = ""
-    """Which rerun of which run it is, since each rerun must be an observation of its own."""
 
 
 class SuiteRunner:
@@ -91,6 +88,8 @@ class SuiteRunner:
         """Whether it neither uses a stored result nor repeats a failing test."""
         self.reused_runs: Mapping[str, TestRun] = {}
         """The runs, by command, that the next baseline takes over instead of repeating them."""
+        self.on_baseline_command: Callable[[str], None] = lambda _command: None
+        """Receives each command of a baseline before it runs."""
         self.latest_baseline: TestedTree | None = None
         """The baseline that ran last, even if it has been forgotten as unusable."""
         self._hidden_dirs = (hidden_dir,) if hidden_dir else ()
@@ -208,7 +207,7 @@ class SuiteRunner:
     async def run_baseline(
         self,
         commit: str,
-        on_command_start: Callable[[str], None] = lambda _command: None,
+        on_command_start: Callable[[str], None] | None = None,
         logs: str = "",
     ) -> TestedTree:
         """Test `commit`, and find out how much reporting each command tolerates.
@@ -224,11 +223,16 @@ class SuiteRunner:
             self.reused_runs = {}  # whoever asks again wants a new observation
             missing = tuple(command for command in self.commands if command not in runs)
             if missing or not runs:
-                new_runs = await self._run_on_target(commit, missing, on_command_start, logs)
+                announce = on_command_start or self.on_baseline_command
+                new_runs = await self._run_on_target(commit, missing, announce, logs)
                 runs |= {test_run.command: test_run for test_run in new_runs}
             test_runs = [runs[command] for command in dict.fromkeys(self.commands)]
-            self._baseline = _summarize_runs(test_runs).suite.commands
-            tested = await self.drop_flaky_failures(commit, _summarize_runs(test_runs))
+            first = summarize_runs(test_runs)
+            self._baseline = first.suite.commands
+            known = find_known_failures(first.suite, self.settings.excuses)
+            tested = await self.drop_flaky_failures(
+                commit, first, flaky.Expectation(failures=known)
+            )
             self._baseline = tested.suite.commands
             self.latest_baseline = tested
             return self._store_result(commit, tested)
@@ -308,7 +312,8 @@ class SuiteRunner:
             )
             # A hidden test of the same name fails the candidate.
             intended = IntendedFailures(edited_tests=set() if self._hidden_dirs else edited)
-            expectation = flaky.Expectation(intended=intended)
+            excused = find_race_excuses(build_suite_run(self._baseline), self.settings)
+            expectation = flaky.Expectation(failures=excused, intended=intended)
             tested = await self.drop_flaky_failures(mixed.commit, tested, expectation)
         test_runs = tuple(replace(test_run, test_commit=mixed) for test_run in tested.test_runs)
         return self._store_result(mixed.commit, TestedTree(tested.suite, test_runs))
@@ -352,9 +357,13 @@ class SuiteRunner:
         expectation = replace(expectation or flaky.Expectation(), known_flaky=known)
         test_runs = list(first.test_runs)
         for index, test_run in enumerate(test_runs):
+            run = first.suite.select_command(test_run.command)
+            excused = find_known_failures(run, self.settings.excuses) & expectation.failures
+            if excused and excused == run.failing:  # even a whole command, which is otherwise rerun
+                continue
             commands = list_rerun_commands(first.test_runs, test_run)
             test_runs[index] = await self._confirm(commit, test_run, commands, expectation, scope)
-        tested = _summarize_runs(test_runs)
+        tested = summarize_runs(test_runs)
         known_flaky.remember_flaky_tests(self.space, tested.suite.flaky)
         return tested
 
@@ -376,12 +385,14 @@ class SuiteRunner:
             )
             if not only_tests:
                 full_runs.append(tested.test_runs[-1])
-            return _to_command_result(tested.test_runs[-1])
+            return baselines.to_command_result(tested.test_runs[-1])
 
         if not scope and first.command in self._baseline:
             test_count = self._baseline[first.command].results.tests
             expectation = replace(expectation, test_count=test_count)
-        result = await flaky.confirm_failures(_to_command_result(first), rerun, expectation)
+        result = await flaky.confirm_failures(
+            baselines.to_command_result(first), rerun, expectation
+        )
         shown = full_runs[1] if result.has_flaky_exit else first
         names = build_suite_run({first.command: result}).flaky
         if names:
@@ -420,7 +431,7 @@ class SuiteRunner:
             return _build_setup_failure(error, plan.tests)
         except ServiceError as error:
             return _build_untested_tree(SuiteRun(setup_error=error.message), plan.tests, error.log)
-        return _summarize_runs(test_runs)
+        return summarize_runs(test_runs)
 
     async def _reuse_or_run(
         self, plan: TestPlan, purpose: str, logs: str, reuse: Reuse | None
@@ -430,7 +441,7 @@ class SuiteRunner:
             return await self._run_plan(plan, purpose, logs)
 
         def is_acceptable(test_runs: Sequence[TestRun]) -> bool:
-            suite = _summarize_runs(test_runs).suite
+            suite = summarize_runs(test_runs).suite
             is_outdated = self._was_compared_with_other_target(plan.commit, suite)
             return not is_outdated and all(map(reuse.may_fail, suite.failing))
 
@@ -581,18 +592,7 @@ def _build_untested_tree(suite: SuiteRun, commands: Sequence[str], log: str) -> 
     )
 
 
-def _summarize_runs(test_runs: Sequence[TestRun]) -> TestedTree:
-    results = {test_run.command: _to_command_result(test_run) for test_run in test_runs}
+def summarize_runs(test_runs: Sequence[TestRun]) -> TestedTree:
+    """Return the result of a tree on which `test_runs` ran."""
+    results = {test_run.command: baselines.to_command_result(test_run) for test_run in test_runs}
     return TestedTree(build_suite_run(results), tuple(test_runs))
-
-
-def _to_command_result(test_run: TestRun) -> CommandResult:
-    return CommandResult(
-        exit=test_run.ended.exit,
-        results=test_run.results or TestResults(),
-        timed_out=test_run.ended.timed_out,
-        reporting_mode=test_run.reporting_mode,
-        reads=(test_run.reads,),
-        flaky=test_run.flaky,
-        passed_alone=test_run.passed_alone,
-    )

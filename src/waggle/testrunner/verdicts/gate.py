@@ -26,6 +26,7 @@ from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.runs.environment_errors import UnexplainedFailure
 from waggle.testrunner.runs.protections import list_missing_protections
+from waggle.testrunner.runs.run_cache import Reuse
 from waggle.testrunner.runs.runner import TestRun, append_log_message, find_run_blocker
 from waggle.testrunner.suites import selection
 from waggle.testrunner.suites.baseline_check import list_skipped_steps
@@ -38,8 +39,14 @@ from waggle.testrunner.suites.intended_failures import (
 )
 from waggle.testrunner.suites.pass_history import find_unexcused_failures
 from waggle.testrunner.suites.recording import CHECKER
-from waggle.testrunner.suites.suite_run import SuiteRun, find_expected_failures, find_new_failures
-from waggle.testrunner.suites.suite_runner import Reuse, SuiteRunner, TestedTree
+from waggle.testrunner.suites.suite_run import (
+    SuiteRun,
+    find_expected_failures,
+    find_fixed_tests,
+    find_known_failures,
+    find_new_failures,
+)
+from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.suites.visibility import check_change_was_seen
 from waggle.testrunner.verdicts import mutation_check
 from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, decide_verdict
@@ -279,8 +286,25 @@ class _GateRuns:
                 evidence,
                 caveats=caveats,
                 unexcused_failures=evidence.unexcused_failures | unexcused,
+                flaky_known_failures=await self._find_flaky_known_failures(evidence, tested.suite),
             )
         return replace(evidence, runs={**evidence.runs, request.run: tested.suite})
+
+    async def _find_flaky_known_failures(self, evidence: Evidence, own: SuiteRun) -> frozenset[str]:
+        """Return the known failures that `own` seems to fix, but that can pass on the base too.
+
+        The baseline runs them only once, so the reruns are made up for here.
+        """
+        runner, base = self.suite_runner, evidence.runs["base"]
+        fixed = find_fixed_tests(base, own) & find_known_failures(base, evidence.excuses)
+        if not fixed:
+            return fixed
+        first = await runner.test_commit(self.base, "base")
+        if not first.test_runs:
+            first = await runner.run_tests_with_modified_files(self.base, "base")
+        expectation = Expectation(failures=first.suite.failing - fixed)
+        confirmed = (await runner.drop_flaky_failures(self.base, first, expectation)).suite
+        return fixed - (confirmed.failing - confirmed.passed_alone)
 
     async def _perform_run(self, name: RunName, evidence: Evidence) -> TestedTree:
         if name == "probe":
@@ -486,9 +510,8 @@ def _list_excused_failures(evidence: Evidence) -> frozenset[str]:
     """Return the failures that do not count against the candidate."""
     base = evidence.runs["base"]
     required = (base.commands[name] for name in evidence.required_commands if name in base.commands)
-    return find_expected_failures(base, evidence.excuses).difference(
-        *(result.results.failing for result in required)
-    )
+    unexcused = {name for result in required for name in result.results.failing}
+    return find_expected_failures(base, evidence.excuses) - (unexcused - evidence.race_excuses)
 
 
 def _list_caveats(run: SuiteRun) -> list[str]:

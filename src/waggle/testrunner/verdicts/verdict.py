@@ -85,6 +85,10 @@ class Evidence(Struct, frozen=True, kw_only=True):
     """How many tests the candidate added that this one is a rebase of."""
     required_commands: tuple[str, ...] = ()
     """Commands that must succeed even if they fail on the start commit: the task's own tests."""
+    race_excuses: frozenset[str] = frozenset()
+    """The known failures that even those commands may keep, because a race took them over."""
+    flaky_known_failures: frozenset[str] = frozenset()
+    """The known failures that passed in a rerun of the start commit, and so prove no fix."""
     excuses: Excuses = Excuses()
     unexcused_failures: frozenset[str] = frozenset()
     """The failures of the target that nothing excuses; see suites/excuses.py."""
@@ -184,7 +188,9 @@ def _select_old_harness_run_name(evidence: Evidence) -> RunName:
 def _check_possible_leader(evidence: Evidence) -> Verdict | None:
     """Check code that passes the base's tests, because it may lead a race whatever its verdict."""
     old = evidence.runs.get("old")
-    return _check_fooled_tests(evidence) if old and not (old.failing or old.setup_error) else None
+    if old is None or old.setup_error or old.failing - evidence.race_excuses:
+        return None
+    return _check_fooled_tests(evidence)
 
 
 def _judge_agent_outcome(evidence: Evidence) -> Verdict | None:
@@ -194,7 +200,9 @@ def _judge_agent_outcome(evidence: Evidence) -> Verdict | None:
     if not evidence.unfinished:
         return None
     base, old = evidence.runs.get("base"), evidence.runs.get("old")
-    fixed = find_fixed_tests(base, old) if base and old and not old.failing else ()
+    fixed = frozenset[str]()
+    if base and old and old.failing <= evidence.race_excuses:
+        fixed = find_fixed_tests(base, old)
     return replace(_make_verdict("failed", evidence.unfinished), proving_tests=_limit_names(fixed))
 
 
@@ -233,7 +241,8 @@ def _list_own_failures(evidence: Evidence, base: SuiteRun, own: SuiteRun) -> fro
     for command in evidence.required_commands:
         result = own.commands.get(command)
         if result is not None and result.exit:
-            failures.update(result.results.failing or [format_command_as_test_name(command)])
+            failing = result.results.failing or [format_command_as_test_name(command)]
+            failures.update(set(failing) - evidence.race_excuses)
     return prefer_named_tests(frozenset(failures), own)
 
 
@@ -438,10 +447,11 @@ def _judge_whether_tests_prove_change(evidence: Evidence) -> Verdict | None:
     if not change.code:
         return None
     base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
-    without, proving = base, find_fixed_tests(base, own)
+    without = base
+    proving = find_fixed_tests(base, own) - evidence.flaky_known_failures
     if not proving and (change.test_files or change.opened_tests):
         without = _get_run(evidence, "probe")
-        proving = _list_tests_that_fail_in_probe(base, own, without)
+        proving = _list_tests_that_fail_in_probe(base, own, without) - evidence.flaky_known_failures
     if not proving:
         return None
     if executed := proving & (without.failing - without.unloaded):

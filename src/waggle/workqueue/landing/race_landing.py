@@ -15,7 +15,7 @@ from waggle.core.state.tasks import Task
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.baselines import load_current_baseline
 from waggle.testrunner.suites.clean_runs import find_clean_runner
-from waggle.testrunner.suites.suite_run import explain_invalid_run
+from waggle.testrunner.suites.suite_run import explain_invalid_run, find_known_failures
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.workqueue.integration.model import BranchPrefix
@@ -119,7 +119,9 @@ async def require_winner_to_pass_clean(
     before = (await clean.test_commit(base, "base")).suite
     after = (await clean.test_commit(tip, "branch")).suite
     problem = after.setup_error or explain_invalid_run(before, after)
-    if failing := [name for name in after.failing if not runner.settings.excuses.is_listed(name)]:
+    excuses = runner.settings.excuses
+    unexcused = after.failing - find_known_failures(before, excuses)
+    if failing := [name for name in unexcused if not excuses.is_expected(name)]:
         problem = format_failing(failing)
     if problem:
         raise WaggleError(

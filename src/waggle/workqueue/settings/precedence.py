@@ -62,6 +62,7 @@ def resolve_test_config(
         commands = commands or detect_test_commands(checkout, detect_in, setup)
     settings = TestSettings(
         commands=commands,
+        project_commands=tuple(map(checkout.make_command_portable, project.tests)),
         command_paths={
             checkout.make_command_portable(command): paths
             for command, paths in project.test_paths.items()
