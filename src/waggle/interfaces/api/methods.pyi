@@ -565,7 +565,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Initialised:
-        """Set up waggle in this repository. Creates waggle's store under .git. It is safe to run again. Also proposes test commands and services for .waggle.toml, from the CI workflow, compose files and package scripts, but runs none of them. --write adds them to the file and keeps what it already has. With --draft, an agent writes the settings in a sandbox. waggle runs them there, returns the result to the agent until three rounds made no progress, and writes only a draft that passed. Review and commit it yourself. The sandbox options apply only to --draft."""
+        """Set up waggle in this repository. Creates waggle's store under .git. It is safe to run again. Also proposes test commands and services for .waggle.toml, from the CI workflow, compose files and package scripts, but runs none of them. --write adds them to the file and keeps what it already has. With --draft, an agent writes the settings in a sandbox. waggle runs them there, returns the result to the agent until three rounds made no progress, and writes the best draft that passed. If none did, it writes one with only a few failing tests, if any, and names them. Review and commit it yourself. The sandbox options apply only to --draft."""
     def plan(
         self,
         goal: str,

@@ -15,7 +15,6 @@ from waggle.interfaces.diagnostics.baseline import WORKER_WARNINGS_TITLE
 from waggle.interfaces.diagnostics.findings import Diagnosis, format_diagnoses
 from waggle.testrunner.discovery.ci_coverage import ProjectCheck
 from waggle.testrunner.discovery.step_matching import list_relevant_variables
-from waggle.testrunner.runs.runner import TestRun
 
 SCRIPT_CHARS_MAX = 1500
 """The most characters of one step's script that a prompt quotes."""
@@ -24,7 +23,9 @@ STEPS_CHARS_MAX = 40_000
 FAILING_NAMES_MAX = 30
 DRAFT_CODE = "draft"
 """The code of the findings that are written for the agent."""
-_ADVICE_FOR_AGENT = frozenset({DRAFT_CODE, "changed-step", "unused-replacement", "unused-skip"})
+_ADVICE_FOR_AGENT = frozenset(
+    {DRAFT_CODE, "changed-step", "replaced-lines", "unused-replacement", "unused-skip"}
+)
 _LEFT_TO_USER = frozenset({"unrun-checks", "unpinned-step", "presets"})
 
 
@@ -71,11 +72,10 @@ def format_findings(findings: Iterable[Diagnosis]) -> Iterator[str]:
 
 
 def format_result(
-    findings: Sequence[Diagnosis], test_runs: Sequence[TestRun], unrun: Sequence[ProjectCheck]
+    findings: Sequence[Diagnosis], failing: Sequence[str], unrun: Sequence[ProjectCheck]
 ) -> str:
-    """Return the `findings` about a draft, its failing tests, and the steps that it leaves open."""
+    """Return the `findings` about a draft, its `failing` tests, and the steps it leaves open."""
     lines = list(format_findings(findings))
-    failing = [name for run in test_runs if run.results for name in run.results.failing]
     if failing:
         lines.append(f"{len(failing)} failing, by the names that waggle knows:")
         lines += [f"    {sanitize_line(name, 500)}" for name in failing[:FAILING_NAMES_MAX]]

@@ -12,7 +12,12 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.lookups import list_submodules
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import decode_text, read_file
-from waggle.base.utils.text import format_truncated_list, truncate_text
+from waggle.base.utils.text import (
+    format_count,
+    format_test_names,
+    format_truncated_list,
+    truncate_text,
+)
 from waggle.interfaces.diagnostics import draft_feedback, draft_rounds
 from waggle.interfaces.diagnostics.draft_rounds import DraftRound
 from waggle.interfaces.diagnostics.findings import Diagnoses, make_error, make_note, make_warning
@@ -31,16 +36,20 @@ from waggle.workqueue.settings.suite_config import TestOptions
 NOTES_CHARS_MAX = 3000
 """The most characters of an agent's last message that later rounds get."""
 IGNORED_NAMES_MAX = 10
+FAILING_NAMES_MAX = 3
 _CODE_BLOCK = re.compile(r"^```(\w*)\s*\n(.*?)^```", re.MULTILINE | re.DOTALL)
+_TESTS_SETTING = re.compile(r"""^\s*(?:["']?tests["']?\s*=|\[\[tests\]\])""", re.MULTILINE)
+"""Tells a whole draft, even one with a syntax error, from prose and from a quoted setting."""
 
 
-def extract_draft(answer: ClientAnswer) -> str:
-    """Return the file that the agent saved, or else its last TOML block or its whole answer."""
+def extract_draft(answer: ClientAnswer) -> str | None:
+    """Return the file that the agent saved or put into its answer, or None if it did neither."""
     if answer.is_from_file:
         return answer.text
     blocks: dict[str, str] = dict(_CODE_BLOCK.findall(answer.text))  # the last of each language
     message = answer.final_message if answer.command.output_format else answer.text
-    return blocks.get("toml") or blocks.get("") or f"{message.rstrip()}\n"
+    texts = (blocks.get("toml", ""), blocks.get("", ""), f"{message.rstrip()}\n")
+    return next(filter(_TESTS_SETTING.search, texts), None)
 
 
 def build_draft_prompt(
@@ -75,13 +84,20 @@ def build_round_prompt(
     if not rounds:
         return text
     latest = rounds[-1]
-    return text + draft_prompt.FEEDBACK.format(
+    current = draft_rounds.find_current_round(rounds) or latest
+    text += draft_prompt.FEEDBACK.format(
         environment=_describe_environment(test_env),
         history="\n".join(_summarize_rounds(rounds)),
-        draft=latest.draft,
-        result=draft_feedback.format_result(latest.findings, latest.trial.test_runs, latest.unrun),
-        logs="\n".join(latest.trial.logs) or "Nothing was run.",
+        draft=current.draft,
+        result=draft_feedback.format_result(
+            current.findings, current.trial.unlisted_failures, current.unrun
+        ),
+        logs="\n".join(current.trial.logs) or "Nothing was run.",
     )
+    if latest is not current:
+        reason = "\n".join(draft_feedback.format_findings(latest.findings))
+        text += draft_prompt.REFUSAL.format(draft=latest.draft, reason=reason)
+    return text
 
 
 def _describe_environment(test_env: TestEnvironment | None) -> str:
@@ -106,9 +122,18 @@ def describe_outcome(item: DraftRound) -> str:
     """Return one line about how the draft of a round did."""
     if item.errors:
         return item.errors[0].what.partition("\n")[0]
+    if item.trial.unlisted_failures:
+        return f"it does not pass: {describe_failing_tests(item.trial.unlisted_failures)}"
     if keys := [check.keys[-1] for check in item.open_checks]:
         return f"it passed, but does not settle {format_truncated_list(keys, 3)}"
     return "it passed"
+
+
+def describe_failing_tests(names: Sequence[str]) -> str:
+    """Return a clause that counts and names the failing tests `names`."""
+    verb = "fails" if len(names) == 1 else "fail"
+    listed = format_test_names(names, FAILING_NAMES_MAX)
+    return f"{format_count(len(names), 'test')} {verb}: {listed}"
 
 
 def check_draft(

@@ -27,7 +27,7 @@ from waggle.interfaces.diagnostics.baseline import CODE
 from waggle.interfaces.diagnostics.ci_steps import check_ci_steps, mark_steps_unverified
 from waggle.interfaces.diagnostics.findings import Diagnoses, Diagnosis, make_error, make_warning
 from waggle.interfaces.diagnostics.presets import check_presets
-from waggle.interfaces.diagnostics.trial_history import TrialHistory
+from waggle.interfaces.diagnostics.trial_history import LOGS, TrialHistory
 from waggle.isolation.sandbox.services.checks import require_usable_services
 from waggle.isolation.worktree import commits, run_dirs
 from waggle.testrunner.changes.checkout import write_tree
@@ -45,9 +45,6 @@ from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 from waggle.workqueue.settings.policy_sources import find_head_commit
 from waggle.workqueue.settings.precedence import build_environment, resolve_test_config
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
-
-LOGS = "doctor"
-"""The name of the notes that hold the logs."""
 
 
 class BaselineTrial(Struct, frozen=True):
@@ -179,8 +176,11 @@ def _check_tests(
         test_env = test_env.with_allowed_hosts(committed_hosts)
     require_usable_services(test_env.sandbox)
     history, log_dir = trial.history, space.get_run_path(LOGS)
-    with _open_directory(checkout, history) as parent:
+    kept_dir = history.get_directory(test_env, config.settings) if history else None
+    with _open_directory(checkout, kept_dir) as parent:
         tests = _build_tests(checkout, space, test_env, config, parent)
+        if history:
+            tests.runner.environments.provisional = history.setups
         reused = history.offer_results(tests, commit, log_dir) if history else []
         checkout.report("testing", _describe_start(len(tests.branch_commands), len(reused)))
         problem = None
@@ -209,10 +209,10 @@ def _describe_start(command_count: int, reused_count: int) -> str:
 
 
 @contextmanager
-def _open_directory(checkout: Checkout, history: TrialHistory | None) -> Iterator[str]:
-    """Yield the directory for the setups and checkouts, which only a `history` keeps."""
-    if history:
-        yield history.directory
+def _open_directory(checkout: Checkout, kept_dir: str | None) -> Iterator[str]:
+    """Yield the directory for the caches and checkouts: `kept_dir`, or else a temporary one."""
+    if kept_dir:
+        yield kept_dir
         return
     parent = tempfile.mkdtemp(prefix="doctor-", dir=create_worktrees_dir(checkout.environ))
     try:
@@ -230,9 +230,10 @@ def _build_tests(
 ) -> QueueTests:
     """Return the queue's tests below `parent`, without any result that the store has."""
     directory = os.path.join(parent, LOGS)
-    on_setup = partial(checkout.report, "testing")
-    tests = build_queue_tests(space, test_env, config.settings, directory, on_setup)
+    report = partial(checkout.report, "testing")
+    tests = build_queue_tests(space, test_env, config.settings, directory, report)
     for runner in tests.runners:
         runner.race_task = LOGS
         runner.runs_once = True
+        runner.on_baseline_command = lambda command: report(f"running {sanitize_line(command)}")
     return tests

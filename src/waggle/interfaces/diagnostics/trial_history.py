@@ -1,4 +1,4 @@
-"""What the trials of earlier drafts leave for the next one: results, setups and logs."""
+"""What the trials of earlier drafts leave for the next one, and the accepted one for workers."""
 
 from __future__ import annotations
 
@@ -6,16 +6,22 @@ import glob
 import os
 import re
 from collections.abc import Iterator
+from hashlib import blake2b
 
 import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.testrunner.runs.runner import TestEnvironment, TestRun, parse_run_output
+from waggle.testrunner.runs.settings import Excuses, TestSettings
+from waggle.testrunner.setup.environments import ProvisionalSetups
 from waggle.testrunner.suites.command_order import select_reusable_runs
+from waggle.testrunner.suites.suite_runner import summarize_runs
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.settings.policy import POLICY_FILE
 
+LOGS = "doctor"
+"""The name of the notes that hold the logs, and of the directory of a trial's runs."""
 _VARYING_TEXT = re.compile(r"0x[0-9a-f]+|\d+\.\d+|\d{4,}")
 """Addresses, durations, ports and process ids, which differ between runs of the same error."""
 
@@ -30,17 +36,24 @@ class TrialRecord(Struct, frozen=True, kw_only=True):
     """The paths of the output of its setup, services and test commands."""
     failures: frozenset[str] = frozenset()
     """What went wrong, in a form that is equal if the same goes wrong again."""
+    unlisted_failures: tuple[str, ...] = ()
+    """The failing tests and commands that `known_failures` does not list."""
+    key: str = ""
+    """Identifies its settings, apart from the test commands."""
 
 
 class TrialHistory:
     """The trials of the drafts for one commit, whose trees differ only in `.waggle.toml`."""
 
-    def __init__(self, directory: str) -> None:
-        """Keep the setups below `directory`, which the caller removes."""
-        self.directory = directory
+    def __init__(self, directory: str, setups: ProvisionalSetups) -> None:
+        """Keep checkouts and caches below `directory`, which the caller removes."""
+        self._directory = directory
+        self.setups = setups
         self.latest = TrialRecord()
-        self._suites: dict[bytes, list[tuple[TestRun, ...]]] = {}
-        self._environments: dict[bytes, TestEnvironment] = {}
+        self._suites: dict[str, list[tuple[TestRun, ...]]] = {}
+        self._environments: dict[str, TestEnvironment] = {}
+        self._commands: dict[str, set[str]] = {}
+        """Every test command that could write to the build cache of each key."""
         self._seen_logs: dict[str, int] = {}
         self._head = ""
 
@@ -51,12 +64,18 @@ class TrialHistory:
             self._environments.clear()
         self._head = head
 
+    def get_directory(self, test_env: TestEnvironment, settings: TestSettings) -> str:
+        """Return where a trial keeps its caches. A draft with other settings gets none of them."""
+        return os.path.join(self._directory, _compute_key(test_env, settings))
+
     def offer_results(self, tests: QueueTests, commit: str, log_dir: str) -> list[str]:
         """Give `tests` the results that its settings cannot change, and return their commands."""
         self._seen_logs = _list_logs(log_dir)
-        suites = self._suites.get(_compute_key(tests), [])
-        timeout_s = tests.runner.settings.timeout_s
-        outdated = [run for runs in suites for run in runs if _is_outdated(run, timeout_s)]
+        settings = tests.runner.settings
+        key = _compute_key(tests.test_env, settings)
+        self._commands.setdefault(key, set()).update(tests.branch_commands)
+        suites = self._suites.get(key, [])
+        outdated = [run for runs in suites for run in runs if _needs_rerun(run, settings)]
         reused: list[str] = []
         for runner in tests.runners:
             runner.reused_runs = select_reusable_runs(runner.commands, suites, outdated)
@@ -69,7 +88,8 @@ class TrialHistory:
         self, tests: QueueTests, commit: str, log_dir: str, problem: WaggleError | None
     ) -> None:
         """Remember the baseline that `tests` ran on `commit`, which `problem` may have ended."""
-        key = _compute_key(tests)
+        settings = tests.runner.settings
+        key = _compute_key(tests.test_env, settings)
         baselines = [runner.latest_baseline for runner in tests.runners]
         suites = [tested.test_runs for tested in baselines if tested]
         self._suites.setdefault(key, []).extend(suites)
@@ -84,21 +104,40 @@ class TrialHistory:
             test_runs=test_runs,
             logs=tuple(dict.fromkeys(logs)),
             failures=frozenset(_describe_failures(test_runs, problem)),
+            unlisted_failures=_list_unlisted_failures(test_runs, settings.excuses),
+            key=key,
+        )
+
+    def hand_over(self, accepted: TrialRecord, *, may_replace: bool) -> None:
+        """Give workers the caches of the `accepted` trial; see `ProvisionalSetups.publish`."""
+        commands = {test_run.command for test_run in accepted.test_runs}
+        self.setups.publish(
+            os.path.join(self._directory, accepted.key, LOGS),
+            may_replace=may_replace,
+            # The user reviews only the accepted commands, and any other could have written to it.
+            with_build_cache=self._commands.get(accepted.key) == commands,
         )
 
 
-def _compute_key(tests: QueueTests) -> bytes:
+def _compute_key(test_env: TestEnvironment, settings: TestSettings) -> str:
     """Return the settings, apart from the commands, that can change what a command does."""
-    policy = tests.test_env.sandbox.policy
+    policy = test_env.sandbox.policy
     services = policy.services.declared if policy.services else {}
-    parts = (tests.runner.settings.setup, policy.env, policy.ports, services)
-    return msgspec.json.encode(parts, order="deterministic")
+    parts = (settings.setup, policy.env, policy.ports, services)
+    return blake2b(msgspec.json.encode(parts, order="deterministic"), digest_size=6).hexdigest()
 
 
-def _is_outdated(test_run: TestRun, timeout_s: float | None) -> bool:
-    """Return whether the time limit, or the text of the settings, may change `test_run`."""
+def _list_unlisted_failures(test_runs: tuple[TestRun, ...], excuses: Excuses) -> tuple[str, ...]:
+    failing = summarize_runs(test_runs).suite.failing
+    return tuple(sorted(name for name in failing if not excuses.is_listed(name)))
+
+
+def _needs_rerun(test_run: TestRun, settings: TestSettings) -> bool:
+    """Return whether chance, the time limit or the text of the settings may change `test_run`."""
+    if _list_unlisted_failures((test_run,), settings.excuses):
+        return True
     ended = test_run.ended
-    if ended.timed_out or (timeout_s and ended.duration_ms > timeout_s * 1000):
+    if ended.timed_out or (settings.timeout_s and ended.duration_ms > settings.timeout_s * 1000):
         return True
     # A formatter or a spell checker may check that file too.
     return test_run.reads is not None and POLICY_FILE in test_run.reads.tracked

@@ -25,7 +25,8 @@ commands. Only .waggle.toml is kept, so it cannot rely on any other file that yo
   - If your settings check what the step checks, put its key into `replaces` of that test command:
     {{ run = "COMMAND", replaces = ["KEY", "KEY"] }}. Do so whether or not the text is the same,
     and also for a step that only prepares the tests, if `setup` or a service does that now. If
-    several commands share the work of a step, put its key on the main one.
+    several commands share the work of a step, put its key on the main one. Run every check in
+    its script, because the reviewer is shown each line that none of your commands has.
   - Otherwise add `"KEY" = "the real reason"` below `[skipped]`. There, FILE/JOB or FILE stands for
     the rest of a job or file. Never run a step that deploys or publishes. If you can run only part
     of a step, run that part, and skip the step with a reason that names what is missing.
@@ -33,6 +34,13 @@ commands. Only .waggle.toml is kept, so it cannot rely on any other file that yo
   status. `known_failures` is only for single tests that are broken in the project itself, or that
   need the internet or a real secret. If a whole check needs what only the user can provide, such as
   Docker or a missing program, skip its step with that reason.
+- Every test must pass or be in `known_failures`. A test can fail by chance: if you cannot make it
+  fail again, do not list it. waggle runs a failure again in the next round, unless it is listed.
+- A service with `kind` is this machine's server, not CI's image. It may be another version, it has
+  only the extensions installed here, and it runs none of the image's initialization scripts.
+  PostgreSQL checks no password, its `user` is a superuser, and it uses UTC and sorts text with
+  ICU's en-US where it can. Redis accepts any password of the default user, and saves nothing. So a
+  test that expects a wrong password to be refused cannot pass: list it, with a comment on why.
 - Keep the settings and comments that the file has, unless they are wrong. Write no real secret.
 - You may change only these settings: {draftable}.
   You may remove `ports`, but add none. A service with `start` needs the user's consent, so use
@@ -71,11 +79,11 @@ key in quotes.
 ROUND = """
 This is round {number} of at most {total}. waggle stops earlier after {idle_max} rounds without
 progress, and {idle_left} of those are left. A later round makes progress if it gets past an error,
-or settles more steps.
+has fewer failing tests, or settles more steps.
 """
 
 FEEDBACK = """
-waggle checked your previous draft, which is now in .waggle.toml. Correct what the result reports.
+waggle checked the draft below, which is now in .waggle.toml. Correct what the result reports.
 You can change only that file, and can read the files in <full-logs>. {environment}
 
 <earlier-rounds>
@@ -93,6 +101,19 @@ You can change only that file, and can read the files in <full-logs>. {environme
 <full-logs>
 {logs}
 </full-logs>
+"""
+
+REFUSAL = """
+In the last round you wrote the following instead. waggle refused it without running it, so it is
+not in .waggle.toml.
+
+<refused-draft>
+{draft}
+</refused-draft>
+
+<reason>
+{reason}
+</reason>
 """
 
 HAS_SERVICES = """\

@@ -3,6 +3,8 @@
 DIR/env-KEY.json     names the finished environment of a key
 DIR/env-KEY-XXXX/    one setup run; a discarded one stays until `remove_unused`
 DIR/compiled/        the baseline's compiled dependencies
+
+Settings that have yet to be accepted get `ProvisionalSetups`, which no record in DIR names.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from waggle.base.utils.files import (
     list_dir_if_present,
     read_cache_file,
     remove_if_present,
+    try_lock,
     write_cache_file,
 )
 from waggle.base.utils.process import read_last_lines
@@ -129,6 +132,55 @@ class _FinishedSetup(Struct, frozen=True, kw_only=True):
     """The kind of sandbox that it ran in, with its `[env]`. Others cannot use its files."""
 
 
+class ProvisionalSetups:
+    """Setups that run in the directory of another cache, which uses them only once published.
+
+    They cannot be moved there later, because an environment may contain its own path.
+    """
+
+    def __init__(self, directory: str, tag: str) -> None:
+        """Run setups in `directory`. `tag` is a word that no other process uses."""
+        import fcntl  # Windows has none, and must still be able to import this module
+
+        self.directory = directory
+        self.tag = tag
+        self._published: set[str] = set()
+        os.makedirs(directory, exist_ok=True)
+        self._lock = os.open(directory, os.O_RDONLY)
+        fcntl.flock(self._lock, fcntl.LOCK_SH)  # keeps `remove_unused` from deleting them
+
+    def publish(self, cache_dir: str, *, may_replace: bool, with_build_cache: bool) -> None:
+        """Publish the setups that the cache in `cache_dir` has finished.
+
+        With `may_replace`, they take the place of those for another sandbox or `[env]`.
+        """
+        for name in list_dir_if_present(cache_dir):
+            if not (_ENTRY_NAME.fullmatch(name) and name.endswith(".json")):
+                continue
+            path = os.path.join(self.directory, name)
+            record = read_cache_file(os.path.join(cache_dir, name), _FinishedSetup)
+            existing = read_cache_file(path, _FinishedSetup)
+            if record and (not existing or (may_replace and existing.sandbox != record.sandbox)):
+                self._published.add(record.directory)
+                write_cache_file(path, msgspec.json.encode(record))
+        if with_build_cache:
+            with contextlib.suppress(OSError):  # nothing was compiled, or it has a cache already
+                os.rename(
+                    os.path.join(cache_dir, _BUILD_CACHE_DIR),
+                    os.path.join(self.directory, _BUILD_CACHE_DIR),
+                )
+
+    def close(self) -> None:
+        """Delete the setups that were not published. After a kill, `remove_unused` does that."""
+        try:
+            for name in list_dir_if_present(self.directory):
+                is_own = _ENTRY_NAME.fullmatch(name) and f"-{self.tag}" in name
+                if is_own and name not in self._published:
+                    _remove_environment(os.path.join(self.directory, name))
+        finally:
+            os.close(self._lock)
+
+
 class _SharedSetupState:
     """The state that concurrent callers with the same key share."""
 
@@ -157,6 +209,8 @@ class EnvironmentCache:
         """The finished test runs in these environments. Only a worker reuses them."""
         self.checked_targets: set[str] = set()
         """The commits on which the services have been seen to start."""
+        self.provisional: ProvisionalSetups | None = None
+        """Where the setups run instead of `directory`, which then has only their records."""
         self._directory = directory
         self._scratch = ScratchDir(base_env.sandbox.runs_dir)
         self.shared_checkout = SharedCheckout(self._scratch)
@@ -292,7 +346,7 @@ class EnvironmentCache:
             lambda: {view.compute_key(commit) for view in views for commit in commits}
         )
         unused = []
-        for name in sorted(list_dir_if_present(self._directory)):
+        for name in self._list_settled_names():
             match = _ENTRY_NAME.fullmatch(name)
             shared_state = self._shared_states.get(match[1]) if match else None
             if match is None or (shared_state is not None and shared_state.lock.locked()):
@@ -307,6 +361,21 @@ class EnvironmentCache:
             await asyncio.to_thread(process.kill_orphans, os.path.join(path, "run.process"))
             await asyncio.to_thread(self._scratch.discard, path)
 
+    def _list_settled_names(self) -> list[str]:
+        """Return the names in the directory, or none while it has `ProvisionalSetups`."""
+        try:
+            descriptor = os.open(self._directory, os.O_RDONLY)
+        except FileNotFoundError:
+            return []
+        try:
+            return sorted(os.listdir(self._directory)) if try_lock(descriptor) else []
+        finally:
+            os.close(descriptor)
+
+    @property
+    def _setups_dir(self) -> str:
+        return self.provisional.directory if self.provisional else self._directory
+
     def _get_record_path(self, key: str) -> str:
         return os.path.join(self._directory, f"env-{key}.json")
 
@@ -318,7 +387,7 @@ class EnvironmentCache:
         record = read_cache_file(self._get_record_path(key), _FinishedSetup)
         if record is None or record.sandbox != self._sandbox:
             return None
-        directory = os.path.join(self._directory, record.directory, "run")
+        directory = os.path.join(self._setups_dir, record.directory, "run")
         tree = Worktree(run_dir=directory, base=record.commit)
         return tree if os.path.exists(tree.initial_index_path) else None
 
@@ -353,11 +422,12 @@ class EnvironmentCache:
     async def _run_setup(self, plan: SetupPlan, commit: str, *, is_cold: bool = False) -> Worktree:
         """Run the setup on `commit`. If `is_cold`, it gets none of the user's packages."""
         command, hidden = plan.command or "", plan.withheld
-        for dir_path in (self._directory, self._log_dir):
+        for dir_path in (self._directory, self._setups_dir, self._log_dir):
             os.makedirs(dir_path, exist_ok=True)
         suffix = "-clean" if self.is_clean else ""
         log = os.path.join(self._log_dir, f"set-up-{commit[:12]}{suffix}.log")
-        directory = tempfile.mkdtemp(prefix=f"env-{plan.key}-", dir=self._directory)
+        tag = self.provisional.tag if self.provisional else ""
+        directory = tempfile.mkdtemp(prefix=f"env-{plan.key}-{tag}", dir=self._setups_dir)
         sandbox = self.base_env.sandbox.with_registry_credentials()
         if is_cold:
             policy = msgspec.structs.replace(sandbox.policy, withholds_caches=True)

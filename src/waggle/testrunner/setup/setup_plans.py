@@ -34,6 +34,7 @@ from waggle.testrunner.setup.setup_inputs import SetupInputs, find_setup_inputs
 
 USER_ENVIRONMENT_KEY = "0"
 PLANS_CACHED_MAX = 1024
+_SETTINGS_FILE = ".waggle.toml"
 _SAMPLE_PROJECT = re.compile(
     r"(?:^|/)_*(?:tests?|testdata|fixtures?|examples?|templates?|vendor|node_modules)_*/"
 )
@@ -293,7 +294,9 @@ def _make_plan(
     command: str, files: CommitFiles, inputs: SetupInputs, withheld: Iterable[str]
 ) -> SetupPlan:
     hidden = tuple(sorted(withheld))
-    paths = sorted(files.entries if inputs.whole_tree else inputs.paths)
+    # The settings that affect a setup are compared by value, so an edit of the others costs none.
+    tree_paths = files.entries.keys() - {_SETTINGS_FILE} if inputs.whole_tree else set()
+    paths = sorted(tree_paths | inputs.paths)
     content = [(path, files.entries[path].mode, files.entries[path].blob) for path in paths]
     key = hashlib.sha256(
         ascii((command, hidden, content, inputs.external_scripts)).encode()

@@ -179,7 +179,7 @@ def test_feedback_offers_only_what_a_draft_can_do(workspace: Workspace) -> None:
     agent = workspace.write_agent("drafter", script + save_script(BROKEN))
     _, error = workspace.expect_error("init", "--draft", agent)
     assert "none of 3 drafts passed" in error["message"]
-    assert count_suite_runs(workspace) == 1
+    assert count_suite_runs(workspace) == 3  # a failure that is not listed may be chance
 
 
 @pytest.mark.usefixtures("settings")
@@ -238,3 +238,91 @@ def test_interrupt_or_edit_keeps_the_file(workspace: Workspace, settings: Path, 
     assert error["code"] == code
     assert (settings.read_text(), read_last_draft(error)) == ("# edited\n", GOOD)
     assert not workspace.is_agent_running("drafter")
+
+
+def write_drafter(workspace: Workspace, *scripts: str) -> str:
+    """Return an agent that runs the next of `scripts` in each round, with the prompt in `text`."""
+    script = f"""\
+import re, sys
+text = sys.stdin.read()
+exec({scripts!r}[int(re.search(r"This is round (\\d+)", text)[1]) - 1])
+"""
+    return workspace.write_agent("drafter", script)
+
+
+def commit_extra_test(workspace: Workspace, body: str) -> str:
+    """Add a suite with a passing test and one with `body`, and return the `tests` for it."""
+    suite = f"""\
+import os, unittest, calc
+class Extra(unittest.TestCase):
+    def test_good(self): pass
+    def test_odd(self): {body}
+"""
+    workspace.commit({"test_extra.py": suite})
+    return f"tests = [{json.dumps(f'{PYTHON} -m unittest -v test_extra')}]\n"
+
+
+@pytest.mark.usefixtures("settings")
+def test_prose_and_invalid_files_do_not_replace_the_draft(workspace: Workspace) -> None:
+    has_draft = f"assert open('.waggle.toml').read() == {BROKEN!r}\n"
+    prose = "print('It is unchanged, apart from\\n```toml\\nsetup = 1\\n```')"
+    for second in (prose, save_script("tests = [")):
+        third = has_draft + save_script("tests = oops")
+        agent = write_drafter(workspace, save_script(BROKEN), second, third)
+        _, error = workspace.expect_error("init", "--draft", agent)
+        assert "none of 3 drafts passed" in error["message"]
+        assert read_last_draft(error) == BROKEN
+
+
+@pytest.mark.usefixtures("settings")
+def test_test_that_failed_by_chance_runs_again(workspace: Workspace) -> None:
+    mark = str(workspace.marks / "failed-once")
+    body = f"seen = os.path.exists({mark!r}); open({mark!r}, 'w').close(); assert seen"
+    draft = commit_extra_test(workspace, body)
+    agent = write_drafter(workspace, save_script(draft), "assert 'test_odd' in text")
+    outcome = workspace.waggle("init", "--draft", agent)
+    assert outcome.status == 0, outcome
+    assert "draft 1: it does not pass: 1 test fails" in outcome.err
+    assert "draft 2: it passed" in outcome.err
+    assert outcome.err.count(f"running {PYTHON} -m unittest -v test_extra") == 2
+
+
+def test_fallback_names_its_failing_tests(workspace: Workspace, settings: Path) -> None:
+    draft = commit_extra_test(workspace, "self.assertEqual(1, 2)")
+    agent = write_drafter(workspace, save_script(draft), save_script(BROKEN))
+    outcome = workspace.waggle("init", "--draft", agent, "--rounds", "2")
+    assert outcome.status == 0, outcome
+    assert "only a fallback. These tests fail with it:\n  test_odd " in outcome.out
+    assert "it passed" not in outcome.err
+    assert settings.read_text().startswith(draft)
+
+
+def run_worker(workspace: Workspace) -> None:
+    workspace.json("task", "add", "write a note")
+    agent = workspace.write_agent("writer", "open('NOTES.md', 'w').write('note')")
+    outcome = workspace.waggle("work", "--agent", agent, "--no-reviewer", "--max-tasks", "1")
+    assert outcome.status == 0, outcome
+
+
+def test_worker_gets_only_the_setup_of_an_accepted_draft(
+    workspace: Workspace, settings: Path
+) -> None:
+    setups = workspace.marks / "setups"
+    # An unknown program makes the setup depend on the whole tree.
+    setup = f"setup = {json.dumps(f'cksum calc.py && echo ran >>{setups}')}\n"
+    tests = commit_extra_test(workspace, "self.assertEqual(1, 2)")
+    workspace.expect_error(
+        "init", "--draft", write_drafter(workspace, save_script(setup + BROKEN)), "--rounds", "1"
+    )
+    assert not list(workspace.repo_root.parent.glob("**/env-*"))
+
+    listed = f'{setup}{tests}known_failures = ["test_odd *"]\n'
+    second = "open('poison', 'w').close()\n" + save_script(listed)
+    agent = write_drafter(workspace, save_script(setup + tests), second)
+    assert workspace.json("init", "--draft", agent)["draft"]["failing_tests"] == []
+    assert list(workspace.repo_root.parent.glob("**/env-*"))
+    assert not list(workspace.repo_root.parent.glob("**/poison"))
+    workspace.commit({".waggle.toml": settings.read_text()})
+    run_worker(workspace)
+    assert setups.read_text().count("ran") == 3  # each `init`, and the tree with the note
+    assert not list((workspace.repo_root / ".git/waggle").glob("**/rerun-*"))

@@ -6,7 +6,8 @@ import asyncio
 import os
 import shutil
 import tempfile
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 
 from msgspec.structs import replace
 
@@ -20,15 +21,19 @@ from waggle.base.utils.files import decode_text, translate_write_errors, write_p
 from waggle.base.utils.text import format_count
 from waggle.core.events import Event
 from waggle.core.log.space import Draft
+from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.init_result import DraftedSettings, Initialised
 from waggle.interfaces.diagnostics import draft_feedback, draft_rounds, drafts
 from waggle.interfaces.diagnostics.draft_rounds import DraftRound
 from waggle.interfaces.diagnostics.settings import BaselineTrial
 from waggle.interfaces.diagnostics.trial_history import TrialHistory
+from waggle.isolation.sandbox.scratch_dir import ScratchDir
 from waggle.isolation.sandbox.service_spec import ServiceError
-from waggle.isolation.worktree.run_dirs import remove_run_dir
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.environments import ProvisionalSetups
+from waggle.testrunner.suites.note_cache import NoteLease
+from waggle.workqueue.scheduling.status_cache import is_worker_running
 from waggle.workqueue.settings import draft_rules
 from waggle.workqueue.settings.allow_list import announce_allow_list
 from waggle.workqueue.settings.policy import POLICY_FILE, parse_policy
@@ -39,6 +44,8 @@ from waggle.workqueue.settings.precedence import (
 )
 from waggle.workqueue.settings.settings_file import LocalPolicyFile
 from waggle.workqueue.settings.suite_config import TestOptions
+
+_TAG_BYTES = 4
 
 
 class SettingsDrafter:
@@ -83,19 +90,24 @@ class SettingsDrafter:
         current = self.file.content
         detected = result.proposal.tests if result.proposal else ()
         prompt = drafts.build_draft_prompt(self.checkout, current, proposal, detected)
-        try:
-            best = self._choose_round(self._run_rounds(prompt))
-            content = best.content
-            is_written = self.file.write(content)
-        except (KeyboardInterrupt, asyncio.CancelledError) as error:
-            raise self._build_error("interrupted", "interrupted", "Run it again.") from error
-        except WaggleError as error:
-            raise self._build_error(error.code, error.message, error.next_step) from error
+        with self._open_history() as history:
+            try:
+                best = self._choose_round(self._run_rounds(prompt, history))
+                content = best.content
+                is_written = self.file.write(content)
+            except (KeyboardInterrupt, asyncio.CancelledError) as error:
+                raise self._build_error("interrupted", "interrupted", "Run it again.") from error
+            except WaggleError as error:
+                raise self._build_error(error.code, error.message, error.next_step) from error
+            # A running worker's agents may be using the setup that it has.
+            may_replace = not is_worker_running(self.context.repository.store_dir)
+            history.hand_over(best.trial, may_replace=may_replace)
         shutil.rmtree(self.directory)
         draft = DraftedSettings(
             settings=draft_rules.list_settings(content),
             removed=draft_rules.list_removals(current, content),
             known_failures=parse_policy(content).policy.known_failures,
+            failing_tests=best.trial.unlisted_failures,
             diagnoses=list(best.findings),
         )
         return replace(result, written=is_written, draft=draft)
@@ -111,47 +123,62 @@ class SettingsDrafter:
             event = replace(event, event="notice")
         self.context.checkout.on_event(event)
 
-    def _run_rounds(self, prompt: str) -> list[DraftRound]:
-        history = TrialHistory(tempfile.mkdtemp(prefix="doctor-", dir=self.context.worktrees_dir))
+    @contextmanager
+    def _open_history(self) -> Iterator[TrialHistory]:
+        """Yield a history whose setups run where the first worker of this clone looks for them."""
+        space, parent = self.context.space, self.context.worktrees_dir
+        self._lease = NoteLease(space)  # keeps `clean` from deleting them between two trials
+        worker_dir = os.path.join(parent, space.replica[:12], f"{WORKER_NAME_PREFIX}1")
+        setups = ProvisionalSetups(worker_dir, space.runtime.entropy(_TAG_BYTES).hex())
+        with closing(setups), ScratchDir(parent).use_temporarily() as directory:
+            yield TrialHistory(directory, setups)
+
+    def _run_rounds(self, prompt: str, history: TrialHistory) -> list[DraftRound]:
         trial = BaselineTrial(lambda: self.context.space, self.context.run_async, history)
         options = self.config.options
         rounds: list[DraftRound] = []
         limit = format_count(self.rounds_max, "time")
         self.checkout.report("planning", f"the agent runs at most {limit}; --rounds N sets that")
-        try:
-            while draft_rounds.wants_another_round(rounds, self.rounds_max):
-                label = f"draft {len(rounds) + 1}"
-                self.checkout.report("planning", f"{label}: asking the agent; see {self.log_path}")
-                try:
-                    answer = self._request_draft(prompt, rounds)
-                except FailedError as error:
-                    if draft_rounds.find_best_round(rounds) is None:
-                        raise
-                    # The user has paid for a draft that passed, and this does not make it worse.
-                    self.checkout.warn(f"{label} was not made: {error.message}")
-                    break
-                draft = drafts.extract_draft(answer)
-                checked = drafts.check_draft(
-                    self.checkout, self.file.content, draft, options, trial
-                )
-                notes = answer.final_message if answer.is_from_file else ""
-                rounds.append(replace(checked, notes=notes))
-                for line in draft_feedback.format_findings(checked.errors):
-                    self.checkout.warn(f"{label}: {line}")
-                if not checked.errors:
-                    self.checkout.report("planning", f"{label}: {drafts.describe_outcome(checked)}")
-        finally:
-            remove_run_dir(history.directory)
+        while draft_rounds.wants_another_round(rounds, self.rounds_max):
+            label = f"draft {len(rounds) + 1}"
+            self.checkout.report("planning", f"{label}: asking the agent; see {self.log_path}")
+            try:
+                answer = self._request_draft(prompt, rounds)
+            except FailedError as error:
+                if draft_rounds.find_best_round(rounds) is None:
+                    raise
+                # The user has paid for a usable draft, and this does not make it worse.
+                self.checkout.warn(f"{label} was not made: {error.message}")
+                break
+            draft = drafts.extract_draft(answer)
+            notes = answer.final_message if answer.is_from_file or draft is None else ""
+            if draft is None:
+                self.checkout.report("planning", f"{label}: the agent left the file as it was")
+                draft = self._get_current_draft(rounds)
+            checked = drafts.check_draft(self.checkout, self.file.content, draft, options, trial)
+            rounds.append(replace(checked, notes=notes))
+            if current := draft_rounds.find_current_round(rounds):
+                write_private_file(self.draft_path, current.draft)
+            for line in draft_feedback.format_findings(checked.errors):
+                self.checkout.warn(f"{label}: {line}")
+            if not checked.errors:
+                self.checkout.report("planning", f"{label}: {drafts.describe_outcome(checked)}")
         return rounds
 
+    def _get_current_draft(self, rounds: list[DraftRound]) -> str:
+        """Return what the agent finds in `.waggle.toml` after `rounds`."""
+        current = draft_rounds.find_current_round(rounds)
+        return current.draft if current else decode_text(self.file.content)
+
     def _choose_round(self, rounds: list[DraftRound]) -> DraftRound:
-        """Return the round whose draft is written. Raise `failed` if none passed."""
+        """Return the round whose draft is written. Raise `failed` if each has an error."""
         best = draft_rounds.find_best_round(rounds)
         if best is None:
             count = format_count(len(rounds), "draft")
+            current = draft_rounds.find_current_round(rounds) or rounds[-1]
             raise WaggleError(
                 "failed",
-                f"none of {count} passed verification: {drafts.describe_outcome(rounds[-1])}",
+                f"none of {count} passed verification: {drafts.describe_outcome(current)}",
                 f"Read and correct the draft, save it as {POLICY_FILE} and run `waggle doctor`.",
             )
         if best is not rounds[-1]:
@@ -161,7 +188,8 @@ class SettingsDrafter:
 
     def _request_draft(self, prompt: str, rounds: list[DraftRound]) -> ClientAnswer:
         """Run the agent with what its previous draft provides, or else in the user's sandbox."""
-        draft_env = rounds[-1].trial.test_env if rounds else None
+        current = draft_rounds.find_current_round(rounds)
+        draft_env = current.trial.test_env if current else None
         if draft_env is not None:
             try:
                 return self._query_agent(prompt, rounds, draft_env)
@@ -182,7 +210,8 @@ class SettingsDrafter:
         self, prompt: str, rounds: list[DraftRound], draft_env: TestEnvironment | None
     ) -> ClientAnswer:
         """Run the agent in a copy that has its previous draft, and return its answer."""
-        copies = self._copy_logs(rounds[-1].trial.logs if rounds else ())
+        current = draft_rounds.find_current_round(rounds)
+        copies = self._copy_logs(current.trial.logs if current else ())
         round_prompt = drafts.build_round_prompt(rounds, draft_env, self.rounds_max)
         feedback = refer_to_copies(round_prompt, copies)
         answer = self.context.run_async(
@@ -196,7 +225,7 @@ class SettingsDrafter:
                 timeout_s=self.config.agent_timeout_s,
                 run_label="draft",
                 answer_file=POLICY_FILE,
-                answer_template=rounds[-1].draft if rounds else decode_text(self.file.content),
+                answer_template=self._get_current_draft(rounds),
                 attachments=list(copies.values()),
                 role="agent",
                 on_answer=self._record_answer,
@@ -215,8 +244,11 @@ class SettingsDrafter:
 
     def _record_answer(self, answer: ClientAnswer) -> None:
         """Save the draft and the cost, even of an agent that crashed or was interrupted."""
-        if answer.is_from_file or not answer.process_end.exit:
-            write_private_file(self.draft_path, drafts.extract_draft(answer))
+        draft = drafts.extract_draft(answer)
+        is_finished = answer.is_from_file or not answer.process_end.exit
+        is_first = not os.path.exists(self.draft_path)
+        if draft is not None and is_finished and (is_first or draft_rounds.has_settings(draft)):
+            write_private_file(self.draft_path, draft)
         # After a write to the context's own space, an error would say that the command took effect.
         with closing(self.context.open_space()) as space:
             space.append(Draft(body=answer.build_cost_entry("draft")), self.context.agent)

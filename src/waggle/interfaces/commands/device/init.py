@@ -97,8 +97,9 @@ def init(context: Context, request: InitRequest) -> Initialised:
     none of them. --write adds them to the file and keeps what it already has.
 
     With --draft, an agent writes the settings in a sandbox. waggle runs them there, returns the
-    result to the agent until three rounds made no progress, and writes only a draft that passed.
-    Review and commit it yourself. The sandbox options apply only to --draft.
+    result to the agent until three rounds made no progress, and writes the best draft that passed.
+    If none did, it writes one with only a few failing tests, if any, and names them. Review and
+    commit it yourself. The sandbox options apply only to --draft.
     """
     _require_valid_request(context, request)
     if request.edits_settings:

@@ -13,13 +13,15 @@ from waggle.interfaces.diagnostics.findings import Diagnosis, format_diagnoses
 
 
 class DraftedSettings(Model, frozen=True, kw_only=True):
-    """An agent's verified draft of `.waggle.toml`. Its text is untrusted."""
+    """An agent's draft of `.waggle.toml` that waggle has run. Its text is untrusted."""
 
     settings: list[str]
     """One line for each value in the draft."""
     removed: list[str]
     """The values and comments of the previous file that it removes or replaces."""
     known_failures: tuple[str, ...]
+    failing_tests: tuple[str, ...] = ()
+    """The tests that fail with it and are not in `known_failures`. If any, no draft passed."""
     diagnoses: list[Diagnosis]
     """The result of each test command, and the state of each step of CI."""
 
@@ -113,6 +115,9 @@ def _format_draft(draft: DraftedSettings) -> Iterator[str]:
         yield f"allowed to fail, so it protects nothing: {name}"
     for line in draft.removed:
         yield f"removed from your file: {line}"
+    if draft.failing_tests:
+        yield "no draft passed, so this one is only a fallback. These tests fail with it:"
+        yield from (f"  {name}" for name in draft.failing_tests)
 
 
 def _format_next_steps(result: Initialised) -> Iterator[str]:
@@ -121,7 +126,9 @@ def _format_next_steps(result: Initialised) -> Iterator[str]:
         yield f"  {result.trust_command}"  # four spaces would mark it as a proposed setting
     if result.remotes:
         yield f"syncs with: {', '.join(result.remotes)}"
-    if result.draft:
+    if result.draft and result.draft.failing_tests:
+        yield "next: review .waggle.toml, and correct it or the failing tests; run `waggle doctor`"
+    elif result.draft:
         yield "next: review .waggle.toml, because an agent can pass by dropping checks; commit it"
     elif result.written:
         yield "next: review .waggle.toml, verify it with `waggle doctor`, and commit it"
