@@ -81,7 +81,7 @@ def write_outage_plot(
         parts.append(_render_text(x, HEIGHT - BOTTOM + 18, f"{100 * share:.0f} %", "middle"))
     parts.append(_render_text(LEFT, HEIGHT - 6, "share of the run that each device is offline"))
     path.write_text(
-        _render_svg("Correct candidates per run, by time offline", parts), encoding="utf-8"
+        _render_svg("Correct changes, by time offline", parts), encoding="utf-8"
     )
 
 
@@ -103,11 +103,11 @@ def write_checks_plot(path: Path, bars: Mapping[str, tuple[Estimate, Estimate]])
             parts.append(
                 _render_text(x + slot / 2 - 8, HEIGHT - BOTTOM + 16 + 15 * line, label, "middle")
             )
-    for kind, name, y in (("c1", "right", 40), ("c0", "wrong but accepted", 60)):
+    for kind, name, y in (("c1", "correct", 40), ("c0", "wrong but accepted", 60)):
         parts.append(
             f'<rect class="{kind}" x="{WIDTH - RIGHT + 10}" y="{y - 10}" width="11" height="11"/>'
         )
         parts.append(_render_text(WIDTH - RIGHT + 27, y, name))
     path.write_text(
-        _render_svg("Correct and wrong candidates per run, by checks", parts), encoding="utf-8"
+        _render_svg("Correct and wrong changes, by checks", parts), encoding="utf-8"
     )
