@@ -116,10 +116,10 @@ def list_notices(facts: IssueFacts, wanted: WantedIssue, cycle: str) -> Iterator
         about = f" about {task.open_pull}" if task.open_pull else ""
         yield Notice(
             _format_question_key(question),
-            "the agent has a question",
-            f"The agent that works on this issue has a question{about}:\n\n"
+            "the agent needs input",
+            f"The agent that works on this issue needs input{about}:\n\n"
             f"{format_quote(question.text, QUESTION_CHARS_MAX)}\n\n"
-            "The next comment here from someone with write access is passed on as the answer.",
+            "The next comment here from someone with write access is passed on as the reply.",
         )
         yield from map(_describe_unusable, _list_replies(wanted, question)[-1:])
     yield from (_describe_unusable(item) for item in wanted.conversation.omitted if item.is_command)

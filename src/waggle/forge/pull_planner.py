@@ -86,7 +86,7 @@ def plan_pulls(state: PullsState, settings: ForgeSettings) -> Plan:
         actions += _plan_opening(lane, offer)
     if waiting := len(ready[free:]):
         limit = format_count(settings.max_pull_requests, "open pull request")
-        notes.append(f"the limit of {limit} holds back {format_count(waiting, 'candidate')}")
+        notes.append(f"the limit of {limit} blocks {format_count(waiting, 'candidate')}")
     return Plan(actions=tuple(actions), failures=tuple(failures), notes=tuple(notes))
 
 

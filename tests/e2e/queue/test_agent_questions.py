@@ -53,7 +53,7 @@ def test_a_question_waits_for_its_answer_and_is_not_retried(queue_project: Queue
     assert "`waggle answer " in queue_project.waggle("show", task).out
     answered = queue_project.waggle("answer", task, "EUR, in cents")
     shown = queue_project.waggle("show", task).out
-    assert 'its question was answered: "EUR, in cents"' in shown
+    assert 'its request for input got a reply: "EUR, in cents"' in shown
     assert ("`waggle answer " in shown, "EUR or USD?" in shown) == (False, False)
     assert (answered.status, queue_project.count_marks("ran")) == (0, 1)
     assert "`waggle work`" in answered.out

@@ -65,7 +65,7 @@ def test_one_approve_and_one_land_finish_the_queue(queue_project: QueueProject) 
         "greet with hi",
         "part with ciao",
     ]
-    assert "released 1 held dependent" in approved
+    assert "unblocked 1 dependent task" in approved
     assert count_entries(queue_project) == before + 2, "no agent and no test ran"
     run_and_read(queue_project, "answer", tasks["price the order"], "EUR")
     for text in (run_and_read(queue_project, "status"), run_and_read(queue_project, "next")):
@@ -118,7 +118,7 @@ def test_a_question_in_a_race_is_shown_until_it_is_answered(queue_project: Queue
     script = "open('b.txt', 'w').write('x')\nprint('QUESTION: EUR or USD?')"
     agent = queue_project.write_agent("ant", script)
     task = queue_project.race("--agent", agent, *TEST, status=10).result["task"]
-    assert f"  | EUR or USD?\n  answer it: `waggle answer {task[:8]} " in run_and_read(
+    assert f"  | EUR or USD?\n  reply: `waggle answer {task[:8]} " in run_and_read(
         queue_project, "status"
     )
     queue_project.write_agent("ant", "open('a.txt', 'w').write('x')")

@@ -48,7 +48,7 @@ def test_a_client_resumes_its_conversation_and_each_turn_is_billed_once(
     assert workspace.entries("candidate.publish")[-1]["message"] == "Fix add\n\nIt subtracted."
     bills = [(end["tokens"], end["cost_microusd"]) for end in workspace.entries("run.end")]
     assert bills == [(100, 1_000_000)] * 3
-    assert "already answered" in workspace.expect_error("answer", task, "USD")[1]["message"]
+    assert "already has a reply" in workspace.expect_error("answer", task, "USD")[1]["message"]
 
 
 def test_questions_are_stored_in_full_and_visible_only_to_their_agent(workspace: Workspace) -> None:

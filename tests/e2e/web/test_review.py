@@ -30,9 +30,9 @@ def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page
     expect(page.locator(".question")).to_contain_text("<b>EUR</b> or")
     assert Axe().run(page).violations_count == 0
 
-    page.get_by_label("Your answer").fill("EUR")
-    page.get_by_role("button", name="Answer").click()
-    expect_action_result(page, "Answered 1 question")
+    page.get_by_label("Your reply").fill("EUR")
+    page.get_by_role("button", name="Reply").click()
+    expect_action_result(page, "Replied to 1 request")
     expect(page.locator(".question")).to_have_count(0)
 
     form = page.locator("#approve")
@@ -43,7 +43,7 @@ def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page
     form.get_by_label("Select all").check()
     form.get_by_label("Your passphrase").fill(PASSPHRASE)
     form.get_by_role("button", name="Approve selected").click()
-    expect_action_result(page, "released 1 held dependent")
+    expect_action_result(page, "unblocked 1 dependent task")
     expect(page.get_by_role("heading", level=1)).to_contain_text("6 changes are")
     expect(page.locator(".change", has_text="greet with hi")).to_contain_text("by a person")
 

@@ -54,7 +54,7 @@ print("QUESTION:", "Which rate?" if "euros" in os.environ["WAGGLE_PROMPT"] else 
     web_project.waggle(*work)
     client = start_signed_in(web_project)
     first = {**read_form(client, "answer"), "text": "euros"}
-    assert "Answered 1 question" in client.submit_form(web_project, "answer", first)
+    assert "Replied to 1 request" in client.submit_form(web_project, "answer", first)
     web_project.waggle(*work)
     assert "Which rate?" in client.get("/").text
     assert CHANGED in client.submit_form(web_project, "answer", first)

@@ -60,7 +60,7 @@ def test_question_in_a_revision_names_the_pull_request(device: Device, forge: Me
     device.ask(issue, "Tabs?")
     settle(device)
     (comment,) = list_comments(forge, issue, is_pull=False)
-    assert f"has a question about #{pull.number}:" in comment
+    assert f"needs input about #{pull.number}:" in comment
 
 
 def test_ci_gets_two_rounds_and_then_a_person(device: Device, forge: MemoryForge) -> None:

@@ -25,7 +25,7 @@ def validate_answer_text(text: str) -> None:
     if not text.strip():
         raise WaggleError(
             "usage",
-            "the answer is empty; nothing was recorded",
+            "the reply is empty; nothing was recorded",
             'Give it after the task: `waggle answer TASK "Use EUR"`.',
         )
     if len(text) > ANSWER_CHARS_MAX:
@@ -71,15 +71,15 @@ def select_answerable_questions(
             shorten_id(question.task) for question in all_questions if question.answer is None
         )
     )
-    reason = "its question was already answered" if task_questions else "no agent has asked one"
+    reason = "its agent already has a reply" if task_questions else "no agent has asked for any"
     name = shorten_id(task.id)
     if waiting:
         names = format_truncated_list(waiting, 5)
-        hint = f"These tasks have one: {names}. `waggle status` shows the questions."
+        hint = f"These tasks need input: {names}. `waggle status` shows the requests."
     else:
         hint = f"To leave a note for its next agent, run `waggle task edit {name} --note TEXT`."
     raise WaggleError(
-        "not_found", f"task {name} has no open question: {reason}; nothing was recorded", hint
+        "not_found", f"task {name} needs no input: {reason}; nothing was recorded", hint
     )
 
 

@@ -24,7 +24,7 @@ Slot = Annotated[int, Meta(ge=1, le=9999)]
 
 
 class RunQuestion(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """The agent of a run on this device asks the operator a question."""
+    """The agent of a run on this device asks the operator for input."""
 
     KIND: ClassVar[str] = "run.question"
     TEXTS: ClassVar[tuple[str, ...]] = ("text",)
@@ -42,10 +42,10 @@ class RunQuestion(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class RunAnswer(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """The operator answers an agent's question."""
+    """The operator replies to a request for input."""
 
     KIND: ClassVar[str] = "run.answer"
-    UNINVITED_ACTION: ClassVar[str] = "answer an agent's question"
+    UNINVITED_ACTION: ClassVar[str] = "reply to requests for input"
     TEXTS: ClassVar[tuple[str, ...]] = ("text",)
     REFS: ClassVar[tuple[str, ...]] = ("question",)
     question: Id

@@ -29,7 +29,7 @@ class Remark(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The file that it refers to, as named in the candidate. None for the whole candidate."""
     line: Annotated[int, Meta(ge=1, le=LINE_MAX)] | None = None
     slot: Annotated[int, Meta(ge=1, le=9999)]
-    """The run on this device that revises the candidate (see runs.py)."""
+    """The run on this device that revises the candidate."""
 
 
 class RemarkFold:

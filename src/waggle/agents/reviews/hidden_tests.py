@@ -77,7 +77,7 @@ def resolve_hidden_tests_dir(
     if path is None or not os.path.isdir(directory):
         raise WaggleError(
             "usage",
-            "--hidden-test requires --hidden-test-dir DIR, the directory that holds the tests",
+            "--hidden-test requires --hidden-test-dir DIR, the directory that has the tests",
             "Nothing was started. Put the hidden tests in their own untracked directory.",
         )
     if commits.is_tracked_or_ignored(repository, directory):

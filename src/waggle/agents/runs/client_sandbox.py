@@ -342,7 +342,7 @@ def _describe_too_broad_paths(test_env: TestEnvironment, paths: Sequence[str]) -
         ):
             advice = advise_access("If the agent needs a file there, add", Grant("read"))
             yield sanitize_line(
-                f"an agent cannot see {path}, which its command line names, because it may hold "
+                f"an agent cannot see {path}, which its command line names, because it may contain "
                 f"personal files. {advice}",
                 2000,
             )

@@ -41,7 +41,7 @@ class SampleRecorder(Struct, frozen=True):
             said = isolate_confidence(said)
         reply = parse_reply(ReplyMessage(whole=said), body if is_endpoint and body.schema else None)
         if reply.question:
-            self.record_failure(said, "it asked a question, and gave no line with ANSWER:")
+            self.record_failure(said, "it asked for input, and gave no line with ANSWER:")
             return
         if not is_endpoint and _concludes_equally(said, reply):
             reply = Reply(said, reply.confidence)  # a caller gets back what it has returned

@@ -50,7 +50,7 @@ class FactAssert(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class FactRetract(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """The value of an entity's attribute no longer holds, and no other value is known."""
+    """The value of an entity's attribute no longer applies, and no other value is known."""
 
     KIND: ClassVar[str] = "fact.retract"
     TEXTS: ClassVar[tuple[str, ...]] = ("entity", "attribute", "source")

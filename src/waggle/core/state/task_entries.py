@@ -122,7 +122,7 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     file_seq: Name = ""
     """The number that its author gave it in a task file, as in `[seq:143]`."""
     onto: BranchName = ""
-    """The branch that it was added for. records/targets.py says which one applies now."""
+    """The branch that it was added for. A later `task.target` can replace it."""
     pins_base: bool = False
     """Whether its author named `base`, so that the queue may not start from something else."""
     parent: Id | None = None
@@ -182,7 +182,7 @@ task_add_decoder = msgspec.json.Decoder(prepare_type(TaskAdd))
 
 
 class TaskTerms(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The fields of `TaskAdd` that form one register, because only some combinations are valid."""
+    """The fields of `task.add` that form one register, because only some combinations are valid."""
 
     wants_answer: bool = False
     attempts: Count = 1
@@ -219,7 +219,7 @@ class TaskEdit(Body, frozen=True, kw_only=True, omit_defaults=True):
     review: bool | UnsetType = UNSET
     assignee: Name | UnsetType = msgspec.field(default=UNSET, name="worker")
     terms: TaskTerms | UnsetType = UNSET
-    """Versions up to 0.13.0 ignore them, so the task is fenced; see fences.py."""
+    """Versions up to 0.13.0 ignore them, so the task is fenced off from those versions."""
     result: Id | None = None
     """With `state`, the candidate that the work produced."""
     text_hash: TextHash | None = None
@@ -227,11 +227,11 @@ class TaskEdit(Body, frozen=True, kw_only=True, omit_defaults=True):
     keeps: Annotated[tuple[TextHash, ...], Meta(max_length=SUPERSEDED_MAX)] = ()
     """The hashes of earlier texts whose runs and candidates count for that text."""
     orders_effect: bool = False
-    """As in `TaskAdd`."""
+    """As in `task.add`."""
     sandboxed: bool = False
     """Whether an agent that waggle had started made the edit, so that no effect relies on it."""
     unknown_depends: Names = ()
-    """With `depends`, as in `TaskAdd`."""
+    """With `depends`, as in `task.add`."""
     lost_depends: Names = ()
     """With `depends`, describes what another device's import depended on, and this one does not."""
 
@@ -255,7 +255,7 @@ class TaskBound(Body, frozen=True, kw_only=True, omit_defaults=True):
     setup: Line | None = None
     results: tuple[Line, ...] = ()
     folder: Line | None = None
-    """As in `TaskAdd`. This field and the four before it apply if the task left them unset."""
+    """As in `task.add`. This field and the four before it apply if the task left them unset."""
 
 
 class TaskRemove(Body, frozen=True, kw_only=True, omit_defaults=True):

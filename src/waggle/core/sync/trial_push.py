@@ -60,7 +60,7 @@ def passes_trial_push(
         [candidate, *_] = candidates.list_ids_by_commits(space.refresh_view(), [commit])
         space.on_notice(
             f"the files of candidate {shorten_id(candidate)} stay on this device, because "
-            f"{refusal}. This does not hold back the log. To send them, give git a token that may "
+            f"{refusal}. This does not block the log. To send them, give git a token that may "
             "change workflows and run `waggle sync`."
         )
     return refusal == ""

@@ -38,7 +38,7 @@ class Value(Body, frozen=True, kw_only=True, omit_defaults=True):
     REFS: ClassVar[tuple[str, ...]] = ("candidate",)
     candidate: Id
     call: ShortText
-    """The call, with its language and location; see testrunner/ecosystems/calls.py."""
+    """The call, with its language and location."""
     value: ShortText
 
 

@@ -339,7 +339,7 @@ def _print_daemon_or_queue_event(event: Event, write: Callable[[str], None] = pr
 def _get_run_outcome_label(event: Event) -> str:
     """Return a one-word label for how an agent's run ended."""
     if event.question:
-        return "answer" if event.is_answer else "question"
+        return "answer" if event.is_answer else "input"
     if event.status in {"paused", "stopped"}:
         return event.status
     if event.is_shared_only:  # a later event says whether that finishes the task

@@ -64,7 +64,7 @@ def check_journal(device: DeviceState) -> Diagnoses:
         yield make_error(
             "journal",
             f"{device.journal.path} is damaged: {damage}",
-            "Back up .git/waggle, then report the problem. The journal may hold entries that are "
+            "Back up .git/waggle, then report the problem. The journal may have entries that are "
             "not in git yet.",
         )
     for space in device.spaces:

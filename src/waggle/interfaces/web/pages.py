@@ -195,7 +195,7 @@ def _summarize_pending_decisions(items: Sequence[AttentionItem]) -> str:
     answered = sum(bool(item.offered_answers) for item in questions)
     counts = (
         (reviews, "change", "to review"),
-        (len(questions) - answered, "question", "to answer"),
+        (len(questions) - answered, "request", "for input"),
         (answered, "answer", "to accept"),
         (others, "other item", "to decide"),
     )

@@ -28,12 +28,12 @@ if TYPE_CHECKING:
     from waggle.interfaces.commands.context import Context
 
 _SUBJECTS = {
-    "answer": "the agent's question",
+    "answer": "the request for input",
     "approve": "this row",
     "effects approve": "this request",
     "effects resolve": "this effect",
     "land": "the merge queue",
-    "question": "the tie-break question",
+    "question": "the tie-break",
     "resume": "the pause",
 }
 

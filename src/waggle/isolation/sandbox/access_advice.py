@@ -41,7 +41,7 @@ _PLAIN_HIDDEN_DIRS = (".cache", ".ssh")
 _ENGINE_PORTS = ("2375", "2376")
 """The ports that IANA assigns to Docker's API."""
 _PATH_CAUTION = (
-    "PATH must hold only ordinary files: a socket, or a shared directory such as /run, /tmp or "
+    "PATH must contain only ordinary files: a socket, or a shared directory such as /run, /tmp or "
     "your home, can let code leave the sandbox."
 )
 _SERVICES_HINT = (

@@ -173,7 +173,7 @@ async def run_calls_on_all_candidates(
 def _build_no_question_error(reason: str) -> WaggleError:
     return WaggleError(
         "not_found",
-        f"found no question that distinguishes these candidates: {reason}",
+        f"found no input that distinguishes these candidates: {reason}",
         "Compare them with `waggle diff ONE OTHER`, and pick one with `waggle approve ID`.",
     )
 

@@ -41,7 +41,7 @@ KINDS: dict[str, KindTraits] = {
     "sync": KindTraits("Sync failed", is_problem=True),
     "goal": KindTraits("Goal", is_problem=True),
     "routine": KindTraits("Routine", is_problem=True),
-    "question": KindTraits("Agent question"),
+    "question": KindTraits("Needs input"),
     "tie-break": KindTraits("Tie-break"),
     "tie": KindTraits("Tie"),
     "failed": KindTraits("Failed", is_problem=True),

@@ -121,7 +121,7 @@ def _add_details(item: AttentionItem, task: WaitingTask) -> AttentionItem:
 
 def _build_question_item(task: WaitingTask) -> AttentionItem:
     name = shorten_id(task.task)
-    action = f'answer it: `waggle answer {name} "TEXT"`'
+    action = f'reply: `waggle answer {name} "TEXT"`'
     if task.offered_answers:
         action = f"accept it: `{task.offered_answers[0].accept}`"
     item = build_item("question", task.task, task.title, task.why, action, task.why)

@@ -84,7 +84,7 @@ def load_last_question(space: LocalSpace, task: Task) -> OpenQuestion:
     if pending is None:
         raise WaggleError(
             "usage",
-            "no question has been asked yet",
+            "no tie-break has been started yet",
             "Run `waggle question` first to see the numbered values.",
         )
     return pending

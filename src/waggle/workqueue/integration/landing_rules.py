@@ -78,7 +78,7 @@ class LandingRules:
         reasons = [self._explain_unexcused_failures(item, self._policy) for item in in_review]
         if held := [reason for reason in reasons if reason]:
             return (
-                f"the target's failing tests hold {format_count(len(held), 'change')}. For the "
+                f"the target's failing tests block {format_count(len(held), 'change')}. For the "
                 f"first, {held[0]}. Correct the set-up or commit the `known_failures` line that it "
                 "prints, and run the command again"
             )

@@ -56,7 +56,7 @@ _VERDICT_SENTENCES = {
     "unverified": "**No test shows that it works**, because none fails without it",
     "no_code_change": "No test shows that it works",
     "needs_review": "**The tests cannot vouch for it**",
-    "needs_input": "**The agent has an open question**",
+    "needs_input": "**The agent needs input**",
     "failed": "**It failed waggle's checks**",
 }
 
@@ -166,7 +166,7 @@ def _list_overview(queue: QueueState, changes: Sequence[DescribedChange]) -> Ite
         review = change.briefing.review
         asked = {
             "Check": review.check if review else "",
-            "Question": change.finding.question,
+            "Decide": change.finding.question,
             "Defect": change.finding.own_defect,
         }
         if text := "\n".join(f"{label}: {words}" for label, words in asked.items() if words):
@@ -188,7 +188,7 @@ def describe_briefing(change: DescribedChange, chars_max: int = REPORT_CHARS_MAX
     follow_ups = "\n".join(f"- {text} ({who})" for text, who in list_follow_ups(briefing))
     for label, text in (
         ("The reviewing agent asks you to check", review.check if review else ""),
-        ("The reviewing agent's open question", change.finding.question),
+        ("The reviewing agent asks you to decide", change.finding.question),
         ("The authoring agent's report", briefing.report),
         ("The reviewing agent's reason", review.reason if review else ""),
         ("Follow-ups that the agents suggest", follow_ups),

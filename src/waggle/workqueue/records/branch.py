@@ -74,7 +74,7 @@ class TreeCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
     output: Annotated[str, Meta(max_length=OUTPUT_CHARS_MAX)] = ""
     """What the failing tests printed, for the agent that is asked to fix them."""
     rules: Count = 0
-    """The `QUEUE_RULES` of the device's version."""
+    """The version number of the merge queue's rules on the device that ran the tests."""
 
 
 class ResultBreaks(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -46,8 +46,8 @@ def explain_doubtful_item(
     for text in (without_code, *labels, *_STATUS_FIELD.findall(details)):
         if mark := _HOLD_MARK.search(text):
             return (
-                f"it is marked {mark['word'] or mark[0]}, but would be open; to hold it, move it "
-                "under a heading `On hold` or give it that status"
+                f"it is marked {mark['word'] or mark[0]}, but would be open; to keep it from "
+                "starting, move it under a heading `On hold` or give it that status"
             )
     if _STRUCK_OUT.search(without_code):
         return "it is struck out, but would be open; if it is not wanted, delete it"

@@ -184,7 +184,7 @@ class ListImporter:
                     names = format_truncated_list(changes["lost_depends"], 3)
                     self.outcome.notes.append(
                         f"line {step.item.line}: another device's import made it depend on "
-                        f"{names}, so if {step.item.agent} is an effect, it is held"
+                        f"{names}, so if {step.item.agent} is an effect, it is on hold"
                     )
 
     def _list_lost_dependencies(

@@ -154,7 +154,7 @@ class EntryWriter:
 def describe_unknown_dependency(assignee: str) -> str:
     """Return the end of a sentence that says what an unknown dependency means for its task."""
     if assignee:
-        return f"so an agent does not wait for it, but if {assignee} is an effect, it is held"
+        return f"so an agent does not wait for it, but if {assignee} is an effect, it is on hold"
     return "so it does not wait for it"
 
 

@@ -16,7 +16,7 @@ UNEXCUSED = Verdict(kind="verified", unexcused_failures=("test_db",))
     ("policy", "in_review", "accepted", "expected"),
     [
         (WorkPolicy(), [OWN, OWN], [], ""),
-        (WorkPolicy(), [OWN, UNEXCUSED], [], "failing tests hold 1 change"),
+        (WorkPolicy(), [OWN, UNEXCUSED], [], "failing tests block 1 change"),
         (WorkPolicy(known_failures=("test_db",)), [UNEXCUSED], [], ""),
         (WorkPolicy(), [UNTESTED], [], ""),
         (WorkPolicy(), [UNTESTED, UNTESTED], [], "none of the last 2 changes"),

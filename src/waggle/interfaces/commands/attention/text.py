@@ -201,7 +201,7 @@ def _format_reviews(items: Sequence[AttentionItem], held: int) -> Iterator[str]:
     # One command for all would take a side in each disagreement.
     candidates = [item.subject for item in items if not list_choices(item.finding)]
     if candidates and len(items) <= REVIEWS_MAX:
-        releases = f", which releases {format_count(held, 'held task')}" if held else ""
+        releases = f", which unblocks {format_count(held, 'task')}" if held else ""
         command = verdict_text.format_approve_command(candidates)
         yield f"  `waggle show {shorten_id(candidates[0])}`, then `{command}`{releases}"
 

@@ -443,7 +443,7 @@ def ledger_init(
     at: Annotated[
         str,
         arg(
-            "[WHERE]", "a git remote or etcd://HOST:2379 (default: the remote that holds the logs)"
+            "[WHERE]", "a git remote or etcd://HOST:2379 (default: the remote that has the logs)"
         ),
     ] = "",
 ) -> LedgerLocation:

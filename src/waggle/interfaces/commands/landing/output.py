@@ -377,7 +377,7 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         _, name = get_queue_branches(branch.selector)
         yield f"on {name}: {len(branch.in_review)} in review{held}"
     else:
-        yield f"{len(branch.held)} finished and held"
+        yield f"{len(branch.held)} finished and blocked"
     rows = [
         build_review_row(task, _list_warnings_and_links(task))
         for task in sort_riskiest_first(branch.in_review)
@@ -387,7 +387,7 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         behind = format_truncated_list(
             [names.get(other, shorten_id(other)) for other in task.waits_for], 5
         )
-        reason = f"held behind {behind}" if behind else f"held: {sanitize_line(task.why)}"
+        reason = f"blocked by {behind}" if behind else f"blocked: {sanitize_line(task.why)}"
         rows.append(ChangeRow(task, [reason, *_list_warnings_and_links(task)]))
     yield from format_change_rows(rows)
     # One command for all would take a side in each disagreement.

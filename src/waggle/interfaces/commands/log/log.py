@@ -310,7 +310,7 @@ def _format_released(result: ReleasedEntry) -> Iterator[str]:
 
 @operation("release", example="waggle release 0a1b2c3d4e5f", show=_format_released, writes=True)
 def release(
-    context: Context, id_: Annotated[str, arg("HELD", "the id of the quarantined entry")]
+    context: Context, id_: Annotated[str, arg("ENTRY", "the id of the quarantined entry")]
 ) -> ReleasedEntry:
     """Add a quarantined entry to the log.
 

@@ -32,13 +32,13 @@ MARGIN_COLUMNS_MIN = 4
 _NOTE_LINES_MAX = {
     "Defect": 6,
     "Check": 6,
-    "Question": 6,
+    "Decide": 6,
     "Reviewer": 3,
     "Follow-up": 2,
     "Author": 2,
 }
 """How many lines each kind of note may take, in the order in which they get spare lines."""
-_URGENT_NOTES = frozenset({"Defect", "Question", "Check", "Reviewer"})
+_URGENT_NOTES = frozenset({"Defect", "Decide", "Check", "Reviewer"})
 
 
 class ListedChange(BriefedChange, Protocol):
@@ -139,7 +139,7 @@ def _format_title(row: ChangeRow, columns: int) -> str:
     if change.finding.kind == "disagree":
         tags.append("disputed")
     if change.finding.question:
-        tags.append("question")
+        tags.append("to decide")
     if follow_ups := list_follow_ups(change.briefing):
         tags.append(format_count(len(follow_ups), "follow-up"))
     suffix = f" [{', '.join(tags)}]" if tags else ""
@@ -149,7 +149,7 @@ def _format_title(row: ChangeRow, columns: int) -> str:
 def _list_notes(change: ListedChange, columns: int) -> list[_RowNote]:
     texts = [get_lead(change.briefing)]
     if not change.finding.needs_person:  # Otherwise these are part of what holds it back.
-        texts += [("Question", change.finding.question), ("Defect", change.finding.own_defect)]
+        texts += [("Decide", change.finding.question), ("Defect", change.finding.own_defect)]
     texts += [("Follow-up", text) for text, _ in list_follow_ups(change.briefing)]
     notes = []
     for label, text in texts:

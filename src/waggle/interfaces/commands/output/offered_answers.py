@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def get_waiting_label(offered: Sequence[OfferedAnswer]) -> str:
     """Return the word for what an agent has left for a person."""
-    return "answer" if offered else "question"
+    return "answer" if offered else "input"
 
 
 def format_question_or_answers(

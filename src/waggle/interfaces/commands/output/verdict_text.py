@@ -159,7 +159,7 @@ def format_heading_with_reason(heading: str, reason: str) -> Iterator[str]:
 def format_question(task: str, question: str) -> Iterator[str]:
     """Yield an agent's whole `question`, and the command that answers it."""
     yield from quote_lines(question)
-    yield f'  answer it: `waggle answer {shorten_id(task)} "TEXT"`'
+    yield f'  reply: `waggle answer {shorten_id(task)} "TEXT"`'
 
 
 def format_finding(
@@ -171,7 +171,7 @@ def format_finding(
     if agreement := finding_text.format_agreement(finding):
         yield agreement
     if finding.question:
-        yield "the reviewer's question for you:"
+        yield "the reviewer asks you to decide:"
         yield from quote_text(finding.question)
     if finding.defect:
         yield "the defect that the reviewer saw:"

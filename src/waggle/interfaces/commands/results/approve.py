@@ -143,7 +143,7 @@ class Approvals(Ruled, frozen=True, kw_only=True):
 
     approved: list[Decision]
     released: list[str]
-    """Finished tasks that were held for this approval and are now on `waggle/next`."""
+    """Finished tasks that waited for this approval and are now on `waggle/next`."""
     in_review: int = 0
     """The number of candidates that still need approval."""
     to_land: int = 0
@@ -177,7 +177,7 @@ def _format_approvals(result: Approvals) -> Iterator[str]:
         return
     onto = format_onto_option(result.onto)
     if result.released:
-        yield f"released {format_count(len(result.released), 'held dependent')}"
+        yield f"unblocked {format_count(len(result.released), 'dependent task')}"
     if result.in_review:
         yield f"{format_count(result.in_review, 'candidate')} still in review: `waggle next{onto}`"
     if result.to_land:
@@ -229,7 +229,7 @@ def approve(
     """Pick a task's winner, or approve a change in review.
 
     Only the operator can approve, and an approval overrides the ranking. Either all of the
-    candidates are approved or none, and tasks that were held for them are released. No agents or
+    candidates are approved or none, and tasks that waited for them are unblocked. No agents or
     tests are run. Approving also undoes a rejection, and offers a landed candidate again if its
     branch has lost it.
     """

@@ -368,7 +368,7 @@ def checkpoint(
 ) -> CheckpointSaved:
     """Save work in progress on a task.
 
-    The checkpoint holds your working tree and stays on this device.
+    The checkpoint contains your working tree and stays on this device.
     """
     from waggle.agents.records.runs import Checkpoint
     from waggle.agents.runs.manual_checkpoints import derive_run_name, prepare_checkpoint

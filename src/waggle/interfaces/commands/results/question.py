@@ -33,7 +33,7 @@ QUESTIONS_MAX = 3
 """The most questions that are asked in a row while candidates still differ."""
 JudgeOption = Annotated[
     str | None,
-    opt("let an agent answer the tie-break questions (a client or a command line)", "CMD"),
+    opt("let an agent answer the tie-breaks (a client or a command line)", "CMD"),
 ]
 
 
@@ -103,7 +103,7 @@ def question(
     if context.in_race:
         raise WaggleError(
             "not_allowed",
-            "an agent in a race cannot answer the question that decides it",
+            "an agent in a race cannot answer the tie-break that decides it",
             "The operator answers. Vote instead with `waggle vote CANDIDATE --up`.",
         )
     resolved_task = context.resolve_task(task, with_candidates=True)

@@ -89,7 +89,7 @@ def format_run_note(run: ShownRun) -> str:
         return run["note"]
     from waggle.agents.records.agent_questions import ANSWER_NOTE_PREFIX, QUESTION_NOTE_PREFIX
 
-    answered = f"its question was answered: {quote_untrusted(run['answer'], ANSWER_BYTES_SHOWN)}"
+    answered = f"its request for input got a reply: {quote_untrusted(run['answer'], ANSWER_BYTES_SHOWN)}"
     return "\n".join(
         answered if line.startswith((QUESTION_NOTE_PREFIX, ANSWER_NOTE_PREFIX)) else line
         for line in run["note"].splitlines()
@@ -159,7 +159,7 @@ def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterat
     verdict = candidate.verdict
     is_answered = any(run["candidate"] == candidate.id and run["answer"] for run in result.runs)
     if verdict and verdict.kind == "needs_input" and is_answered:
-        yield "      unfinished: its agent stopped to ask a question, which was answered"
+        yield "      unfinished: its agent stopped to ask for input, and got a reply"
     else:
         lines = output.format_candidate_verdict(candidate, brief=False)
         yield from (f"      {line}" for line in lines)

@@ -37,7 +37,7 @@ def require_compatible_settings(repository: Repository) -> None:
     if Git(repository.git_dir, work_tree).run("ls-files", "-z", "--", claude_memory.SETTINGS_FILE):
         raise WaggleError(
             "invalid",
-            f"git tracks {claude_memory.SETTINGS_FILE}, but it has to hold a path that is "
+            f"git tracks {claude_memory.SETTINGS_FILE}, but it has to contain a path that is "
             "specific to this device",
             "Stop tracking the file in git, but keep it on disk, then try again.",
         )

@@ -71,7 +71,7 @@ class Answered(Model, frozen=True, kw_only=True):
 
 def _format_answered(result: Answered) -> Iterator[str]:
     task = shorten_id(result.task)
-    yield f"Answered {format_count(len(result.questions), 'question')} on task {task}."
+    yield f"Replied to {format_count(len(result.questions), 'request')} for input on task {task}."
     if result.queued:
         yield "A running worker resumes the agent. If none is running, start one: `waggle work`."
     for run in result.resumed:
@@ -100,10 +100,10 @@ def _get_exit_status(result: Answered) -> int:
     writes=True,
     progress_style="race",
     status=_get_exit_status,
-    race_refusal="only the operator answers an agent's question",
+    race_refusal="only the operator replies to a request for input",
 )
 def answer(
-    context: Context, task: RequiredTaskArg, text: Annotated[str, arg("TEXT", "your answer")]
+    context: Context, task: RequiredTaskArg, text: Annotated[str, arg("TEXT", "your reply")]
 ) -> Answered:
     """Reply to an agent that needs input, and resume its task.
 

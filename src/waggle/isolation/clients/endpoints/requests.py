@@ -95,7 +95,7 @@ def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAd
     if is_key_needed and not key:
         raise WaggleError(
             "environment",
-            f"{variable or provider.key_variable} holds no key, so nothing was sent",
+            f"{variable or provider.key_variable} contains no key, so nothing was sent",
             f"Set it, or name a server that needs none with {provider.url_variable} or --base-url.",
         )
     if not (key.isascii() and key.isprintable()):

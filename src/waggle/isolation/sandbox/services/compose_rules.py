@@ -37,8 +37,8 @@ class _Rule(NamedTuple):
     """A pattern for the harmless values, or _LISTED_FILE."""
 
 
-_NAMED_VOLUME = "a named or external volume can hold your own data, which `down -v` deletes"
-_MOUNT = "a named volume or a bind mount can hold your own data"
+_NAMED_VOLUME = "a named or external volume can contain your own data, which `down -v` deletes"
+_MOUNT = "a named volume or a bind mount can contain your own data"
 _FIXED_PORT = "runs cannot share a fixed host port; write it as `127.0.0.1::PORT`"
 _SHARED = "it is shared with containers outside the run"
 _MACHINE = "it gives the container access to this machine or its other containers"

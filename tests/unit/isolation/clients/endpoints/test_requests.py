@@ -128,8 +128,8 @@ def test_server_gets_only_the_key_that_is_meant_for_it(spec, key):
 @pytest.mark.parametrize(
     ("spec", "environ", "expected"),
     [
-        ("openai:small", {}, "OPENAI_API_KEY holds no key"),
-        ("ollama:small --api-key-env OTHER_KEY", {}, "OTHER_KEY holds no key"),
+        ("openai:small", {}, "OPENAI_API_KEY contains no key"),
+        ("ollama:small --api-key-env OTHER_KEY", {}, "OTHER_KEY contains no key"),
         ("openai:small", {"OPENAI_API_KEY": "a\nb"}, "a character that no key can have"),
         ("openai:small", {"OPENAI_BASE_URL": "box/v1"}, "OPENAI_BASE_URL is not the address"),
     ],

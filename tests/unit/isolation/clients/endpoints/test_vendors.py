@@ -88,7 +88,7 @@ def test_address_is_read_as_the_vendor_writes_it(spec, environ, url):
 
 @pytest.mark.parametrize("spec", ["anthropic:m", "google:m", "openrouter:m"])
 def test_vendor_needs_its_own_key(spec):
-    with pytest.raises(WaggleError, match="holds no key"):
+    with pytest.raises(WaggleError, match="contains no key"):
         find_server(parse(spec), {"OPENAI_API_KEY": "openai"})
 
 
