@@ -28,13 +28,16 @@ from pathlib import Path
 import pytest
 from tests.support import model_server
 from tests.support.docs.console_examples import (
+    BLOCK,
     DOCUMENTS,
     FORGE_TUTORIAL,
     PLATFORM_TUTORIAL,
     ShellSession,
+    parse_steps,
     run_examples,
     shell_session,
 )
+from tests.support.hints import list_unexplained_ids
 
 __all__ = ["shell_session"]
 
@@ -86,6 +89,18 @@ def test_expected_documents_exist() -> None:
     names = DOCUMENTS.keys()
     assert names >= {"first-race", "voting-by-hand", "crash-and-resume", "secrets-are-held"}
     assert names >= {"three-clones", "live", "judged-elsewhere", "first-queue-run", "three-devices"}
+
+
+@pytest.mark.parametrize("name", sorted(DOCUMENTS))
+def test_hints_name_the_ids_that_the_output_shows(name: str) -> None:
+    for block in BLOCK.finditer(DOCUMENTS[name].read_text()):
+        for command, output in parse_steps(block[3] or ""):
+            assert list_unexplained_ids("\n".join(output)) == [], command
+
+
+def test_a_hint_with_another_id_is_detected() -> None:
+    assert list_unexplained_ids("task a1b2c3d4: `waggle approve 00ff00ff`") == ["00ff00ff"]
+    assert list_unexplained_ids("task a1b2c3d4: `waggle show a1b2c3d4`") == []
 
 
 def test_mismatches_are_detected(tmp_path: Path) -> None:

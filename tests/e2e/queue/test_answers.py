@@ -281,6 +281,7 @@ def test_an_explicit_answer_to_a_coding_task_waits_for_the_person(team):
         shown = team.waggle(*command).out
         assert shown.index(offered["accept"]) < shown.index("waggle answer"), command
         assert "question" not in shown, command
+        assert "input    task" not in shown, command
     team.follow_advice(team.waggle("status").out)
     assert not team.json("status")["work"]["questions"]
     team.add_task("Go on", "--depends", task)

@@ -50,7 +50,7 @@ def test_a_race_prints_a_working_command_for_each_side(web_project: WebProject) 
     assert web_project.json("show", "--blind")["finding"]["line"] == ""
 
     runner_up = choice["places"][1]["candidate"]["author"]
-    (command,) = re.findall(rf"if {runner_up} is right: `waggle (.*)`", summary)
+    (command,) = re.findall(rf"if \w+ by {runner_up} is right: `waggle (.*)`", summary)
     assert web_project.json(*command.split())["author"] == runner_up
     assert "decide " not in web_project.waggle("status").out
 

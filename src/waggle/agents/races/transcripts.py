@@ -154,4 +154,7 @@ def build_missing_run_error(
     message = f"{subject} has run on this device"
     if names_task:
         message += f" for task {shorten_id(task)}"
+        return WaggleError(
+            "not_found", message, f"`waggle show {shorten_id(task)}` lists its agents."
+        )
     return WaggleError("not_found", message, "`waggle show TASK` lists a task's agents.")

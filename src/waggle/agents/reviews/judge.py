@@ -101,8 +101,7 @@ async def ask_judge(  # noqa: PLR0913 - the arguments are independent
         raise WaggleError(
             "failed",
             f"{command.name} did not choose a value: {summary.last_message or 'no output'}",
-            f"{describe_output(answer, log_path)} Break the tie yourself with `waggle "
-            "question`.",
+            f"{describe_output(answer, log_path)} Break the tie yourself with `waggle question`.",
         )
     by = Agent(name=command.name, model=summary.model or command.model, vendor=command.vendor)
     explanation = truncate_middle(answer.final_message, EXPLANATION_CHARS_MAX)

@@ -12,8 +12,6 @@ from waggle.core.state import tasks
 from waggle.core.state.fields import is_bookkeeping, read_write_ids
 from waggle.core.state.task_entries import SUPERSEDED_MAX, Field
 
-_SEEN_HINT = "Use the `seen` value from `waggle task show TASK --json`."
-
 
 def select_superseded_writes(
     space: LocalSpace, writer: str, task: str, names: Iterable[Field], supersedes: Iterable[str]
@@ -33,10 +31,11 @@ def select_superseded_writes(
     write_ids = read_write_ids(db, task)
     arguments = {argument.strip() for part in supersedes for argument in part.split(",")} - {""}
     include_all = "all" in arguments
+    hint = f"Use the `seen` value from `waggle task show {shorten_id(task)} --json`."
     named_ids = set()
     for prefix in map(normalize_id_prefix, sorted(arguments - {"all"})):
         matches = [write_id for write_id in write_ids if write_id.startswith(prefix)]
-        named_ids.add(require_unique_match(prefix, matches, "write to this task", _SEEN_HINT))
+        named_ids.add(require_unique_match(prefix, matches, "write to this task", hint))
     superseded: dict[str, None] = {}
     for name in names:
         for head in fields[name].heads:

@@ -122,7 +122,7 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     file_seq: Name = ""
     """The number that its author gave it in a task file, as in `[seq:143]`."""
     onto: BranchName = ""
-    """The branch that it was added for. A later `task.target` can replace it."""
+    """The branch that it was added for. A `target.move` replaces it."""
     pins_base: bool = False
     """Whether its author named `base`, so that the queue may not start from something else."""
     parent: Id | None = None

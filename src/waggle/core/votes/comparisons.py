@@ -75,7 +75,7 @@ class Comparison(Body, frozen=True, kw_only=True, omit_defaults=True):
     defect: ShortText = ""
     """The input or the missed place for which the reviewer thinks a change is wrong."""
     question: ShortText = ""
-    """What the reviewer asks the task's author to decide, if the task leaves the difference open."""
+    """What the reviewer asks the task's author to decide, if the task leaves it open."""
     is_review_owed: bool = False
     """Whether neither may land until `reviewer` is set, or a later entry clears this."""
 

@@ -50,7 +50,9 @@ def format_choices(finding: RankingFinding, *, queued: bool) -> Iterator[str]:
     command = "approve" if queued else "apply"
     for candidate, agent in list_choices(finding).items():
         author = label_agent(sanitize_line(agent, 40))
-        yield f"if {author} is right: `waggle {command} {shorten_id(candidate)}`"
+        name = shorten_id(candidate)
+        yield f"if {name} by {author} is right: `waggle {command} {name}`"
     if finding.kind == "outdated_test" and finding.needs_person:
         name = shorten_id(finding.candidates[0])
-        yield f"if the test is outdated: `waggle diff {name}`, then `waggle {command} {name}`"
+        steps = f"`waggle diff {name}`, then `waggle {command} {name}`"
+        yield f"if the test is outdated, take {name}: {steps}"

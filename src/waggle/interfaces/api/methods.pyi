@@ -657,7 +657,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> CheckpointSaved:
-        """Save work in progress on a task. The checkpoint holds your working tree and stays on this device."""
+        """Save work in progress on a task. The checkpoint contains your working tree and stays on this device."""
     def choose(
         self,
         task: TaskLike | None = ...,
@@ -985,7 +985,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Approvals:
-        """Pick a task's winner, or approve a change in review. Only the operator can approve, and an approval overrides the ranking. Either all of the candidates are approved or none, and tasks that were held for them are released. No agents or tests are run. Approving also undoes a rejection, and offers a landed candidate again if its branch has lost it."""
+        """Pick a task's winner, or approve a change in review. Only the operator can approve, and an approval overrides the ranking. Either all of the candidates are approved or none, and tasks that waited for them are unblocked. No agents or tests are run. Approving also undoes a rejection, and offers a landed candidate again if its branch has lost it."""
     def reject(
         self,
         results: CandidateLike | Sequence[CandidateLike],

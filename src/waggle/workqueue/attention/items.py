@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.model import Model
+from waggle.base.utils.text import shorten_id
 from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.findings import RankingFinding
@@ -140,6 +141,13 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
     def is_problem(self) -> bool:
         """Whether something has gone wrong. Otherwise a decision is wanted."""
         return KINDS[self.kind].is_problem
+
+
+def format_hinted_candidate(candidate: str | None, hint: str) -> str:
+    """Return the end of a task's heading that introduces `candidate`, if `hint` names it."""
+    if candidate and shorten_id(candidate) in hint:
+        return f" (candidate {shorten_id(candidate)})"
+    return ""
 
 
 def build_item_id(*parts: object) -> str:

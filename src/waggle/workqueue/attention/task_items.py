@@ -313,6 +313,7 @@ def _build_tie_item(race: OpenRace, leader: str) -> AttentionItem:
         item = build_item("tie-break", task, race.title, cause, action, race.call)
         return replace(item, call=race.call, options=race.options)
     choices = "; ".join(format_choices(race.finding, queued=False))
-    default = f"`waggle choose {name}` compares them, and `waggle apply {shorten_id(leader)}` "
-    action = choices or f"{default}takes the first"
+    first = shorten_id(leader)
+    default = f"`waggle choose {name}` compares them; {first} is first: `waggle apply {first}`"
+    action = choices or default
     return build_item("tie", task, race.title, race.outcome.said, action, leader)

@@ -26,6 +26,6 @@ def describe_run(run: GoalRun) -> str:
     if run.machine_sign and run.is_first:
         return (
             f"the goal's test may fail because of this machine: {run.machine_sign}. Its failures "
-            "are therefore not expected, and can hold changes"
+            "are therefore not expected, and can block changes"
         )
     return f"the goal's test does not pass: {run.failure}"

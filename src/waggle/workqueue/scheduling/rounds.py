@@ -73,7 +73,8 @@ class AttemptRound(Struct, frozen=True, kw_only=True):
         if self.has_free_place and self.ended:
             text += ", waiting for another agent or device"
         if self.missing and len(self.results) == 1:
-            text += f"; `waggle approve {shorten_id(self.results[0])}` decides now"
+            name = shorten_id(self.results[0])
+            text += f"; {name} is the only result so far, and `waggle approve {name}` decides now"
         elif self.missing and self.results:
             ranking = f"waggle choose {shorten_id(self.task)}"
             text += f"; `{ranking}` ranks them, and `waggle approve CANDIDATE` decides now"

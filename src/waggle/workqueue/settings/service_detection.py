@@ -58,7 +58,8 @@ def propose_services(checkout: Checkout) -> tuple[ProposedServices | None, set[s
         listed = format_truncated_list(others, LISTED_MAX, 80)
         notes.append(
             f"waggle has no preset for {listed}. If the tests need one, write a separate compose "
-            "file for it, because yours may contain your data: see docs/how-to/test-an-application.md"
+            "file for it, because yours may contain your data: "
+            "see docs/how-to/test-an-application.md"
         )
     if finder.unread:
         listed = format_truncated_list(finder.unread, LISTED_MAX, 160)

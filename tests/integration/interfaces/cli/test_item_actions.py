@@ -7,6 +7,7 @@ import sys
 
 import pytest
 from tests.conftest import Forger, git
+from tests.support.hints import list_unexplained_ids
 from tests.support.race.fixtures import workspace
 from tests.support.race.tied_candidates import BASE, FIRST, LAST, TESTS, build_writer_script
 from tests.support.race.workspace import FIX, TEST
@@ -219,6 +220,8 @@ def test_the_action_removes_its_item(workspace, cause, kind, remedy):
     items = list_items(workspace)
     assert kind in [item["kind"] for item in items], items
     (item,) = (item for item in items if item["kind"] == kind)
+    status = workspace.waggle("status").out
+    assert list_unexplained_ids(status) == [], status
     commands = item["action"].split("`")[1::2]
     for command in commands:
         if command.startswith(EXPLAINING):

@@ -27,7 +27,7 @@ from waggle.interfaces.commands.output.offered_answers import (
 from waggle.interfaces.commands.output.queue_summary import TITLE_CHARS_MAX, format_waiting_heading
 from waggle.interfaces.commands.output.untrusted_candidates import format_untrusted_candidates
 from waggle.interfaces.commands.states.effect_status import format_effect_tasks
-from waggle.workqueue.attention.items import KINDS, AttentionItem
+from waggle.workqueue.attention.items import KINDS, AttentionItem, format_hinted_candidate
 from waggle.workqueue.attention.next_actors import NextActor
 from waggle.workqueue.attention.summary_shapes import WaitingTask
 
@@ -109,7 +109,8 @@ def _format_any_kind(items: Sequence[AttentionItem]) -> Iterator[str]:
             yield _LINE_PREFIXES[kind] + summary
             continue
         task = f"task {shorten_id(item.task)} " if item.task else ""
-        yield f"{label:<8} {task}{shorten_prose(item.title, 50)}"
+        candidate = format_hinted_candidate(item.candidate, summary)
+        yield f"{label:<8} {task}{shorten_prose(item.title, 50)}{candidate}"
         yield f"  {summary}"
     yield from _format_omitted(items, rows_max, label, "waggle status --json")
 
@@ -163,6 +164,7 @@ def _format_races(items: Sequence[AttentionItem], stages: Mapping[str, TaskStage
         row = _convert_to_row(item)
         label = "decide" if item.finding.needs_person else "race"
         title = shorten_prose(item.title, TITLE_CHARS_MAX)
+        title += format_hinted_candidate(item.candidate, item.action)
         yield append_stage(f"{label:<8} task {shorten_id(row.task)} {title}", stages.get(row.task))
         lines = list(verdict_text.format_finding(item.finding))
         choices = list(format_choices(item.finding, queued=False))

@@ -442,9 +442,7 @@ def ledger_init(
     context: Context,
     at: Annotated[
         str,
-        arg(
-            "[WHERE]", "a git remote or etcd://HOST:2379 (default: the remote that has the logs)"
-        ),
+        arg("[WHERE]", "a git remote or etcd://HOST:2379 (default: the remote that has the logs)"),
     ] = "",
 ) -> LedgerLocation:
     """Create the project's ledger.

@@ -10,6 +10,7 @@ from waggle.base.utils.text import (
     shorten_id,
     shorten_prose,
 )
+from waggle.workqueue.attention.items import format_hinted_candidate
 from waggle.workqueue.attention.queue_notices import QueueNotice
 from waggle.workqueue.integration.task_targets import format_onto_option
 
@@ -20,7 +21,8 @@ def format_notices(notices: Sequence[QueueNotice]) -> Iterator[str]:
     """Yield each of `notices` with its whole reason."""
     for notice in notices[:NOTICES_SHOWN_MAX]:
         label = "conflict" if notice.done else "on hold"
-        yield f"{label:<8} task {shorten_id(notice.task)} {shorten_prose(notice.title, 50)}"
+        title = shorten_prose(notice.title, 50) + format_hinted_candidate(notice.answer, notice.why)
+        yield f"{label:<8} task {shorten_id(notice.task)} {title}"
         yield f"  {sanitize_line(notice.why, len(notice.why))}"
     if len(notices) > NOTICES_SHOWN_MAX:
         yield f"… {len(notices) - NOTICES_SHOWN_MAX} more on hold: `waggle status --json`"

@@ -28,7 +28,8 @@ def format_question_or_answers(
         yield from verdict_text.format_question(task, why)
         return
     for answer in offered:
-        yield f"  answered instead of changing files; accept it: `{answer.accept}`"
+        name = shorten_id(answer.result)
+        yield f"  gave answer {name} instead of changing files; accept it: `{answer.accept}`"
         yield from verdict_text.quote_lines(answer.text)
     yield f'  or insist on a change: `waggle answer {shorten_id(task)} "WHAT TO CHANGE"`'
 

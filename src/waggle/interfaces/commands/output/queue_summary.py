@@ -216,14 +216,10 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
 
 
 def format_waiting_heading(label: str, task: WaitingTask) -> str:
-    """Return the line that names `task` or its candidate, after `label`."""
+    """Return the line that names `task` after `label`. The hints below it take the task's id."""
+    title = shorten_prose(task.title, TITLE_CHARS_MAX)
     waiting = f" (blocks {task.holds_up})" if task.holds_up else ""
-    return f"{label:<8} {_format_id_and_title(task)}{waiting}"
-
-
-def _format_id_and_title(task: WaitingTask) -> str:
-    kind, title = "candidate" if task.result else "task", shorten_prose(task.title, TITLE_CHARS_MAX)
-    return f"{kind} {shorten_id(task.result or task.task)} {title}"
+    return f"{label:<8} task {shorten_id(task.task)} {title}{waiting}"
 
 
 def format_landing(summary: QueueSummary, lines_max: int) -> Iterator[str]:
@@ -242,7 +238,10 @@ def _format_headlines(summary: QueueSummary) -> Iterator[str]:
         return
     describe = partial(format_readiness, tested=summary.tested, tests_fail=summary.tests_fail)
     if local_count := summary.to_land - summary.via_pull_requests:
-        next_step = "" if summary.tests_fail else ": `waggle show ID`, `waggle land`"
+        shown = "ID"
+        if len(summary.results) == 1:
+            shown = shorten_id(summary.results[0].result or "")
+        next_step = "" if summary.tests_fail else f": `waggle show {shown}`, `waggle land`"
         yield describe(local_count, "land") + next_step
     if summary.via_pull_requests:
         yield describe(summary.via_pull_requests, "merge through pull requests")

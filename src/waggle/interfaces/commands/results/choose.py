@@ -233,8 +233,11 @@ def ruling(
     chosen = None if candidate == "none" else context.resolve_candidate(candidate, resolved_task.id)
     db = context.space.refresh_view()
     if chosen and candidates.get_task_id(db, chosen) not in add_twins(db, [resolved_task.id]):
+        name = shorten_id(resolved_task.id)
         raise WaggleError(
-            "invalid", "that candidate is not one of this task's", "See `waggle show TASK`."
+            "invalid",
+            f"candidate {shorten_id(chosen)} does not belong to task {name}",
+            f"See `waggle show {name}`.",
         )
     recorded = record_ruling(context, key, resolved_task.id, chosen, reason)
     if recorded.candidate is not None:

@@ -89,7 +89,9 @@ def format_run_note(run: ShownRun) -> str:
         return run["note"]
     from waggle.agents.records.agent_questions import ANSWER_NOTE_PREFIX, QUESTION_NOTE_PREFIX
 
-    answered = f"its request for input got a reply: {quote_untrusted(run['answer'], ANSWER_BYTES_SHOWN)}"
+    answered = (
+        f"its request for input got a reply: {quote_untrusted(run['answer'], ANSWER_BYTES_SHOWN)}"
+    )
     return "\n".join(
         answered if line.startswith((QUESTION_NOTE_PREFIX, ANSWER_NOTE_PREFIX)) else line
         for line in run["note"].splitlines()

@@ -105,5 +105,8 @@ def format_effect_tasks(rows: Iterable[EffectTask], *, is_brief: bool = True) ->
         title = sanitize_line(row.title, 40)
         yield f"effect   task {shorten_id(row.task)} {title} ({sanitize_line(row.offer)})"
         yield from format_covered_answers(row.answers, is_brief=is_brief)
-        yield f"  {row.state}: {sanitize_line(row.why, len(row.why))}"
+        state: str = row.state
+        if row.request and shorten_id(row.request) in row.why:
+            state += f" (request {shorten_id(row.request)})"
+        yield f"  {state}: {sanitize_line(row.why, len(row.why))}"
         yield f"  reported by device {format_device(row.device)} at {row.since}"

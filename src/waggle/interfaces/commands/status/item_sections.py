@@ -10,7 +10,7 @@ from waggle.base.utils.text import format_count, quote_untrusted, sanitize_line,
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output.offered_answers import get_waiting_label
 from waggle.interfaces.commands.status.token_budget import Section
-from waggle.workqueue.attention.items import AttentionItem
+from waggle.workqueue.attention.items import AttentionItem, format_hinted_candidate
 
 STUCK_SECTION = "waiting without end"
 USER_SECTION = "waiting for the user"
@@ -63,6 +63,7 @@ def _format_any_item(item: AttentionItem, *, is_hidden: bool) -> str:
     if is_hidden:
         return f"{_name_kind(item)}: {task}".rstrip()
     heading = task + quote_untrusted(item.title, _TITLE_BYTES)
+    heading += format_hinted_candidate(item.candidate, item.action)
     cause = quote_untrusted(item.cause, _CAUSE_BYTES)
     action = quote_untrusted(item.action, _ACTION_BYTES)
     return f"{_name_kind(item)}: {heading}: {cause}; for them: {action}"

@@ -472,12 +472,17 @@ def _format_candidates(result: StatusShape) -> Iterator[str]:
     if race is not None and race.task not in undecided:
         yield format_latest_race(race, result.stages.get(race.task), COLUMNS)
     newest = f" (of the newest {RECENT_CANDIDATES})" if candidates.older else ""
+    task = "TASK"
+    # A race that has a leader, and no ruling, is among the open tasks that are counted.
+    is_race_open = race is not None and race.state == "open" and race.leads and not race.approved
+    if race is not None and is_race_open and candidates.tasks == 1 and not candidates.older:
+        task = shorten_id(race.task)
     if candidates.open:
         summary = f"{candidates.open} for {format_count(candidates.tasks, 'open task')}{newest}"
-        yield f"candidates: {summary}: `waggle choose TASK`"
+        yield f"candidates: {summary}: `waggle choose {task}`"
     if candidates.unvoted:
         summary = f"{format_count(candidates.unvoted, 'candidate')} without your vote"
-        yield f"votes (optional): {summary}: `waggle show TASK --blind`"
+        yield f"optional: {summary}: `waggle show {task} --blind`"
 
 
 def _format_task_counts(result: StatusShape) -> Iterator[str]:
