@@ -146,7 +146,10 @@ def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for device, last in facts.forks.items():
         cause = "its log has forked, because a copy of its store was used"
         admit = f"waggle members admit {shorten_id(device)} {shorten_id(last)} --reason fork"
-        action = f"`waggle verify` shows the fork, and `{admit}` keeps the longest history"
+        action = (
+            f"`waggle verify` shows the fork, and `{admit}` keeps the longest history, which ends "
+            f"with entry {shorten_id(last)}"
+        )
         yield build_item("fork", device, _name_device(device), cause, action)
     for device in sorted(facts.invalid_logs):
         cause = "a part of its log failed verification"
