@@ -80,9 +80,7 @@ def write_outage_plot(
     for x, share in zip(xs, shares, strict=True):
         parts.append(_render_text(x, HEIGHT - BOTTOM + 18, f"{100 * share:.0f} %", "middle"))
     parts.append(_render_text(LEFT, HEIGHT - 6, "share of the run that each device is offline"))
-    path.write_text(
-        _render_svg("Correct changes, by time offline", parts), encoding="utf-8"
-    )
+    path.write_text(_render_svg("Correct changes, by time offline", parts), encoding="utf-8")
 
 
 def write_checks_plot(path: Path, bars: Mapping[str, tuple[Estimate, Estimate]]) -> None:
@@ -108,6 +106,4 @@ def write_checks_plot(path: Path, bars: Mapping[str, tuple[Estimate, Estimate]])
             f'<rect class="{kind}" x="{WIDTH - RIGHT + 10}" y="{y - 10}" width="11" height="11"/>'
         )
         parts.append(_render_text(WIDTH - RIGHT + 27, y, name))
-    path.write_text(
-        _render_svg("Correct and wrong changes, by checks", parts), encoding="utf-8"
-    )
+    path.write_text(_render_svg("Correct and wrong changes, by checks", parts), encoding="utf-8")

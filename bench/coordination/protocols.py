@@ -61,7 +61,10 @@ THREE_PHASE = Protocol(
     name="3PC", reach="all", messages=lambda n: 2 + 6 * (n - 1), paper="Skeen 1981"
 )
 PEOPLE = Protocol(
-    name="git merge, by a person every 2 hours", reach="person", messages=lambda _: 2, merge_s=7200.0
+    name="git merge, by a person every 2 hours",
+    reach="person",
+    messages=lambda _: 2,
+    merge_s=7200.0,
 )
 ASLEEP = Protocol(
     name="git merge, by a person at the end", reach="person", messages=lambda _: 2, merge_s=28800.0
