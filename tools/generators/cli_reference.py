@@ -124,7 +124,7 @@ def _list_race_options(flags: Iterable[str]) -> list[Parameter]:
 def _format_argument(parameter: Parameter) -> str:
     """Return `parameter` as it appears in a synopsis."""
     if not parameter.flag:
-        return parameter.metavar
+        return _get_value_name(parameter)
     text = "|".join(parameter.flags)
     if parameter.value_type is not bool:
         text += f" {_get_value_name(parameter)}"
