@@ -21,7 +21,6 @@ BENCHMARKS = {
     "cheats": ("cheats", "attempts to pass the tests without doing the task"),
     "agreement": ("ranking.agreement", "the choice and the review order, on recorded patches"),
     "question": ("ranking.question", "the value of one tie-break"),
-    "projects": ("projects", "races in third-party projects, without configuration"),
     "clients": ("clients", "real coding clients against a scripted model"),
     "shared-files": ("shared_files", "lines lost when several programs edit one file"),
     "file-traces": ("file_traces", "seeded edits of a shared file, beside git's merge and a CRDT"),

@@ -1,1 +1,0 @@
-"""Measure whether the first race succeeds in public projects that waggle has never seen."""
