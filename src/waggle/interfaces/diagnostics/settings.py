@@ -235,5 +235,5 @@ def _build_tests(
     for runner in tests.runners:
         runner.race_task = LOGS
         runner.runs_once = True
-        runner.on_baseline_command = lambda command: report(f"running {sanitize_line(command)}")
+        runner.on_command_start = lambda command: report(f"running {sanitize_line(command)}")
     return tests

@@ -88,8 +88,8 @@ class SuiteRunner:
         """Whether it neither uses a stored result nor repeats a failing test."""
         self.reused_runs: Mapping[str, TestRun] = {}
         """The runs, by command, that the next baseline takes over instead of repeating them."""
-        self.on_baseline_command: Callable[[str], None] = lambda _command: None
-        """Receives each command of a baseline before it runs."""
+        self.on_command_start: Callable[[str], None] = lambda _command: None
+        """Receives each command before it runs, also in a run that diagnoses a failure."""
         self.latest_baseline: TestedTree | None = None
         """The baseline that ran last, even if it has been forgotten as unusable."""
         self._hidden_dirs = (hidden_dir,) if hidden_dir else ()
@@ -223,7 +223,7 @@ class SuiteRunner:
             self.reused_runs = {}  # whoever asks again wants a new observation
             missing = tuple(command for command in self.commands if command not in runs)
             if missing or not runs:
-                announce = on_command_start or self.on_baseline_command
+                announce = on_command_start or self.on_command_start
                 new_runs = await self._run_on_target(commit, missing, announce, logs)
                 runs |= {test_run.command: test_run for test_run in new_runs}
             test_runs = [runs[command] for command in dict.fromkeys(self.commands)]
@@ -467,9 +467,10 @@ class SuiteRunner:
     ) -> list[TestRun]:
         directory, own_logs = self._reserve_checkout_and_log_paths(plan.commit, purpose)
         logs = logs or own_logs
+        first_runs = await runner.run_tests(test_env, plan, directory, logs, self.on_command_start)
         test_runs = [
             await runner.excuse_canary_failure(test_env, plan, directory, logs, test_run)
-            for test_run in await runner.run_tests(test_env, plan, directory, logs)
+            for test_run in first_runs
         ]
         self._record_timing(plan.commit, purpose, test_runs, partial=bool(plan.only_tests))
         return test_runs

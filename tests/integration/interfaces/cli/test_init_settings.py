@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
 import sys
 from pathlib import Path
@@ -295,6 +296,15 @@ def test_fallback_names_its_failing_tests(workspace: Workspace, settings: Path) 
     assert "only a fallback. These tests fail with it:\n  test_odd " in outcome.out
     assert "it passed" not in outcome.err
     assert settings.read_text().startswith(draft)
+
+
+@pytest.mark.usefixtures("settings")
+def test_run_that_diagnoses_a_failure_is_announced(workspace: Workspace) -> None:
+    draft = commit_extra_test(workspace, "open('/opt/no-such-data/prices.csv')")
+    draft = draft.replace(" -S ", " ")  # only a reporter shows that the other test has passed
+    agent = write_drafter(workspace, save_script(draft))
+    outcome = workspace.waggle("init", "--draft", agent, "--rounds", "1")
+    assert len(re.findall(r"(?m)^running .* test_extra$", outcome.err)) == 2
 
 
 def run_worker(workspace: Workspace) -> None:
