@@ -393,6 +393,9 @@ def test_steps_after_a_failing_test_are_named(command: str, hidden: str, tmp_pat
         ("pytest && mypy .", ["pytest", "mypy . || true"], ["mypy ."]),
         ("if true; then mypy .; fi\npytest | cat", ["pytest"], ["mypy .", "cat"]),
         ("set -e\nexport A=$PWD\npytest\nmypy .", [". env.sh && pytest", "mypy ."], []),
+        ("pytest\nmypy .", [". env.sh && pytest && build $(mktemp -d) && mypy ."], []),
+        ("pytest\nmypy .", ["pytest && echo $(mypy .)"], ["mypy ."]),
+        ("pytest\nmypy .", ["pytest", "(mypy . && true) || true"], ["mypy ."]),
     ],
 )
 def test_replaced_step_shows_the_lines_that_no_command_has(

@@ -89,7 +89,8 @@ def check_any_test_ran(tests: QueueTests, commit: str) -> Diagnoses:
 
 def _report_command(tests: QueueTests, test_run: TestRun, run: SuiteRun) -> Diagnosis:
     status = "timed out" if test_run.ended.timed_out else f"exited with {test_run.ended.exit}"
-    summary = f"`{test_run.command}` {status}: {_format_counts(test_run)}\nlog: {test_run.log}"
+    command = test_run.command.strip().replace("\n", "\\n")  # summaries keep only the first line
+    summary = f"`{command}` {status}: {_format_counts(test_run)}\nlog: {test_run.log}"
     if not run.failing:
         return make_ok(CODE, summary)
     summary += f"\n{parse_run_output(test_run).quote_first_error()}"

@@ -75,7 +75,9 @@ def format_result(
     findings: Sequence[Diagnosis], failing: Sequence[str], unrun: Sequence[ProjectCheck]
 ) -> str:
     """Return the `findings` about a draft, its `failing` tests, and the steps it leaves open."""
-    lines = list(format_findings(findings))
+    # An application has dozens of findings that are fine, which would bury the one error.
+    errors_first = sorted(findings, key=lambda finding: finding.severity != "error")
+    lines = list(format_findings(errors_first))
     if failing:
         lines.append(f"{len(failing)} failing, by the names that waggle knows:")
         lines += [f"    {sanitize_line(name, 500)}" for name in failing[:FAILING_NAMES_MAX]]

@@ -34,6 +34,7 @@ _DEPENDS_ON_ORDER = re.compile(
 _SHELL_STATE = frozenset({"export", "unset", "set", "shopt", "pushd", "popd", "true", ":", "exit"})
 """Programs that only prepare or end a script."""
 _LITERAL_ASSIGNMENT = re.compile(r"\w+=[^$~]*")
+_SUBSTITUTION = re.compile(r"\$\([^()]*\)")
 _SHELL_OPTIONS = re.compile(r"(?:ba)?sh(?: -[eux]+| -[eux]*o pipefail)* -[eux]*c")
 _UNSET = re.compile(r"(?s)env((?: -u \w+)+) ([\w.].*)")
 _EXPRESSION = re.compile(r"\$\{\{[^}]{0,60}\}*|\$\[\[|!reference|\$\{?(?:CI|GITHUB|RUNNER)_\w+\}?")
@@ -128,7 +129,8 @@ def list_missing_commands(
     running: set[Execution] = set()
     for script in scripts:
         running.update(list_executions(script, env))
-        commands = parse_script(script).commands
+        # The exit status of a substitution, as in `$(mktemp -d)`, is lost, so it checks nothing.
+        commands = parse_script(_SUBSTITUTION.sub("$SUBSTITUTED", script)).commands
         if all(item.operator in {"&&", ""} for item in commands):  # even after `source` or `export`
             running.update(_describe_command(item, env) for item in commands)
     if is_run(step, running):
