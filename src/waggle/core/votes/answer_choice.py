@@ -201,7 +201,10 @@ def _add_hold(decision: AnswerDecision) -> AnswerDecision:
         attempts = min(len(tally.authors) + decision.terms.attempts, SAMPLES_MAX)
         steps.append(f"`{race} --attempts {attempts} --agent CMD` takes more samples")
     if options := tally.viable or tally.conclusions:
-        steps.append(f"`waggle approve {shorten_id(options[0].first.id)}` accepts one anyway")
+        # The ranking may show another as leading, so say whose answer this is.
+        answer = options[0].first
+        approve = f"waggle approve {shorten_id(answer.id)}"
+        steps.append(f"`{approve}` accepts {answer.name}'s answer anyway")
     steps.append("editing the task asks again")
     if len(steps) > 1:
         steps[-1] = f"and {steps[-1]}"

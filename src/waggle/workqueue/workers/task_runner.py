@@ -326,8 +326,10 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         def listen(event: Event) -> None:
             verdict = delivery.verdict
             if event.event == "started":
-                note = f"({event.agent} is another run of {name})" if event.agent != name else ""
-                message = f"{event.message or description} {note}".strip()
+                message = event.message or description
+                if event.agent != name:
+                    note = f"{event.agent} is another run of {name}"
+                    message = f"{message} ({note})" if message else note
                 event = replace(event, message=message or None)
             elif event.event == "ended" and verdict is not None:
                 if verdict.is_accepted and verdict.unexcused_failures:
