@@ -15,6 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.utils.clock import SAMPLES_MAX, timestamp_to_millis
+from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.text import shorten_id
 from waggle.core.votes.answer_rule import QuestionAction, RuleProposal, Terms, propose_next_step
 from waggle.core.votes.answer_tally import Tally
@@ -204,7 +205,8 @@ def _add_hold(decision: AnswerDecision) -> AnswerDecision:
         # The ranking may show another as leading, so say whose answer this is.
         answer = options[0].first
         approve = f"waggle approve {shorten_id(answer.id)}"
-        steps.append(f"`{approve}` accepts {answer.name}'s answer anyway")
+        author = get_writer_name(answer.author)  # unlike its display name, equal on all devices
+        steps.append(f"`{approve}` accepts {author}'s answer anyway")
     steps.append("editing the task asks again")
     if len(steps) > 1:
         steps[-1] = f"and {steps[-1]}"

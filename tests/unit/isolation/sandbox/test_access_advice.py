@@ -114,7 +114,7 @@ def test_socket_or_shared_directory_is_refused(name: str, environ: dict[str, str
     "name", ["vm", "vm/run", "linked", ".colima", "state", "Library/vm", "missing"]
 )
 def test_path_that_may_hold_a_socket_is_not_offered(name: str, environ: dict[str, str]) -> None:
-    assert advise_path(f"home/{name}", environ).startswith("Add --readable PATH. PATH must hold")
+    assert advise_path(f"home/{name}", environ).startswith("Add --readable PATH. PATH must contain")
 
 
 def test_directory_that_is_too_large_to_inspect_is_not_offered(
