@@ -446,3 +446,23 @@ def test_two_suites_in_one_directory_have_a_key_each(tmp_path: Path) -> None:
         ({"replaced": {pinned: "make check"}}, ["not run", "replaced"]),
     ):
         assert [check.state for check in classify(**settings)] == states
+
+
+@pytest.mark.parametrize(
+    ("settings", "states"),
+    [
+        ({}, {}),
+        ({"replaced": {"web/": "cd web && jest"}}, {"web/": "run"}),
+        ({"skipped": {"web/": "slow"}}, {"web/": "run"}),
+    ],
+)
+def test_key_of_a_suite_stays_known_once_a_command_runs_it(
+    settings: dict[str, Any], states: dict[str, str], tmp_path: Path
+) -> None:
+    project = Project(write_project(tmp_path, {WORKFLOW: make_workflow("echo")}), {})
+    package = PackageTests(directory="web", command="cd web && jest", reason="")
+    declared = CheckSettings(tests=("cd web && jest",), **settings)
+
+    *suites, _step = propose_tests(project, [package], declared, 16).checks
+
+    assert {check.keys[-1]: check.state for check in suites} == states

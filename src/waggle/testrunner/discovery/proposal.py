@@ -120,13 +120,15 @@ def _extend_setup(setup: str | None, install: str) -> str | None:
 def _list_untested_packages(
     project: Project, packages: Sequence[PackageTests], settings: CheckSettings
 ) -> Iterator[tuple[ProjectCheck, str]]:
-    """Yield the tests of each package that no command reaches, and what installs the package."""
+    """Yield the tests of each package that no command reaches, and what installs the package.
+
+    Tests that a command does reach are yielded as run if the settings use their key.
+    """
     tracer = CheckTracer(project)
     running = [item for command in settings.commands for item in tracer.trace_script(command)]
     for package in packages:
         is_replaced = settings.tests and package.is_run and not package.directory
-        needed = mark_as_checks(tracer.trace_script(package.command))
-        if is_replaced or tracer.is_covered(needed, running):
+        if is_replaced:
             continue
         script = strip_leading_cd(package.directory, package.command)
         check = ProjectCheck(
@@ -135,8 +137,13 @@ def _list_untested_packages(
             fingerprint=compute_fingerprint(CiStep(script=script, directory=package.directory)),
             reason=package.obstacle,
         )
-        install = package.install and prepend_cd(package.directory, package.install)
-        yield check.apply_declarations(settings), install
+        needed = mark_as_checks(tracer.trace_script(package.command))
+        if not tracer.is_covered(needed, running):
+            install = package.install and prepend_cd(package.directory, package.install)
+            yield check.apply_declarations(settings), install
+        elif check.apply_declarations(settings) != check:
+            # Otherwise the key would be reported as unknown, although waggle has printed it.
+            yield structs.replace(check, state="run", reason=""), ""
 
 
 def _list_package_keys(package: PackageTests, packages: Sequence[PackageTests]) -> tuple[str, ...]:
