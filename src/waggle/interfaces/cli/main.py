@@ -72,10 +72,12 @@ def run_command_line(
     `--verbose` is ignored unless `may_log` is set, because the broker must not show a sandboxed
     agent what runs outside its sandbox.
     """
+    takes_key = False
     try:
         parsed = click_app.parse_with_click(argv)
         if isinstance(parsed, int):
             return parsed
+        takes_key = parsed.operation.writes
         if may_log and parsed.values["verbose"]:
             from waggle.interfaces.cli.verbose import enable_debug_log
 
@@ -85,9 +87,10 @@ def run_command_line(
         return report_error(error, as_json="--json" in argv)
     except KeyboardInterrupt:
         message = "interrupted; the command may already have completed"
-        interrupted = WaggleError(
-            "interrupted", message, "Run it again. Use --key to make a write safe to repeat."
-        )
+        next_step = "Run it again."
+        if takes_key:
+            next_step += " Use --key to make a write safe to repeat."
+        interrupted = WaggleError("interrupted", message, next_step)
         return report_error(interrupted, as_json="--json" in argv)
     except BrokenPipeError:
         # The reader closed the pipe (`| head`). That is not an error, and nobody is reading.
