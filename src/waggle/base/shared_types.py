@@ -14,6 +14,8 @@ SandboxChoice = Literal["auto", "bubblewrap", "seatbelt", "container", "none"]
 """What the user can ask for."""
 
 
+POLICY_FILE = ".waggle.toml"
+"""The project's settings, in the root of its repository."""
 SECONDS_MAX = 10_000_000
 """The longest allowed timeout: about four months."""
 DRAFT_ROUNDS_MAX = 8

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
+from waggle.base.shared_types import POLICY_FILE
 from waggle.base.utils.files import read_file
 from waggle.testrunner.changes.commit_files import CommitFiles, read_blobs
 from waggle.testrunner.ecosystems import ECOSYSTEMS
@@ -34,7 +35,6 @@ from waggle.testrunner.setup.setup_inputs import SetupInputs, find_setup_inputs
 
 USER_ENVIRONMENT_KEY = "0"
 PLANS_CACHED_MAX = 1024
-_SETTINGS_FILE = ".waggle.toml"
 _SAMPLE_PROJECT = re.compile(
     r"(?:^|/)_*(?:tests?|testdata|fixtures?|examples?|templates?|vendor|node_modules)_*/"
 )
@@ -295,7 +295,7 @@ def _make_plan(
 ) -> SetupPlan:
     hidden = tuple(sorted(withheld))
     # The settings that affect a setup are compared by value, so an edit of the others costs none.
-    tree_paths = files.entries.keys() - {_SETTINGS_FILE} if inputs.whole_tree else set()
+    tree_paths = files.entries.keys() - {POLICY_FILE} if inputs.whole_tree else set()
     paths = sorted(tree_paths | inputs.paths)
     content = [(path, files.entries[path].mode, files.entries[path].blob) for path in paths]
     key = hashlib.sha256(

@@ -1,6 +1,8 @@
 """What can be known about `.waggle.toml` without loading its parser."""
 
-POLICY_FILE = ".waggle.toml"
+from waggle.base import shared_types
+
+POLICY_FILE = shared_types.POLICY_FILE
 
 
 def may_have_schedules(data: bytes) -> bool:
