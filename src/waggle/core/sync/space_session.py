@@ -14,6 +14,7 @@ from typing import Literal, Self, TypeAlias, TypeVar
 from msgspec import Struct
 
 from waggle.base.git.remote import Remote
+from waggle.base.utils.text import format_count
 from waggle.core.log.journal.wakeup import wake_watchers
 from waggle.core.log.space import LocalSpace
 from waggle.core.sync import replication_status, wire
@@ -278,7 +279,8 @@ class SpaceSession:
             if changed != {self.space.journal.replica}:  # a local append has woken them already
                 wake_watchers(self.space.store_dir)
             self._admitted = admitted
-            self._emit_event("heard", f"{sum(head.seq for head in admitted.values())} entries")
+            entries = sum(head.seq for head in admitted.values())
+            self._emit_event("heard", format_count(entries, "entry"))
 
     # --- requesting -------------------------------------------------------------------------------
 

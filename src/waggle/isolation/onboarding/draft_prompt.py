@@ -21,6 +21,8 @@ commands. Only .waggle.toml is kept, so it cannot rely on any other file that yo
   installed copy. If a command checks only other files, such as workflows, a Dockerfile or prose,
   say so: {{ run = "COMMAND", reads_source = false }}.
 - `setup` gets the same programs and network as you do. What you cannot download, it cannot either.
+  If it only installs packages, changes share its result. If it builds anything, or runs a program
+  that waggle does not know, it runs again for every change, so prefer a tool's prebuilt package.
 - Settle every step in <ci-steps>, in one of two ways:
   - If your settings check what the step checks, put its key into `replaces` of that test command:
     {{ run = "COMMAND", replaces = ["KEY", "KEY"] }}. Do so whether or not the text is the same,
