@@ -386,6 +386,23 @@ def test_what_depends_on_a_goal_waits_until_it_is_met_and_its_last_round_has_lan
     assert pursuit.explain_effect_wait(deployment)
 
 
+@pytest.mark.parametrize("rounds_played", [1, 2])
+def test_whoever_acts_next_on_a_goal_does_so_for_what_depends_on_it(pursuit, rounds_played):
+    first_question = pursuit.goal.question
+    announcement = pursuit.add(depends=(first_question,))
+    deployment = pursuit.add(assignee="deploy", depends=(first_question,))
+    for _ in range(rounds_played):
+        pursuit.finish_round()
+        pursuit.answer(NO)
+    pursuit.refresh()
+
+    actors = read_attention(open_context(pursuit.space)).next_actors
+
+    (actor,) = [actor for actor in actors if pursuit.goal.question in actor.tasks]
+    assert (actor.who == "you") == (rounds_played == pursuit.goal.rounds_max)
+    assert {announcement, deployment} <= set(actor.tasks)
+
+
 def test_a_yes_with_a_failed_test_releases_nothing_until_a_person_closes_the_goal(world):
     pursuit = Pursuit(world, test="sh goal.sh")
     pursuit.test_failure = "it exited with 1"

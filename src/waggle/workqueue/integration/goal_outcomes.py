@@ -15,6 +15,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_tasks import list_all_dependencies
 from waggle.core.state.task_entries import Field
+from waggle.core.state.task_lists import list_direct_dependents
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.votes.rulings import list_tasks_rejected_since
 from waggle.core.winners.chosen_answers import AnswerReader
@@ -108,6 +109,15 @@ def list_awaited_goals(
         if task not in list_all_dependencies(db, list_tasks_by_id(db, questions)):
             awaited.append(goal)
     return awaited
+
+
+def list_awaiting_tasks(space: LocalSpace, question: str) -> list[str]:
+    """Return the tasks that depend directly on the goal that has `question`, in any round."""
+    view = space.read_snapshot()
+    goals = [goal for goal in list_goals(view) if question in goal.questions]
+    questions = [item for goal in goals for item in goal.questions]
+    dependents = {task for item in questions for task in list_direct_dependents(view.db, item)}
+    return [task for task in dependents if list_awaited_goals(view.db, goals, task, questions)]
 
 
 def is_met(space: LocalSpace, goal: Goal) -> bool:

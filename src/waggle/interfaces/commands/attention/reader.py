@@ -62,6 +62,7 @@ from waggle.workqueue.scheduling.status_cache import is_worker_running
 
 if TYPE_CHECKING:
     from waggle.core.log.journal.quarantine import QuarantinedEntry
+    from waggle.workqueue.goals.goal_state import GoalStatus
     from waggle.workqueue.scheduling.status_cache import CachedTask
 
 
@@ -181,6 +182,9 @@ def _add_progress(
     for effect in facts.effects:
         if effect.state == "waiting":  # unlike an agent, it cannot build on a change in review
             unfinished[effect.task] = tuple(task for task in effect.needs if task in unfinished)
+    for task, goal_task in _iter_goal_dependents(space, facts.goals):
+        if task in unfinished:  # the question that it depends on may be done, with a no
+            unfinished[task] += (goal_task,)
     assignees = {task.id: task.body.assignee for task in task_lists.list_open_assigned_tasks(db)}
     working = claims.read_working_claims(db, facts.now_ms)
     return replace(
@@ -196,6 +200,19 @@ def _add_progress(
         stuck_tasks=[item for item in _iter_stuck_tasks(space) if item.task.id in unfinished],
         interrupted_races=_read_interrupted_races(space, unfinished),
     )
+
+
+def _iter_goal_dependents(
+    space: LocalSpace, goals: Iterable[GoalStatus]
+) -> Iterator[tuple[str, str]]:
+    """Yield each task that waits until one of `goals` is met, with the task of that goal."""
+    for goal in goals:
+        if goal.state == "met":
+            continue
+        from waggle.workqueue.integration.goal_outcomes import list_awaiting_tasks  # slow to load
+
+        for task in list_awaiting_tasks(space, goal.task):
+            yield task, goal.task
 
 
 def _list_offered_effects(space: LocalSpace) -> list[str]:
