@@ -50,6 +50,22 @@ def test_a_person_on_a_lone_device_lands_while_the_log_is_away(team):
     assert team.list_changes() == {"first"}
 
 
+@pytest.mark.parametrize(
+    ("ssh_error", "advice"),
+    [("Permission denied (publickey).", "`ssh-add`"), ("Connection refused", "`git fetch origin`")],
+)
+def test_land_says_what_helps_if_its_target_cannot_be_fetched(team, ssh_error, advice):
+    record_finished_task(team, "first")
+    team.git("remote", "set-url", "origin", "ssh://git.invalid/project.git")
+    team.git("config", "core.sshCommand", f"echo '{ssh_error}' >&2; exit 255; :")
+
+    ran = team.waggle("land")
+
+    assert (ran.status, team.list_changes()) == (7, set())
+    assert "nothing landed" in ran.err
+    assert advice in ran.err.partition("nothing landed")[2]
+
+
 @pytest.mark.parametrize("peer", ["device", "invitation"])
 def test_only_a_person_can_land_without_the_entries_of_other_devices(team, peer):
     if peer == "device":

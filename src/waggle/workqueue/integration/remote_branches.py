@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.git.remote_errors import RemoteProblem, classify_remote_failure
 from waggle.base.git.transport import Transport
 from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.process import ProcessResult
@@ -82,16 +83,33 @@ def fetch_branch_if_moved(
     return _fetch_with(transport, remote, name, ())
 
 
+def try_fetch_branch(
+    repository: Repository, remote: str, name: str, environ: Mapping[str, str]
+) -> RemoteProblem | None:
+    """Update a branch's tracking ref, and return the failure or None on success."""
+    transport = Transport(repository.common_dir, environ, TRANSFER_TIMEOUT_S)
+    result = _run_fetch(transport, remote, name, ())
+    if result.status == 0:
+        return None
+    return classify_remote_failure(result.stderr, result.status)
+
+
 def _fetch_with(
     transport: Transport, remote: str, name: str, options: Sequence[str]
 ) -> FetchOutcome:
-    spec = f"+refs/heads/{name}:refs/remotes/{remote}/{name}"
-    quiet = ("--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
-    arguments = ("fetch", *options, *quiet, "--refmap=", remote, spec)
-    result = transport.run_command(arguments, TRANSFER_TIMEOUT_S)
+    result = _run_fetch(transport, remote, name, options)
     if result.status == 0:
         return "fetched"
     return "gone" if "find remote ref" in result.stderr else "failed"
+
+
+def _run_fetch(
+    transport: Transport, remote: str, name: str, options: Sequence[str]
+) -> ProcessResult:
+    spec = f"+refs/heads/{name}:refs/remotes/{remote}/{name}"
+    quiet = ("--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance")
+    arguments = ("fetch", *options, *quiet, "--refmap=", remote, spec)
+    return transport.run_command(arguments, TRANSFER_TIMEOUT_S)
 
 
 def poll_worker_targets(space: LocalSpace, transport: Transport, notes: Sequence[bytes]) -> None:

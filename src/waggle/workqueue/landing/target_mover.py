@@ -11,10 +11,11 @@ from collections.abc import Callable, Mapping, Sequence
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.remote_errors import find_prompt_step
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.votes.candidate_entries import split_candidates
 from waggle.isolation.worktree import lfs
-from waggle.workqueue.integration.remote_branches import fetch_branch
+from waggle.workqueue.integration.remote_branches import try_fetch_branch
 from waggle.workqueue.integration.target import Target, move_target
 from waggle.workqueue.landing.host_notices import HostNotice, record_host_notice
 from waggle.workqueue.landing.landing_holds import require_no_hold, require_still_wanted
@@ -70,12 +71,13 @@ class TargetMover(Struct, frozen=True, kw_only=True):
         target = self.target
         if target.remote and target.is_stale:
             # A push to a remote that does not answer would only leave the landing in doubt.
-            outcome = fetch_branch(space.repository, target.remote, target.name, environ)
-            if outcome != "fetched":
+            if failure := try_fetch_branch(space.repository, target.remote, target.name, environ):
+                # The user's own `git fetch` can ask for a password, and then shows no error.
+                otherwise = f"`git fetch {target.remote}` shows why. Once it works, land again."
                 raise WaggleError(
                     "unreachable",
                     f"nothing landed: {target.name} could not be fetched from {target.remote}",
-                    f"`git fetch {target.remote}` shows why. Once it works, land again.",
+                    find_prompt_step(failure.text) or otherwise,
                 )
         if self._record_and_send(space, LandingStarted, commit):
             return
