@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.remote import Remote, compute_project_id, get_remote_url, normalize_url
+from waggle.base.utils.text import format_count
 from waggle.core.ledger import effects
 from waggle.core.ledger.base import Ledger
 from waggle.core.ledger.git_backend import LOCAL_ADDRESS, GitLedger
@@ -89,12 +90,56 @@ def _find_ledger_remote(space: LocalSpace, requested_address: str) -> Remote | N
 
 
 def init_ledger(space: LocalSpace, address: str = "") -> Ledger:
-    """Create the ledger if it does not exist, and save its address if one was given."""
+    """Create the ledger if it does not exist, and save its address if one was given.
+
+    Raise `would_lose` if an empty ledger would take the place of one that has effects.
+    """
     ledger = open_ledger(space, address)
+    if address:
+        _require_no_effects_left_behind(space, ledger)
     ledger.initialize({})
     if address:
         _save_address(space, ledger)
     return ledger
+
+
+def _require_no_effects_left_behind(space: LocalSpace, new_ledger: Ledger) -> None:
+    """Raise `would_lose` if `new_ledger` is empty, and the one in use so far has effects."""
+    try:
+        old_ledger = _open_current_ledger(space)
+        if old_ledger.address == new_ledger.address or _fetch_effects(new_ledger):
+            return
+        count = len(_fetch_effects(old_ledger))
+    except WaggleError as error:
+        # The old host may be gone for good, which is a reason to start a new ledger.
+        if space.on_notice:
+            space.on_notice(f"no earlier ledger was checked for effects: {error.message}")
+        return
+    if count:
+        raise WaggleError(
+            "would_lose",
+            f"the ledger at {old_ledger.address} has {format_count(count, 'effect')}, which could "
+            "run again with an empty one; nothing was changed",
+            f"Take them along with `waggle ledger move {new_ledger.address}`.",
+        )
+
+
+def _fetch_effects(ledger: Ledger) -> Mapping[str, bytes]:
+    """Return the effects in `ledger`, which has none if it does not exist."""
+    try:
+        return ledger.fetch_values(effects.PREFIX)
+    except WaggleError as error:
+        if error.code != "not_initialised":
+            raise
+        return {}
+
+
+def _open_current_ledger(space: LocalSpace) -> Ledger:
+    """Return the space's ledger, even if it is still in this repository despite a remote."""
+    local = _open_local_ledger(space)
+    if "at" not in _load_ledger_settings(space) and local.exists_locally():
+        return local
+    return open_ledger(space)
 
 
 def move_ledger(space: LocalSpace, new_address: str) -> int:
@@ -103,12 +148,7 @@ def move_ledger(space: LocalSpace, new_address: str) -> int:
     If the move is interrupted, the old ledger stays closed. Repeating the move completes it, on
     this device or on any other that finds the old ledger closed.
     """
-    local = _open_local_ledger(space)
-    old_ledger: Ledger
-    if "at" not in _load_ledger_settings(space) and local.exists_locally():
-        old_ledger = local
-    else:
-        old_ledger = open_ledger(space)
+    old_ledger = _open_current_ledger(space)
     new_ledger = open_ledger(space, new_address)
     if old_ledger.address == new_ledger.address:
         raise WaggleError(

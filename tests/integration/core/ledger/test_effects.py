@@ -194,6 +194,30 @@ def test_any_device_can_finish_an_interrupted_move(
     assert external_system.happened == [KEY, "second", "new"]
 
 
+def test_empty_ledger_does_not_replace_one_with_effects(
+    devices: Devices, external_system: ExternalSystem, new_address: str
+) -> None:
+    first, second, third = devices.add(), devices.add(), devices.add()
+    external_system.run_effect(first, KEY)
+
+    with pytest.raises(WaggleError) as refused:
+        factory.init_ledger(second.space, new_address)
+
+    address = factory.open_ledger(second.space, new_address).address
+    assert f"`waggle ledger move {address}`" in refused.value.next_step
+    factory.move_ledger(second.space, address)
+    factory.init_ledger(third.space, new_address)
+    for device in (second, third):
+        external_system.run_effect(device, KEY)
+    assert external_system.happened == [KEY]
+
+
+def test_ledger_without_effects_can_be_replaced(devices: Devices, new_address: str) -> None:
+    space = devices.add().space
+    ledger = factory.init_ledger(space, new_address)
+    assert factory.open_ledger(space).address == ledger.address != "origin"
+
+
 def test_ledger_cannot_move_back_to_a_closed_address(devices: Devices, new_address: str) -> None:
     first = devices.add()
     factory.move_ledger(first.space, new_address)
