@@ -58,6 +58,25 @@ def test_a_doubt_that_only_a_log_knows_is_listed_until_any_device_resolves_it(st
     assert world.get_space("b").once("pay", lambda: "paid") == "paid"
 
 
+@pytest.mark.parametrize("finding", ["done", "not_done"])
+def test_a_resolution_reaches_a_task_of_which_its_device_had_not_heard(start_world, finding):
+    world = start_world()
+    task = world.get_space("a").task.add("send the report", assignee="mail").task
+    world.start_worker("a", programs.Mood(mail="lost"), lands=False)
+    world.step_worker("a", 10)
+    world.kill_worker("a")
+    (effect,) = world.get_space("b").effects().effects
+    world.get_space("b").effects.resolve(effect.key, **{finding: True})
+    faults.sync_everyone(world)
+    space = world.get_space("a")
+    assert [item.kind for item in space.status().attention] == ["in doubt"]
+
+    space.effects.resolve(effect.key, **{finding: True})
+
+    assert space.status().attention == ()
+    assert (space.task.show(task.id).task.state == "done") == (finding == "done")
+
+
 def test_a_key_that_comes_back_with_other_arguments_gets_a_warning(start_world):
     world = start_world()
 

@@ -41,8 +41,12 @@ def resolve_effect(
     ledger_key = PREFIX + key
     value = ledger.fetch_values(ledger_key).get(ledger_key)
     record = _restore_lost_attempt(space, key, decode_optional_effect(value))
-    stored = require_resolvable(key, record, is_over=is_done or is_runner_gone)
     state: State = "done" if is_done else "open"
+    if record is not None and record.state == state and _is_task_in_doubt(space, key):
+        # Whoever resolved it first had not heard of its task, or could not write for it.
+        _report_to_tasks(space, key, by, is_done=is_done)
+        return state
+    stored = require_resolvable(key, record, is_over=is_done or is_runner_gone)
     outcome = EffectOutcome(state=state, ended_ms=space.runtime.now_ms(), said=note)
     try:
         ledger.put(ledger_key, encode_effect(apply_outcome(stored, outcome)), value)
@@ -102,6 +106,16 @@ def require_resolvable(key: str, stored: Effect | None, *, is_over: bool) -> Eff
             "permanently gone, add `--gone`.",
         )
     return stored
+
+
+def _is_task_in_doubt(space: LocalSpace, key: str) -> bool:
+    """Return whether a task's last report has `key` in doubt, and this device may correct it."""
+    if space.is_enrolled:
+        return False
+    view = space.read_snapshot()
+    latest = {report.body.task: report.body for report in list_current_reports(view)}
+    doubted = (task for task, report in latest.items() if report.state == "in doubt")
+    return any(build_effect_key(find_task(view.db, task)) == key for task in doubted)
 
 
 def _report_to_tasks(space: LocalSpace, key: str, by: Agent, *, is_done: bool) -> None:
