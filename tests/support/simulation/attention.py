@@ -38,8 +38,9 @@ def check_list(world: World, space: Space, *, has_running_worker: bool) -> None:
         oracle.require("explained", bool(item.cause and item.action), item.summary)
         if item.task in tasks and item.kind not in NOT_ABOUT_A_STAGE:
             stage = tasks[item.task].stage
-            # A change can be in review while another device's attempt is still running.
-            is_needed = stage in WAITS_FOR_PERSON or (stage, item.kind) == ("running", "review")
+            # A candidate can need approval while another device's attempt is still running.
+            is_ahead_of_rival = stage == "running" and item.kind in {"review", "answer"}
+            is_needed = stage in WAITS_FOR_PERSON or is_ahead_of_rival
             oracle.require("no-false-alarm", is_needed, f"{stage}: {item.summary}")
     # One task of a step stands for the others.
     listed = {tasks[item.task].title for item in status.attention if item.task in tasks}
