@@ -46,4 +46,9 @@ def main(name: str, service: str) -> None:
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    try:
+        main(*sys.argv[1:])
+    except waggle.NothingHappenedError as refusal:
+        sys.exit(f"a booking was refused: {refusal}")
+    except waggle.WaggleError as error:
+        sys.exit(str(error))
