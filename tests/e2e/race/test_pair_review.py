@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import sys
+from pathlib import Path
 
 from tests.support.race.workspace import FIX, TEST, Workspace
 
@@ -129,6 +131,16 @@ def test_no_reviewer_is_kept_and_a_failed_review_only_warns(workspace: Workspace
     raced = workspace.race(*options, "--land")
     assert raced.result["landed"]
     assert "the leader was not graded" in raced.out
+
+
+def test_each_reviewer_without_a_decision_keeps_its_own_log(workspace: Workspace) -> None:
+    install_client(workspace, f"open('calc.py', 'w').write({FIX!r})", "No idea.")
+
+    raced = workspace.race("--agent=claude", "--agent=deep=claude:opus", "--test", TEST)
+
+    logs = set(re.findall(r"output is in (\S+\.log)", raced.out))
+    assert len(logs) == 2
+    assert all("No idea." in Path(log).read_text() for log in logs)
 
 
 def test_a_judges_rejection_stops_the_landing_until_a_person_approves(workspace: Workspace) -> None:

@@ -53,7 +53,7 @@ async def grade_leader(
         reviewer.spec,
         single_review.load_task_text(space, task),
         tempfile.mkdtemp(prefix="review-", dir=reviewer.directory),
-        space.get_run_path(task.id, f"review-{leader.id[:12]}.log"),
+        space.get_run_path(task.id, reviewer.get_log_name(leader.id)),
         lambda answer: space.append(
             Draft(body=answer.build_cost_entry("reviewer", task.id)), reviewer.by
         ),

@@ -10,6 +10,7 @@ import asyncio
 import os
 import re
 import tempfile
+import zlib
 from collections.abc import Callable, Sequence
 from functools import partial
 
@@ -96,6 +97,11 @@ class PairReviewer(Struct, frozen=True, kw_only=True):
     warn: Callable[[str], object]
     is_adviser: bool = False
     """Whether its preferences only order the candidates, and settle nothing."""
+
+    def get_log_name(self, *candidates: str) -> str:
+        """Return the name of its log for `candidates`, which no reviewer after it overwrites."""
+        subjects = "-".join(candidate[:12] for candidate in candidates)
+        return f"review-{subjects}-{zlib.crc32(ascii(self.spec).encode()):08x}.log"
 
 
 class PairAnswer(Struct, frozen=True, kw_only=True):
@@ -190,7 +196,7 @@ async def _ask_for_choice(
     """Show `pair` in its order, and return the answer. Raise `failed` if there is none."""
     changes = await asyncio.to_thread(_format_changes, space.repository, pair, reviewer.spec)
     access = describe_access(reviewer.spec, _ACCESS)
-    log_path = space.get_run_path(task.id, f"review-{pair[0].id[:12]}-{pair[1].id[:12]}.log")
+    log_path = space.get_run_path(task.id, reviewer.get_log_name(pair[0].id, pair[1].id))
     for directory in (reviewer.directory, os.path.dirname(log_path)):
         os.makedirs(directory, exist_ok=True)
     task_text = single_review.load_task_text(space, task)

@@ -71,7 +71,8 @@ class TargetMover(Struct, frozen=True, kw_only=True):
         target = self.target
         if target.remote and target.is_stale:
             # A push to a remote that does not answer would only leave the landing in doubt.
-            if failure := try_fetch_branch(space.repository, target.remote, target.name, environ):
+            failure = try_fetch_branch(space.repository, target.remote, target.name, environ)
+            if failure is not None:
                 # The user's own `git fetch` can ask for a password, and then shows no error.
                 otherwise = f"`git fetch {target.remote}` shows why. Once it works, land again."
                 raise WaggleError(
