@@ -156,3 +156,18 @@ def test_a_stranger_cannot_stop_a_device_with_such_an_entry(start_world):
     faults.write_unknown_entry(world, "a", world.get_space("a"), Random(0))
     faults.sync_everyone(world)
     assert world.get_space("b").once("pay", lambda: "paid") == "paid"
+
+
+def test_the_advice_of_a_failed_effect_names_the_device_that_can_follow_it(start_world):
+    world = start_world()
+    worker = world.get_space("b")
+    worker.once("pay", lambda: "paid")
+    faults.restore_remote(world, "b", Random(0))
+    worker.task.add("send the report", assignee="mail")
+    actors.run_worker(world, "b")
+    faults.sync_everyone(world)
+
+    (item,) = world.get_space("a").status().attention
+
+    assert "`waggle ledger restore`" in item.action
+    assert f"do that on device {world.devices['b'].replicas[-1][:8]}" in item.action

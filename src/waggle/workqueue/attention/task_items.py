@@ -214,7 +214,8 @@ def _build_effect_item(effect: EffectTask) -> AttentionItem:
 
 def _add_retry_step(item: AttentionItem, device: str) -> AttentionItem:
     """Say that the failed effect `item` stays listed until `device` has tried it again."""
-    step = f"a worker on device {format_device(device)} then tries it again"
+    # The advice is that device's own, and may concern what only it has, such as a ledger's copy.
+    step = f"do that on device {format_device(device)}, whose worker then tries it again"
     return replace(
         item,
         action=f"{item.action.rstrip('.')}; {step}",
