@@ -6,6 +6,9 @@ from tests.support.simulation import actors, faults, live
 from tests.support.simulation.scenarios import start_world
 from tests.support.simulation.world import ROUNDS_MAX
 
+from waggle.core.state.prompts import is_cut_short, load_full_prompt
+from waggle.core.state.tasks import find_task
+
 __all__ = ["start_world"]
 
 
@@ -48,3 +51,20 @@ def test_a_laptop_shows_the_states_of_the_worker(start_world):
         world.get_space(name).next()
         faults.delete_caches(world, name, world.get_space(name), Random(0))
         assert read_stages(world, name)[0] == "on hold"
+
+
+def test_a_long_prompt_that_arrived_live_is_read_from_a_trusted_restored_device(start_world):
+    world = start_world()
+    prompt = "word " * 20_000
+    task = world.get_space("b").task.add("Long", prompt=prompt, answer=True).task.id
+    live.send_between_all(world)
+    faults.restore_clone(world, "b", Random(0))
+
+    def read_prompt():
+        with world.get_space("a").stored() as local:
+            return load_full_prompt(local, find_task(local.refresh_view(), task))
+
+    faults.sync_everyone(world)
+    assert is_cut_short(read_prompt()), "nothing proves that an untrusted copy has the same file"
+    faults.trust_everyone(world)
+    assert read_prompt().strip() == prompt.strip()

@@ -14,6 +14,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import ENTRY_BYTES_MAX
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
+from waggle.core.state.entry_files import find_entry_files, read_entry_file
 from waggle.core.state.steps import list_twins
 from waggle.core.state.task_entries import TEXT_CHARS_MAX
 from waggle.core.state.tasks import read_task_fields
@@ -106,7 +107,7 @@ def is_prompt_missing(space: LocalSpace, task: Task) -> bool:
     replica = get_writer_replica(write.by)
     if replica == space.journal.replica:
         return False
-    if space.updater.reader.find_entry_files_revision(replica, write.at) is not None:
+    if find_entry_files(space, write.by, write.at) is not None:
         return False
     return is_cut_short(load_full_prompt(space, task))
 
@@ -120,17 +121,3 @@ def require_whole_prompt(space: LocalSpace, task: Task) -> None:
             "has arrived",
             "Run `waggle sync` on its author's device and then here, and try again.",
         )
-
-
-def read_entry_file(space: LocalSpace, writer: str, at: int, name: str) -> bytes:
-    """Return the file `name` that `writer` attached to its entry `at`, or b"" if it is not here."""
-    replica = get_writer_replica(writer)
-    # An entry of this device is in the journal before it is in git.
-    if replica == space.journal.replica:
-        data = space.journal.find_attached_file(space.name, at, name)
-        if data is not None:
-            return data
-    directory = space.updater.reader.find_entry_files_revision(replica, at)
-    if directory is None:
-        return b""
-    return space.objects.git.run("cat-file", "blob", f"{directory}/{name}", ok_statuses=(0, 128))

@@ -17,6 +17,7 @@ from waggle.core.log.view.copies import is_unverified_copy
 from waggle.core.log.view.digest_cache import CachedDigest
 from waggle.core.state import prompts, question_terms, voters
 from waggle.core.state.answers import is_used, list_relying_tasks
+from waggle.core.state.entry_files import read_entry_file
 from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes import answer_choice, candidates, checks, outcome, question_records, votes
@@ -45,7 +46,7 @@ def read_answer_text(space: LocalSpace, candidate: BallotCandidate) -> str:
     content = msgspec.json.decode(candidate.content)
     if isinstance(content, str):
         return content
-    data = prompts.read_entry_file(space, candidate.author, candidate.at, ANSWER_FILE)
+    data = read_entry_file(space, candidate.author, candidate.at, ANSWER_FILE)
     if not data:
         raise WaggleError(
             "not_found",

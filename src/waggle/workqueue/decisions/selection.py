@@ -9,9 +9,9 @@ from waggle.agents.races.running import list_running_agents
 from waggle.agents.records.runs import list_runs
 from waggle.agents.runs.checkpointer import UnfinishedWork, find_unfinished_work
 from waggle.base.errors import WaggleError
-from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import quote_untrusted, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.entry_files import find_entry_files
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate
@@ -63,9 +63,7 @@ def resolve_candidate_revision(space: LocalSpace, candidate: BallotCandidate) ->
     """
     if candidate.commit or not isinstance(msgspec.json.decode(candidate.content), list):
         return candidate.commit
-    directory = space.updater.reader.find_entry_files_revision(
-        get_writer_replica(candidate.author), candidate.at
-    )
+    directory = find_entry_files(space, candidate.author, candidate.at)
     if directory is None:
         raise WaggleError(
             "not_found",

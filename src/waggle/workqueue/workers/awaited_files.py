@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.entry_files import find_entry_files
 from waggle.core.state.prompts import is_prompt_missing
 from waggle.core.state.tasks import find_task, read_task_fields
 from waggle.core.votes.ballot import read_ballot
@@ -25,12 +26,11 @@ def are_files_on_their_way(space: LocalSpace, task: QueuedTask, now_ms: int) -> 
         return True  # however long it takes, because the start of a prompt is another task
     if not space.read_snapshot().has_peers:
         return False
-    reader = space.updater.reader
     for writer, at in _iter_entries_with_attachments(space, task):
         replica = get_writer_replica(writer)
         is_recent = now_ms < timestamp_to_millis(at) + FILES_WAIT_MS
         is_foreign = replica != space.replica and space.read_snapshot().trusts(replica)
-        if is_foreign and is_recent and reader.find_entry_files_revision(replica, at) is None:
+        if is_foreign and is_recent and find_entry_files(space, writer, at) is None:
             return True
     return False
 

@@ -21,9 +21,13 @@ from waggle.core.log.view.trusted_ranges import (
 SCHEMA = """
 CREATE TABLE copy_holder(replica TEXT PRIMARY KEY, is_trusted INTEGER NOT NULL) WITHOUT ROWID;
 CREATE TABLE unverified_copy(id TEXT PRIMARY KEY) WITHOUT ROWID;
+CREATE TABLE alternate(
+    replica TEXT, at INTEGER, other_replica TEXT, other_at INTEGER,
+    PRIMARY KEY(replica, at, other_replica, other_at)
+) WITHOUT ROWID;
 """
-"""The trust with which the entries were chosen, and the ids for which an untrusted copy stands.
-Both depend on the reader, so they are not part of the view's digest.
+"""The trust with which the entries were chosen, the ids for which an untrusted copy stands, and the
+other trusted versions of each. All depend on the reader, so they are not part of the view's digest.
 """
 
 
@@ -34,6 +38,7 @@ class EntryVersion(Struct, frozen=True, gc=False):
     id: str
     replica: str
     seq: int
+    at: int = 0
 
 
 class _Rank(Struct, frozen=True, order=True, gc=False):
@@ -56,6 +61,7 @@ def choose_representatives(
     own = _find_own_versions(db, own_replica, versions)
     holders = {version.replica for version in versions}
     invited = pools.filter_enrolled(db, holders)
+    ranks: dict[EntryVersion, _Rank] = {}
     best: dict[str, _Rank] = {}
     for version in versions:
         rank = _Rank(
@@ -64,12 +70,34 @@ def choose_representatives(
             is_invited=version.replica in invited,
             id=version.id,
         )
+        ranks[version] = rank
         best[version.original] = min(rank, best.get(version.original, rank))
     rows = [(replica, replica in by_decision) for replica in holders]
     db.executemany("INSERT OR REPLACE INTO copy_holder VALUES(?,?)", rows)
     unverified = [(item,) for item, rank in best.items() if rank.is_untrusted and rank.is_copy]
     db.executemany("INSERT OR IGNORE INTO unverified_copy VALUES(?)", unverified)
+    _record_alternates(db, ranks, best)
     return {original: rank.id for original, rank in best.items()}
+
+
+def _record_alternates(
+    db: sqlite3.Connection, ranks: Mapping[EntryVersion, _Rank], best: Mapping[str, _Rank]
+) -> None:
+    """Record the trusted versions whose files may stand in for those of the `best` one."""
+    version_by_id = {version.id: version for version in ranks}
+    for version, rank in ranks.items():
+        best_rank = best[version.original]
+        if rank == best_rank or rank.is_untrusted:
+            continue
+        chosen = version_by_id[best_rank.id]
+        row = (chosen.replica, chosen.at, version.replica, version.at)
+        db.execute("INSERT OR IGNORE INTO alternate VALUES(?,?,?,?)", row)
+
+
+def list_alternates(db: sqlite3.Connection, replica: str, at: int) -> list[tuple[str, int]]:
+    """Return the replica and timestamp of each other trusted version of an entry in the view."""
+    query = "SELECT other_replica, other_at FROM alternate WHERE replica = ? AND at = ?"
+    return db.execute(query, (replica, at)).fetchall()
 
 
 def _find_own_versions(

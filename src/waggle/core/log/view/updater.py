@@ -317,7 +317,7 @@ class ViewUpdater:
             return {}
         originals = set(moved.values())
         versions = [
-            EntryVersion(link.envelope.was or link.id, link.id, replica, link.seq)
+            EntryVersion(link.envelope.was or link.id, link.id, replica, link.seq, link.envelope.at)
             for replica in self.get_log_ends()
             for link in self.accepted.iter_links(replica)
             if link.id in moved or link.id in originals
