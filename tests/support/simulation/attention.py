@@ -54,11 +54,19 @@ def check_list(world: World, space: Space, *, has_running_worker: bool) -> None:
 
 def check_nothing_stalls_unlisted(world: World, space: Space) -> None:
     """Check, once workers have done all they can, that a person acts next on whatever is left."""
-    steps = {task.id for task in space.task.list().tasks if task.assignee == "space.decide"}
-    for actor in space.status().next_actors:
-        is_left_to_program = actor.text == "space.decide" or steps.issuperset(actor.tasks)
+    for actor in list_awaited_actors(space):
         text = f"{actor.text} acts next on {[task[:8] for task in actor.tasks]}"
-        world.oracle.require("stalled-is-listed", actor.who == "you" or is_left_to_program, text)
+        world.oracle.require("stalled-is-listed", actor.who == "you", text)
+
+
+def list_awaited_actors(space: Space) -> list:
+    """Return who acts next, apart from the programs that decide their own steps."""
+    steps = {task.id for task in space.task.list().tasks if task.assignee == "space.decide"}
+    return [
+        actor
+        for actor in space.status().next_actors
+        if actor.text != "space.decide" and not steps.issuperset(actor.tasks)
+    ]
 
 
 def check_notifications(world: World) -> None:
