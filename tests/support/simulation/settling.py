@@ -112,9 +112,9 @@ def settle(world: World, *, has_workers: bool) -> None:
 def _finish_work(world: World) -> None:
     for name in [*world.devices, "a"]:
         with world.use("a") as space:
-            # Only its worker can report that an effect's dependency has been replaced.
+            # A worker may have work behind a task that is explained, such as a change in review.
             awaited = {actor.who for actor in attention.list_awaited_actors(space)}
-            if not _list_stuck_tasks(space) and "worker" not in awaited:
+            if not _list_stuck_tasks(space) and awaited <= {"you"}:
                 return
         world.clock.advance(PAUSE_S)
         actors.run_worker(world, name)
