@@ -171,3 +171,21 @@ def test_the_advice_of_a_failed_effect_names_the_device_that_can_follow_it(start
 
     assert "`waggle ledger restore`" in item.action
     assert f"do that on device {world.devices['b'].replicas[-1][:8]}" in item.action
+
+
+def test_an_effect_on_hold_names_the_worker_that_has_to_see_its_remedy(start_world):
+    world = start_world()
+    space = world.get_space("a")
+    needed = space.task.add("write good to f0.py", assignee="ann").task.id
+    effect = space.task.add("send the report", assignee="mail", depends=[needed]).task.id
+    space.task.edit(needed, state="dropped")
+    actors.run_worker(world, "a")
+
+    (item,) = space.status().attention
+    assert item.action.endswith(
+        f"device {world.devices['a'].replicas[-1][:8]} then checks it again"
+    )
+
+    space.task.edit(effect, no_depends=True)
+    actors.run_worker(world, "a")
+    assert space.status().attention == ()

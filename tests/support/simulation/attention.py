@@ -101,14 +101,13 @@ def check_actions(world: World) -> None:
         if command is None:
             continue
         world.oracle.count(f"the action of {item.kind} is followed")
-        needs_retry = item.action.endswith("then tries it again")
-        device = _find_reporting_device(world, item) if needs_retry else "a"
+        device = _find_reporting_device(world, item) if "do that on device" in item.action else "a"
         output = _run_command(world, device, command)
         if "`waggle ledger restore`" in output:  # a user follows the error, and tries again
             _run_command(world, device, ["ledger", "restore"])
             output = _run_command(world, device, command)
-        if needs_retry:
-            _retry_effect(world, device)
+        if item.action.endswith(("then tries it again", "then checks it again")):
+            _retry_effect(world, _find_reporting_device(world, item))
         remaining = _map_items(world).get(identity)
         is_gone = remaining is None or remaining.summary != item.summary
         world.oracle.require("action-works", is_gone, f"{item.summary} -> {output}")
@@ -119,13 +118,13 @@ def _map_items(world: World) -> dict:
 
 
 def _find_reporting_device(world: World, item) -> str:
-    """Return the device that the action of a failed effect names."""
+    """Return the device that the action of an effect names."""
     devices = world.devices.items()
     return next(name for name, device in devices if item.effect.device in device.replicas)
 
 
 def _retry_effect(world: World, name: str) -> None:
-    """Run a worker on the device that has reported the failure, as its action says."""
+    """Run a worker on the device that has reported on the effect, as its action says."""
     faults.sync_everyone(world)
     world.clock.advance(RETRY_WAIT_S)
     actors.run_worker(world, name)

@@ -205,17 +205,23 @@ def _build_effect_item(effect: EffectTask) -> AttentionItem:
         action = f"remove that cause, and it is tried again; {_format_drop_step(effect.task)}"
         subject = effect.key if kind == "in doubt" else effect.task
         item = build_item_from_reason(kind, subject, effect.title, f"{name}: {effect.why}", action)
-        if kind == "failed" and item.action != action:
-            item = _add_retry_step(item, effect.device)
+        if item.action != action:
+            item = _add_worker_step(item, effect)
     return replace(
         item, task=effect.task, device=effect.device, since_ms=effect.since_ms, effect=effect
     )
 
 
-def _add_retry_step(item: AttentionItem, device: str) -> AttentionItem:
-    """Say that the failed effect `item` stays listed until `device` has tried it again."""
-    # The advice is that device's own, and may concern what only it has, such as a ledger's copy.
-    step = f"do that on device {format_device(device)}, whose worker then tries it again"
+def _add_worker_step(item: AttentionItem, effect: EffectTask) -> AttentionItem:
+    """Say so if `item` stays listed after its action, until the device of `effect` reports."""
+    device = format_device(effect.device)
+    if effect.state == "failed":
+        # The advice is that device's own, and may concern its copy of the ledger.
+        step = f"do that on device {device}, whose worker then tries it again"
+    elif effect.state == "on hold" and not effect.request:
+        step = f"a worker on device {device} then checks it again"
+    else:
+        return item
     return replace(
         item,
         action=f"{item.action.rstrip('.')}; {step}",
