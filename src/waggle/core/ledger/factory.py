@@ -90,38 +90,33 @@ def _find_ledger_remote(space: LocalSpace, requested_address: str) -> Remote | N
 
 
 def init_ledger(space: LocalSpace, address: str = "") -> Ledger:
-    """Create the ledger if it does not exist, and save its address if one was given.
-
-    Raise `would_lose` if an empty ledger would take the place of one that has effects.
-    """
+    """Create the ledger if it does not exist, and save its address if one was given."""
     ledger = open_ledger(space, address)
-    if address:
-        _require_no_effects_left_behind(space, ledger)
     ledger.initialize({})
     if address:
+        warning = _describe_effects_left_behind(space, ledger)
         _save_address(space, ledger)
+        if warning and space.on_notice:
+            space.on_notice(warning)
     return ledger
 
 
-def _require_no_effects_left_behind(space: LocalSpace, new_ledger: Ledger) -> None:
-    """Raise `would_lose` if `new_ledger` is empty, and the one in use so far has effects."""
+def _describe_effects_left_behind(space: LocalSpace, new_ledger: Ledger) -> str:
+    """Return a warning if `new_ledger` is empty and the one in use so far may not be, or ""."""
     try:
         old_ledger = _open_current_ledger(space)
         if old_ledger.address == new_ledger.address or _fetch_effects(new_ledger):
-            return
+            return ""
         count = len(_fetch_effects(old_ledger))
     except WaggleError as error:
-        # The old host may be gone for good, which is a reason to start a new ledger.
-        if space.on_notice:
-            space.on_notice(f"no earlier ledger was checked for effects: {error.message}")
-        return
-    if count:
-        raise WaggleError(
-            "would_lose",
-            f"the ledger at {old_ledger.address} has {format_count(count, 'effect')}, which could "
-            "run again with an empty one; nothing was changed",
-            f"Take them along with `waggle ledger move {new_ledger.address}`.",
-        )
+        return f"no earlier ledger was checked for effects: {error.message}"
+    if not count:
+        return ""
+    return (
+        f"this ledger lacks {format_count(count, 'effect')} of the one at {old_ledger.address}, "
+        f"which can now run again. To prevent that, run `waggle ledger init {old_ledger.address}` "
+        f"and then `waggle ledger move {new_ledger.address}`"
+    )
 
 
 def _fetch_effects(ledger: Ledger) -> Mapping[str, bytes]:

@@ -194,19 +194,22 @@ def test_any_device_can_finish_an_interrupted_move(
     assert external_system.happened == [KEY, "second", "new"]
 
 
-def test_empty_ledger_does_not_replace_one_with_effects(
+def test_replacing_a_ledger_that_has_effects_warns_and_says_how_to_keep_them(
     devices: Devices, external_system: ExternalSystem, new_address: str
 ) -> None:
     first, second, third = devices.add(), devices.add(), devices.add()
     external_system.run_effect(first, KEY)
 
-    with pytest.raises(WaggleError) as refused:
-        factory.init_ledger(second.space, new_address)
+    notices: list[str] = []
+    second.space.on_notice = third.space.on_notice = notices.append
+    factory.init_ledger(second.space, new_address)
 
-    address = factory.open_ledger(second.space, new_address).address
-    assert f"`waggle ledger move {address}`" in refused.value.next_step
-    factory.move_ledger(second.space, address)
+    (warning,) = notices
+    init, move = warning.split("`")[1::2]
+    factory.init_ledger(second.space, init.removeprefix("waggle ledger init "))
+    factory.move_ledger(second.space, move.removeprefix("waggle ledger move "))
     factory.init_ledger(third.space, new_address)
+    assert notices == [warning]
     for device in (second, third):
         external_system.run_effect(device, KEY)
     assert external_system.happened == [KEY]
@@ -214,6 +217,7 @@ def test_empty_ledger_does_not_replace_one_with_effects(
 
 def test_ledger_without_effects_can_be_replaced(devices: Devices, new_address: str) -> None:
     space = devices.add().space
+    space.on_notice = pytest.fail
     ledger = factory.init_ledger(space, new_address)
     assert factory.open_ledger(space).address == ledger.address != "origin"
 
