@@ -11,7 +11,7 @@ import pytest
 from tests.support.queue.effect_tasks import add_effect, offer
 
 from waggle.core.ledger import requests
-from waggle.core.state import prompts
+from waggle.core.winners import chosen_answers
 from waggle.workqueue.effects import facts
 
 pytestmark = pytest.mark.usefixtures("without_sandbox")
@@ -57,7 +57,7 @@ def serve(team, status=0, env=None):
 
 def lose_attached_files():
     """Stand in for a device that has an entry from the sync daemon, but not yet its files."""
-    return mock.patch.object(prompts, "read_entry_file", return_value=b"")
+    return mock.patch.object(chosen_answers, "read_entry_file", return_value=b"")
 
 
 def test_any_device_shows_the_text_and_the_effect_gets_exactly_that(team):
