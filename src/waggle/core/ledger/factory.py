@@ -102,12 +102,12 @@ def init_ledger(space: LocalSpace, address: str = "") -> Ledger:
 
 
 def _describe_effects_left_behind(space: LocalSpace, new_ledger: Ledger) -> str:
-    """Return a warning if `new_ledger` is empty and the one in use so far may not be, or ""."""
+    """Return a warning if `new_ledger` may lack effects of the one in use so far, or ""."""
     try:
         old_ledger = _open_current_ledger(space)
-        if old_ledger.address == new_ledger.address or _fetch_effects(new_ledger):
+        if old_ledger.address == new_ledger.address:
             return ""
-        count = len(_fetch_effects(old_ledger))
+        count = len(_fetch_effects(old_ledger).keys() - _fetch_effects(new_ledger).keys())
     except WaggleError as error:
         return f"no earlier ledger was checked for effects: {error.message}"
     if not count:

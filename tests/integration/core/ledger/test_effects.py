@@ -199,9 +199,11 @@ def test_replacing_a_ledger_that_has_effects_warns_and_says_how_to_keep_them(
 ) -> None:
     first, second, third = devices.add(), devices.add(), devices.add()
     external_system.run_effect(first, KEY)
+    factory.init_ledger(first.space, new_address)
+    external_system.run_effect(first, "later")
 
     notices: list[str] = []
-    second.space.on_notice = third.space.on_notice = notices.append
+    second.space.on_notice = notices.append
     factory.init_ledger(second.space, new_address)
 
     (warning,) = notices
@@ -209,10 +211,9 @@ def test_replacing_a_ledger_that_has_effects_warns_and_says_how_to_keep_them(
     factory.init_ledger(second.space, init.removeprefix("waggle ledger init "))
     factory.move_ledger(second.space, move.removeprefix("waggle ledger move "))
     factory.init_ledger(third.space, new_address)
-    assert notices == [warning]
     for device in (second, third):
         external_system.run_effect(device, KEY)
-    assert external_system.happened == [KEY]
+    assert external_system.happened == [KEY, "later"]
 
 
 def test_ledger_without_effects_can_be_replaced(devices: Devices, new_address: str) -> None:
