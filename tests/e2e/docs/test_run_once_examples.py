@@ -86,18 +86,22 @@ def test_each_example_happens_once(top: Path) -> None:
     assert run_shell(top, "sqlite3 app.db 'PRAGMA user_version; SELECT wings FROM bee'") == "7\n"
 
 
-def test_inconclusive_probe_leaves_the_effect_in_doubt(tmp_path: Path) -> None:
+def test_early_or_inconclusive_probe_leaves_the_effect_in_doubt(tmp_path: Path) -> None:
     world = World(tmp_path)
     space = world.open_space()
-    answers = [None, False]
+    answers = [False, None, False]
     request = OnceRequest(key="migrate", command_digest="", by=ANN, probe=lambda: answers.pop(0))
     with EffectDirectory(space, factory.open_ledger(space), request.key).acquire() as effect_dir:
         effect = effect_dir.begin(request)
         effect_dir.mark_launched(effect)
         effect_dir.finish(effect, EffectOutcome(state="in doubt", ended_ms=world.clock()), ANN)
-        world.clock.advance_ms(PROBE_GRACE_MS + 1)
-        with pytest.raises(WaggleError, match="may have happened"):
+        with pytest.raises(WaggleError, match="may have happened") as early:
             effect_dir.begin(request)
+        assert "for 60 seconds after an attempt ends" in early.value.next_step
+        world.clock.advance_ms(PROBE_GRACE_MS + 1)
+        with pytest.raises(WaggleError, match="may have happened") as inconclusive:
+            effect_dir.begin(request)
+        assert "probe" not in inconclusive.value.next_step
         assert effect_dir.begin(request).attempt == 2
     world.close()
 

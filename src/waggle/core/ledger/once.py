@@ -207,7 +207,8 @@ class EffectDirectory:
             elif reconciled != effect:
                 updated = reconciled  # the attempt has ended, but the ledger does not know yet
             elif effect.state == "in doubt":
-                raise make_undecided_error(request.key, effect)
+                is_probe_early = request.probe is not None and self._is_in_grace(effect)
+                raise make_undecided_error(request.key, effect, is_probe_early=is_probe_early)
             else:
                 value = self._poll_running_effect(effect, deadline_ms)
                 continue
@@ -319,12 +320,15 @@ class EffectDirectory:
         has_happened = request.probe()
         if has_happened:
             return self._build_resolved_effect(effect, "done", _PROBE_CONFIRMED)
-        is_past_grace = effect.ended_ms and self._now_ms() > effect.ended_ms + PROBE_GRACE_MS
-        if has_happened is False and is_past_grace:
+        if has_happened is False and effect.ended_ms and not self._is_in_grace(effect):
             return self._build_resolved_effect(
                 effect, "open", "a probe found that it did not happen"
             )
         return effect
+
+    def _is_in_grace(self, effect: Effect) -> bool:
+        """Return whether the runner has ended so recently that its requests may still arrive."""
+        return bool(effect.ended_ms) and self._now_ms() <= effect.ended_ms + PROBE_GRACE_MS
 
     def _find_outcome(self, effect: Effect) -> EffectOutcome | None:
         """Return the outcome of a running or in-doubt attempt, from the log or the local marker."""
@@ -446,7 +450,7 @@ class EffectDirectory:
         write_cache_file(self.get_path(_DONE_FILE), effects.encode_effect(effect))
 
 
-def make_undecided_error(key: str, effect: Effect) -> WaggleError:
+def make_undecided_error(key: str, effect: Effect, *, is_probe_early: bool = False) -> WaggleError:
     """Return the error for an effect that may or may not have happened."""
     reason = ""
     if lines := effect.said.strip().splitlines():
@@ -454,6 +458,11 @@ def make_undecided_error(key: str, effect: Effect) -> WaggleError:
     next_step = f"Check whether it happened, then run {effects.format_resolve_commands(key)}."
     if not effect.ended_ms:
         next_step = f"{effects.UNREPORTED_WARNING} {next_step}"
+    if is_probe_early:
+        next_step += (
+            f" Or let the probe decide later: for {PROBE_GRACE_MS // 1000} seconds after an "
+            'attempt ends, its "did not happen" is ignored, because a request may still arrive.'
+        )
     return WaggleError(
         "undecided",
         f"{key} was started by {label_writer(effect.by)} and may have happened{reason}; it was "
