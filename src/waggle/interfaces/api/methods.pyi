@@ -1054,7 +1054,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> SharedItems:
-        """Share text files between devices. Edits are merged line by line, so writing a file changes only the lines that were edited, on all devices. With `--stamp`, a write can remove only lines that its writer has seen."""
+        """Share text files between devices. Edits are merged line by line, so writing a file changes only the lines that were edited, on all devices. With `--stamp`, a write can remove only lines that its writer has seen. `--claude` moves Claude Code's memory into `claude-memory/`, and with `--stop` moves it back."""
     def stats(
         self,
         *,

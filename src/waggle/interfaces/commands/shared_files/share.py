@@ -146,7 +146,8 @@ def share(
     """Share text files between devices.
 
     Edits are merged line by line, so writing a file changes only the lines that were edited, on all
-    devices. With `--stamp`, a write can remove only lines that its writer has seen.
+    devices. With `--stamp`, a write can remove only lines that its writer has seen. `--claude`
+    moves Claude Code's memory into `claude-memory/`, and with `--stop` moves it back.
     """
     if context.space_name != DEFAULT_SPACE:
         raise WaggleError(
