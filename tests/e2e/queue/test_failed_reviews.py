@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from tests.support.queue.reviewers import (
     Critic,
@@ -46,6 +48,19 @@ def test_a_reviewer_that_goes_on_is_asked_for_its_final_decision(team, monkeypat
     add_afterword(team, "The list is complete.", final="APPROVE")
     team.waggle("work", "--agent=claude:sonnet", *options)
     assert (team.list_changes(), team.count_marks("opus-review")) == ({"first"}, 4)
+
+
+@pytest.mark.usefixtures("without_remote")
+def test_each_reviewer_without_a_decision_keeps_its_own_log(team, monkeypatch):
+    monkeypatch.setattr(usage_limits, "QUICK_RETRIES_MS", ())
+    install_claude(team)
+    add_afterword(team, "Careful: this leaks the API key", final="As I said.")
+    team.add_task("first")
+
+    ran = team.waggle("work", "--agent=claude:sonnet", "--agent=claude:opus")
+
+    logs = set(re.findall(r"output is in (\S+\.log)", ran.out))
+    assert len(logs) == 2, ran.out
 
 
 @pytest.mark.usefixtures("without_remote")

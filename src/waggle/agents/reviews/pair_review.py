@@ -10,7 +10,6 @@ import asyncio
 import os
 import re
 import tempfile
-import zlib
 from collections.abc import Callable, Sequence
 from functools import partial
 
@@ -99,9 +98,9 @@ class PairReviewer(Struct, frozen=True, kw_only=True):
     """Whether its preferences only order the candidates, and settle nothing."""
 
     def get_log_name(self, *candidates: str) -> str:
-        """Return the name of its log for `candidates`, which no reviewer after it overwrites."""
+        """Return the name of its log for `candidates`."""
         subjects = "-".join(candidate[:12] for candidate in candidates)
-        return f"review-{subjects}-{zlib.crc32(ascii(self.spec).encode()):08x}.log"
+        return single_review.get_log_name(self.spec, subjects)
 
 
 class PairAnswer(Struct, frozen=True, kw_only=True):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import zlib
 from collections.abc import Callable, Sequence
 from functools import partial
 
@@ -202,6 +203,11 @@ def rank_reviewers(authors: Sequence[str], agents: Sequence[str]) -> list[str]:
             in {(writer.vendor, writer.model) for writer in writers},
         ),
     )
+
+
+def get_log_name(reviewer: str, subject: str) -> str:
+    """Return the name of the log of `reviewer` on `subject`, which no other reviewer overwrites."""
+    return f"review-{subject}-{zlib.crc32(ascii(reviewer).encode()):08x}.log"
 
 
 def load_task_text(space: LocalSpace, task: Task, chars_max: int = ANSWERS_CHARS_MAX) -> str:

@@ -22,6 +22,7 @@ from waggle.agents.reviews.judging import Judgement, Origin, judge_candidate, re
 from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
 from waggle.agents.reviews.reviewer import (
     ReviewerVote,
+    get_log_name,
     load_task_text,
     record_review,
     review_candidate,
@@ -110,7 +111,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
                 reviewer,
                 load_task_text(space, task),
                 tempfile.mkdtemp(prefix="review-", dir=runner.directory),
-                space.get_run_path(task.id, f"{label}.review.log"),
+                space.get_run_path(task.id, get_log_name(reviewer, label)),
                 lambda answer: space.append(
                     Draft(body=answer.build_cost_entry("reviewer", task.id)), self.by
                 ),
