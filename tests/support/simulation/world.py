@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import shutil
@@ -211,6 +212,12 @@ class World:
             except Killed:
                 self.oracle.count("kill")
                 self.log(f"    {name}: killed")
+            except asyncio.CancelledError:
+                # asyncio swallows a kill in one of its callbacks, whose waiters are then cancelled.
+                if device.process is None or not device.process.is_dead:
+                    raise
+                self.oracle.count("kill")
+                self.log(f"    {name}: killed in a callback")
             except WaggleError as error:
                 self.log(f"    {name}: {error.code}: {error.message}. {error.next_step}")
                 is_killed = device.process is not None and device.process.is_dead

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import traceback
+from asyncio import CancelledError
 from collections.abc import Callable, Collection, Sequence
 from itertools import accumulate
 from random import Random
@@ -97,7 +98,7 @@ def run_history(
         for count, operation in enumerate([*history, *ending], 1):
             try:
                 perform(world, operation)
-            except Exception:  # noqa: BLE001 - it is reported, and can be shrunk like any failure
+            except (Exception, CancelledError):  # noqa: BLE001 - reported and shrunk like any failure
                 oracle.require("no-crash", holds=False, text=traceback.format_exc())
             broken = {promise: (text, count) for promise, text in oracle.broken.items()} | broken
             if until in broken or "no-crash" in broken:
