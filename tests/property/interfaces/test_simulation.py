@@ -35,6 +35,17 @@ def test_a_history_without_workers_keeps_every_promise(seed, request):
 
 
 @pytest.mark.slow
+def test_a_kill_during_a_shared_write_keeps_every_promise():
+    lines = []
+    operations = history.parse_history("ask b 74, chain b 18, chain b 6, kill b 42")
+
+    outcome = history.run_history(operations, log=lines.append)
+
+    assert "    b: killed in a callback" in lines
+    assert not outcome.broken
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(150 if IS_SOAK else 3))
 def test_a_history_with_workers_keeps_every_promise(seed, request):
     check_history(history.generate_history(seed, needed={"work"}), request)
