@@ -39,7 +39,8 @@ test: bytecode ## Run the quick unit and property tests
 	$(PYTEST) -m "not slow" tests/unit tests/property
 
 test-slow: bytecode install-npm describe-gitlab download-model ## Run the other tests, which take longer or need sandboxes, servers or other toolchains
-	$(PYTEST) -m "(slow or integration or e2e) and not new_git" tests/e2e tests/integration \
+	$(PYTEST) -p tests.support.long_tail.plugin \
+		-m "(slow or integration or e2e) and not new_git" tests/e2e tests/integration \
 		$$(grep -rl --include='*.py' 'mark[._]slow' tests/unit tests/property)
 
 test-all: test test-slow ## Run both
