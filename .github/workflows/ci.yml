@@ -7,9 +7,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
+        os: [ubuntu-latest]
+        python: ["3.11", "3.14"]
+        tier: [main, long-tail] # together, these are `.ci/run --all`
         include:
-          - { os: ubuntu-latest, python: "3.11" }
-          - { os: ubuntu-latest, python: "3.14" }
           - { os: macos-latest, python: "3.13" }
     runs-on: ${{ matrix.os }}
     timeout-minutes: 90
@@ -24,7 +25,7 @@ jobs:
       - if: runner.os == 'Linux'
         run: >-
           sudo env "PATH=$PATH" "LD_LIBRARY_PATH=$LD_LIBRARY_PATH"
-          "PYTHON=${{ steps.python.outputs.python-path }}" .ci/run
+          "PYTHON=${{ steps.python.outputs.python-path }}" .ci/run ${{ matrix.tier }}
       - if: runner.os != 'Linux'
         run: make test "PYTHON=${{ steps.python.outputs.python-path }}"
       - name: Check that the tests ran on the matrix's Python
