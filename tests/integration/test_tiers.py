@@ -106,8 +106,9 @@ def test_rust(): pass
 
 
 @pytest.fixture
-def project(tmp_path: Path) -> Path:
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return a project with one test in the main tier, one in `go` and two in `rust`."""
+    monkeypatch.delenv("PYTEST_ADDOPTS", raising=False)
     (tmp_path / "tests").mkdir()
     (tmp_path / GROUPS_FILE).write_text(SAMPLE_GROUPS)
     (tmp_path / "tests/test_tools.py").write_text(SAMPLE_TESTS)
@@ -188,6 +189,14 @@ def test_group_of_an_interrupted_run_is_not_recorded(project: Path) -> None:
     (project / "tests/test_tools.py").write_text("def test_rust(): raise KeyboardInterrupt")
     output = run_groups(project, "rust", status=pytest.ExitCode.INTERRUPTED)
     assert "rust 2 tests 1 passed" in output
+    assert load_passes(project) == {}
+
+
+def test_group_is_not_recorded_if_the_environment_can_filter_its_tests(
+    project: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PYTEST_ADDOPTS", "-k test_rust")
+    assert "No group was recorded" in run_groups(project, "all")
     assert load_passes(project) == {}
 
 

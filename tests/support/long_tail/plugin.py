@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -108,7 +109,12 @@ class GroupRun:
         terminalreporter.section("groups, with the time of their tests summed over all workers")
         for line in self.format_groups():
             terminalreporter.write_line(line)
-        if config.getoption("record_passes") and self.record_passes():
+        if not config.getoption("record_passes"):
+            return
+        # Options such as -k, --ignore and --lf would let a part of a group stand for all of it.
+        if os.environ.get("PYTEST_ADDOPTS"):
+            terminalreporter.write_line("No group was recorded, because PYTEST_ADDOPTS is set.")
+        elif self.record_passes():
             terminalreporter.write_line(f"Updated {PASSES_FILE}. Commit it with your change.")
 
     def format_groups(self) -> Iterator[str]:
