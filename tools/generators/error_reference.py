@@ -28,6 +28,7 @@ is one object on standard output:
 `next` is a next step, which is never a destructive command.
 
 If `happened` is `maybe`, a write that was given a `--key` is safe to repeat with the same key.
+An `undecided` has that value too, if the call itself has launched the effect.
 [MCP tools](mcp.md#errors) and the [Python API](python.md#errors) report the same fields.
 
 ## Error codes

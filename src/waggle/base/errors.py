@@ -207,6 +207,19 @@ class UndecidedError(WaggleError, code="undecided", status=124, fault="environme
     """An effect may have happened; it was not run again, and a person must check it."""
 
 
+class UnknownOutcomeError(UndecidedError):
+    """An effect is undecided although this very call may have launched it."""
+
+    @property
+    def kind(self) -> ErrorKind:
+        """The properties of `undecided`, except that the call may have taken effect."""
+        kind = super().kind
+        return ErrorKind(status=kind.status, fault=kind.fault, meaning=kind.meaning, definite=False)
+
+    def __reduce__(self) -> tuple[type[WaggleError], tuple[str, str, str]]:
+        return type(self), (self.code, self.message, self.next_step)
+
+
 class NotRunError(WaggleError, code="not_run", status=125, fault="environment"):
     """The command was not started; nothing happened."""
 

@@ -52,11 +52,13 @@ def test_a_rejection_outlasts_the_removal_of_its_task(start_world):
 def test_the_steps_after_a_dropped_one_stand_until_it_is_decided_otherwise(start_world):
     world = start_world()
     program = CountingChain(world, "a")
-    first, second = program.run([1, 1])
+    first, second, third = program.run([1, 1, 1])
     space = world.get_space("a")
     space.approve(first.candidate)
     space.task.edit(first.task, state="dropped")
-    (third,) = program.run([1], after=second)
+    for premise in (first, second, third):
+        with pytest.raises(waggle.FailedError, match=f"{first.task[:8]}.* was dropped"):
+            program.run([1], after=premise)
     assert read_stages(space, [first, second, third]) == ["dropped", "answered", "answered"]
 
     assert list_values(program.run([5, 1])) == [5, 6]

@@ -1,7 +1,7 @@
-"""Whether the recorded samples of a step came from the agents that a call gives now.
+"""Whether the recorded samples of a step came from the agents and the commit of this call.
 
 Agents are no part of a step's identity, so that another model can continue a chain. But a caller
-that has changed its model or system message usually expects another answer.
+that has changed its model, system message or code usually expects another answer.
 """
 
 from __future__ import annotations
@@ -15,10 +15,20 @@ from hashlib import blake2b
 from waggle.agents.command_lines import abbreviate_home, resolve_logged_spec
 from waggle.agents.records.query_costs import SPEC_CHARS_MAX, list_sampled_endpoints
 from waggle.agents.records.runs import list_runs
-from waggle.agents.steps.step_agents import StepAgent, get_agent_name, read_sampler_name
+from waggle.agents.steps.step_agents import (
+    StepAgent,
+    get_agent_name,
+    is_program,
+    read_sampler_name,
+)
 from waggle.base.errors import InvalidError
+from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import sanitize_line
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.task_entries import fill_unset_fields
 from waggle.core.state.task_lists import list_tasks_of_step
+from waggle.core.votes.candidates import get_origin
 
 SPEC_SHOWN_CHARS_MAX = 200
 
@@ -71,4 +81,29 @@ def describe_other_agents(agents: Sequence[StepAgent]) -> str:
     return (
         "decide returned a recorded answer, and none of its samples came from the agents as they "
         f"are given now ({shown}). To ask those, pass another key"
+    )
+
+
+def find_earlier_commit(space: LocalSpace, step: str, agents: Sequence[StepAgent]) -> str:
+    """Return a commit on which a program has answered `step`, unless one has on the current one."""
+    if not any(map(is_program, agents)):  # only a program gets a checkout
+        return ""
+    db = space.view.db
+    commits = set()
+    for task in list_tasks_of_step(db, step):
+        for run in list_runs(db, task.id):
+            if run.candidate:
+                device = get_writer_replica(get_origin(db, run.candidate).author)
+                commits.add(run.base or fill_unset_fields(db, task.id, device, task.body).base)
+    head = Git(space.repository.git_dir).find_commit("HEAD")
+    if not head or head in commits:
+        return ""
+    return min(filter(None, commits), default="")
+
+
+def describe_earlier_commit(commit: str) -> str:
+    """Say that a program has read `commit`. It names no step, so that a chain warns only once."""
+    return (
+        f"decide returned a recorded answer that a program gave on commit {commit[:12]}, which is "
+        "not the current one. To ask again on this commit, pass another key"
     )

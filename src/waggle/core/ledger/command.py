@@ -26,7 +26,7 @@ from typing import IO, NoReturn
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import BusyError, WaggleError, wrap_unexpected_error
+from waggle.base.errors import BusyError, UnknownOutcomeError, WaggleError, wrap_unexpected_error
 from waggle.base.utils.keep_awake import keep_awake
 from waggle.base.utils.parsing import decode_json, prepare_type
 from waggle.base.utils.polling import iter_poll_intervals
@@ -195,7 +195,7 @@ def _follow_runner(
         chunk = os.read(read_fd, CHUNK_BYTES)
         buffer += chunk
         if not chunk:
-            raise WaggleError(
+            raise UnknownOutcomeError(
                 "undecided",
                 "the runner process was killed; the command's outcome is not known yet",
                 "Repeat the command. It checks what happened and never runs anything twice.",
@@ -207,12 +207,20 @@ def _follow_runner(
                 streams = _tail_output(report.follow, on_output)
             supplier.command_pid = report.pid or supplier.command_pid
             if report.error:
-                raise WaggleError(*report.error)
+                raise _build_runner_error(report.error, has_launched=bool(supplier.command_pid))
             if report.ran:
                 next(streams, None)
                 if not report.ran.ran_now:
                     on_output(1, report.ran.effect.out.encode())
                 return report.ran
+
+
+def _build_runner_error(reported: tuple[str, str, str], *, has_launched: bool) -> WaggleError:
+    """Return the error that the runner has `reported`. After the launch, any leaves a doubt."""
+    code, message, next_step = reported
+    if has_launched:
+        return UnknownOutcomeError("undecided", message, next_step)
+    return WaggleError(code, message, next_step)
 
 
 def _tail_output(output_prefix: str, on_output: OutputCallback) -> Iterator[bool]:

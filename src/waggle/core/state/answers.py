@@ -6,12 +6,13 @@ import sqlite3
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated, ClassVar
 
-from msgspec import Meta
+from msgspec import Meta, Struct
 
 from waggle.core.log.format.entry import Body, Entry, Id, TextHash
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, encode_json_array
 from waggle.core.state.deliveries import is_any_delivered
+from waggle.core.state.effects import Key
 from waggle.core.votes import candidates
 from waggle.core.votes.candidate_entries import CANDIDATES_PER_ENTRY_MAX
 
@@ -25,17 +26,19 @@ class AnswersUsed(Body, frozen=True, kw_only=True, omit_defaults=True):
     candidates: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=CANDIDATES_PER_ENTRY_MAX)]
     text_hash: TextHash | None = None
     """That of the changes that were made with them, or None for an effect that is starting."""
+    effect: Key | None = None
+    """The key of that effect. `task` is its own task, or else the question that it acts on."""
 
 
 class AnswerUseFold:
     """The fold of the uses of answers. See view/folds.py for the contract of a fold."""
 
     name = "answer_uses"
-    version = 2
+    version = 3
     kinds: tuple[type[Body], ...] = (AnswersUsed,)
     schema = """
 CREATE TABLE answer_use(candidate TEXT, task TEXT, text_hash TEXT, replica TEXT, at INTEGER,
-  PRIMARY KEY(candidate, task, text_hash, replica, at)) WITHOUT ROWID;
+  effect TEXT, PRIMARY KEY(candidate, task, text_hash, replica, at)) WITHOUT ROWID;
 """
     digest_queries_by_table: Mapping[str, str] = {
         "answer_use": "SELECT * FROM answer_use ORDER BY 1, 2, 3, 4, 5"
@@ -46,9 +49,9 @@ CREATE TABLE answer_use(candidate TEXT, task TEXT, text_hash TEXT, replica TEXT,
         for entry in entries:
             body = entry.body
             if isinstance(body, AnswersUsed):
-                use = (body.task, body.text_hash or "", entry.replica, entry.at)
+                use = (body.task, body.text_hash or "", entry.replica, entry.at, body.effect)
                 rows += [(candidate, *use) for candidate in body.candidates]
-        tables.db.executemany("INSERT OR IGNORE INTO answer_use VALUES(?,?,?,?,?)", rows)
+        tables.db.executemany("INSERT OR IGNORE INTO answer_use VALUES(?,?,?,?,?,?)", rows)
 
 
 ANSWER_USE_FOLD = AnswerUseFold()
@@ -72,6 +75,30 @@ def list_relying_tasks(view: ViewSnapshot, answer: str) -> list[str]:
         if not text_hash or is_any_delivered(view, changes):
             relying.append(task)
     return relying
+
+
+class EffectUse(Struct, frozen=True):
+    """An effect has started with `answer`. Versions up to 0.23.2 have not recorded its `key`."""
+
+    answer: str
+    task: str
+    key: str | None
+    at: int
+
+
+def has_effect_uses(db: sqlite3.Connection) -> bool:
+    """Return whether any effect has started with an answer."""
+    return db.execute("SELECT 1 FROM answer_use WHERE text_hash = ''").fetchone() is not None
+
+
+def list_effect_uses(view: ViewSnapshot, answers: Iterable[str]) -> list[EffectUse]:
+    """Return which effects trusted devices have started with one of `answers`, oldest first."""
+    rows = view.db.execute(
+        "SELECT replica, candidate, task, effect, at FROM json_each(?)"
+        " CROSS JOIN answer_use ON candidate = value WHERE text_hash = '' ORDER BY at",
+        (encode_json_array(answers),),
+    )
+    return [EffectUse(*use) for replica, *use in rows if view.trusts(replica, use[-1])]
 
 
 def list_answers_used_by(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:

@@ -162,7 +162,11 @@ class TaskAdd(Body, frozen=True, kw_only=True, omit_defaults=True):
     step: StepHash = ""
     """Identifies the call of `decide` that asks it, equally on every device."""
     step_key: ShortText = ""
-    """The key of that call."""
+    """The key of that call, which ends with a hash of its premises if it has any."""
+    step_version: Count = 0
+    """1 if its identity says which steps came before it, and 0 if it has only their conclusions."""
+    step_corrections: StepHash = ""
+    """A hash of a person's corrections of its premises, in fields that their votes do not count."""
     chain: StepHash = ""
     """The `step` of the first call in the chain that leads to it."""
 

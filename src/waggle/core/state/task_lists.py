@@ -407,6 +407,13 @@ def list_steps_added_since(db: sqlite3.Connection, at: int) -> list[str]:
     return [step for (step,) in db.execute(query, (at,))]
 
 
+def has_versioned_step_until(db: sqlite3.Connection, at: int) -> bool:
+    """Return whether a step with a `step_version` was added up to the timestamp `at`."""
+    query = """SELECT 1 FROM task INDEXED BY task_at WHERE visible = 1 AND at <= ?
+      AND json_extract(body, '$.step_version') ORDER BY at DESC LIMIT 1"""
+    return db.execute(query, (at,)).fetchone() is not None
+
+
 def add_twins(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
     """Return `tasks` with all other tasks of the same steps."""
     found = set(tasks)

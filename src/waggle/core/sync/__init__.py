@@ -3,6 +3,7 @@
 Nothing that arrives is trusted until it is verified, whichever path it took.
 
     git_sync.py            one sync with several remotes
+    catch_up.py            one fetch or send, for a caller that must know whether it was complete
     sync_round.py          the state machine for one remote in one sync
     round_actions.py       performs its actions, with git and in the store
     remote_sync.py         what one sync knows about one remote

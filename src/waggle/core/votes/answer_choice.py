@@ -75,6 +75,8 @@ class AnswerDecision(Struct, frozen=True):
     """The timestamp at which a device first chose it."""
     approved_ms: int = 0
     """When a person chose it, or 0."""
+    correction: str = ""
+    """Identifies `chosen` if that person has changed only fields that its digest leaves out."""
     electorate: tuple[str, ...] = ()
     terms: Terms = Terms()
     tally: Tally = Tally()

@@ -196,6 +196,13 @@ def read_past_decisions(db: sqlite3.Connection, until: int) -> dict[str, list[Pa
     return group_pairs((task, PastDecision(*row)) for task, *row in db.execute(query, (until,)))
 
 
+def list_past_decisions(db: sqlite3.Connection, tasks: Iterable[str]) -> list[PastDecision]:
+    """Return every decision that was ever made on one of `tasks`."""
+    query = """SELECT candidate, rejects, made FROM past_decision
+      WHERE task IN (SELECT value FROM json_each(?))"""
+    return [PastDecision(*row) for row in db.execute(query, (encode_json_array(tasks),))]
+
+
 def list_tasks_rejected_since(db: sqlite3.Connection, since_ms: int) -> set[str]:
     """Return the tasks of which one or all candidates were rejected since `since_ms`."""
     query = """SELECT task FROM ruling WHERE made >= ?1 AND candidate IS NULL

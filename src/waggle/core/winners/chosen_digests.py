@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 LAG_BATCHES_MAX = 64
 """A reader with nothing new to store still advances a cursor that is this far behind."""
 _RULES_VERSION = 5
-"""Earlier versions, which may share the view, compute the rows by other rules."""
+"""Other versions, which may share the view, can compute the rows by other rules."""
 
 
 def group_by_cycle(tasks: Sequence[Task]) -> list[list[Task]]:
@@ -74,9 +74,10 @@ def _hash_edited_questions(db: sqlite3.Connection) -> str:
     return blake2b("".join(ids).encode(), digest_size=8).hexdigest()
 
 
-def _get_inherited(known: CachedDigest) -> tuple[str, str, bool]:
+def _get_inherited(known: CachedDigest) -> tuple[object, ...]:
     """Return the part of `known` that the rows of later questions follow from."""
-    return known.digest, known.depends, known.is_replaced
+    correction = known.correction, known.corrected_ms
+    return known.digest, known.depends, known.is_replaced, known.withdrawn, correction
 
 
 class ChosenDigests:

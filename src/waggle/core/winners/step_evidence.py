@@ -122,7 +122,8 @@ def find_sources(
     task = version.task
     if not task.body.step:
         return AnswerSources(version=version)
-    if not _has_premises(view, version):
+    has_corrections = steps.has_seen_corrections(task, dependencies.values())
+    if not (has_corrections and _has_premises(view, version)):
         # An answer that is open or has not arrived may yet turn out to be the expected one.
         is_final = len(version.answers) >= len(task.body.depends)
         is_final = is_final or any(item.is_replaced for item in dependencies.values())

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from waggle.base.utils.ids import get_writer_replica
 from waggle.core.state import task_lists
+from waggle.core.state.answers import has_effect_uses
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes import candidates, question_records
 from waggle.core.winners.chosen_answers import AnswerReader
@@ -17,11 +18,11 @@ if TYPE_CHECKING:
 
 
 def find_counting_conflicts(space: LocalSpace) -> dict[str, str]:
-    """Return how the counts of devices have chosen differently, by one task for each decision."""
+    """Return how devices or effects have used different answers, by one task for each decision."""
     db = space.refresh_view()
     counted = question_records.list_counted_answers(db)
     tasks = list_tasks_by_id(db, candidates.list_tasks_with_differing(db, counted))
-    if task_lists.has_repeated_steps(db):
+    if task_lists.has_repeated_steps(db) or has_effect_uses(db):
         unfinished = list_tasks_by_id(db, divide_questions(space).unfinished)
         tasks += [task for task in unfinished if task.body.step]
     reader = AnswerReader(space)

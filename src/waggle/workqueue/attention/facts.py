@@ -85,6 +85,8 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     holders: Mapping[str, str] = {}
     """Who has claimed each task, as `replica/agent`."""
     assignees: Mapping[str, str] = {}
+    shared_steps: Mapping[str, str] = {}
+    """The title of each open step that its program leaves to others too, by task."""
     offered_effects: Sequence[str] = ()
     """The effects that this device offers. They are read only if some task has an assignee."""
     start_times_ms: Mapping[str, int] = {}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal, NamedTuple, get_args
 
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
@@ -61,6 +61,15 @@ def list_next_actors(
         NextActor(who=actor.who, text=actor.text, tasks=tuple(groups[actor]))
         for actor in sorted(groups, key=_get_rank)
     )
+
+
+def list_idle_tasks(
+    facts: AttentionFacts, items: Sequence[AttentionItem], tasks: Iterable[str]
+) -> list[str]:
+    """Return those of the unfinished `tasks` that could start, and that nobody will start."""
+    rules = _ActorRules(facts, items)
+    actors = {task: rules.find_own_actor(task) for task in tasks}
+    return [task for task, actor in actors.items() if actor and actor.who == "nobody"]
 
 
 def _get_rank(actor: Actor) -> tuple[int, str]:

@@ -19,6 +19,7 @@ from waggle.workqueue.attention.items import (
     build_item,
     build_item_id,
 )
+from waggle.workqueue.attention.next_actors import list_idle_tasks
 from waggle.workqueue.attention.task_items import iter_task_items
 from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
@@ -30,6 +31,8 @@ def list_attention_items(facts: AttentionFacts) -> tuple[AttentionItem, ...]:
     items = [_add_task_facts(item, facts, dependents) for item in _list_one_per_task(facts)]
     items += _iter_landing_items(facts)
     items += list_device_items(facts, items)
+    for task in list_idle_tasks(facts, items, facts.shared_steps):
+        items.append(_add_task_facts(_build_step_item(task, facts), facts, dependents))
     items += _iter_invalid_routines(facts)
     for routine in facts.routines:
         items = _add_routine(items, routine)
@@ -55,6 +58,15 @@ def _add_task_facts(
     if activity is None or item.since_ms is not None:
         return item
     return replace(item, since_ms=activity.at_ms, device=item.device or activity.device)
+
+
+def _build_step_item(task: str, facts: AttentionFacts) -> AttentionItem:
+    """Return the item for a shared step that no worker takes, so that it is left to a person."""
+    name = shorten_id(task)
+    cause = "a program has asked for an answer, and no worker here takes it"
+    action = f"`waggle task show {name}` shows the question, and "
+    action += f"`waggle approve {name} --text ANSWER` answers it"
+    return replace(build_item("answer", task, facts.shared_steps[task], cause, action), task=task)
 
 
 def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:

@@ -17,6 +17,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.transport import REMOTE_JOBS
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.ledger import factory, requests
+from waggle.core.ledger.answer_gate import require_open_gate
 from waggle.core.ledger.effects import Effect
 from waggle.core.ledger.once import acquire_file_lock
 from waggle.core.ledger.requests import OfferedEffect
@@ -32,7 +33,7 @@ from waggle.core.state.effects import (
     list_unended_reports,
 )
 from waggle.core.state.task_lists import list_assigned_tasks, list_open_assigned_tasks
-from waggle.core.state.tasks import Task, read_task_fields
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes.candidate_entries import split_candidates
 from waggle.core.votes.candidates import exist_for_task, get_origin
 from waggle.isolation.merge.tree_merge import MergeCache
@@ -263,15 +264,24 @@ class EffectService:
             with self._launcher.lock_effect(name) as lock:
                 if self._read_facts_again(task, offer) != facts:
                     return
+                self._pass_gate(facts)
                 answers = [item.answer for item in facts.dependencies if item.answer]
                 answers += [item.candidate for item in facts.answers]
                 for batch in split_candidates(list(dict.fromkeys(answers))):
-                    self._append(name, AnswersUsed(task=task.id, candidates=batch))
+                    use = AnswersUsed(task=task.id, candidates=batch, effect=facts.key)
+                    self._append(name, use)
                 self._report(task, decide_effect(facts, self._now_ms()), facts)
                 self._launcher.start(facts.key, offer, facts.commit, tree, lock, facts.answers)
         finally:
             if facts.key not in self._launcher.list_followed_keys():
                 self._launcher.remove_checkout(tree)
+
+    def _pass_gate(self, facts: EffectFacts) -> None:
+        """Raise `not_run` unless the effect may act on its answers now, as for `once --after`."""
+        given = {answer.question: answer.candidate for answer in facts.answers}
+        tasks = list_tasks_by_id(self._space.refresh_view(), given)
+        answers = [(task, given[task.id]) for task in tasks if task.body.wants_answer]
+        require_open_gate(self._space, facts.key, answers)
 
     def _read_facts_again(self, task: Task, offer: OfferedEffect) -> EffectFacts | None:
         """Return the facts as they are now, or None if `task` itself has changed."""

@@ -16,12 +16,13 @@ from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor
 
 SCHEMA = """
 CREATE TABLE chosen_digest(task TEXT PRIMARY KEY, digest TEXT NOT NULL,
-  is_volatile INTEGER NOT NULL, depends TEXT NOT NULL) WITHOUT ROWID;
-CREATE INDEX chosen_digest_volatile ON chosen_digest(task) WHERE is_volatile;
+  flags INTEGER NOT NULL, depends TEXT NOT NULL, withdrawn TEXT NOT NULL,
+  correction TEXT NOT NULL, corrected_ms INTEGER NOT NULL) WITHOUT ROWID;
+CREATE INDEX chosen_digest_flagged ON chosen_digest(task) WHERE flags;
 CREATE TABLE chosen_digest_state(premises TEXT NOT NULL, batch INTEGER NOT NULL,
   token INTEGER NOT NULL);
 """
-# Running workers of older versions share these tables, so `is_volatile` holds all flags.
+_COLUMNS = "digest, flags, depends, withdrawn, correction, corrected_ms"
 _VOLATILE = 1
 _MISRECORDED = 2
 _REPLACED = 4
@@ -42,10 +43,15 @@ class CachedDigest(Struct, frozen=True, gc=False):
     is_replaced: bool = False
     """Whether it is a step that is no longer asked."""
     has_conflict: bool = False
+    withdrawn: str = ""
+    """A question that somebody has dropped or removed: this one, or one that it builds on."""
+    correction: str = ""
+    """Identifies the answer if a person has changed only fields that `digest` does not cover."""
+    corrected_ms: int = 0
 
     @property
     def flags(self) -> int:
-        """The value of the column `is_volatile`."""
+        """The value of the column `flags`."""
         return (
             _VOLATILE * self.is_volatile
             + _MISRECORDED * self.is_misrecorded
@@ -71,14 +77,16 @@ def read_state(db: sqlite3.Connection) -> CacheState | None:
 
 
 def find_digest(db: sqlite3.Connection, task: str) -> CachedDigest | None:
-    query = "SELECT digest, is_volatile, depends FROM chosen_digest WHERE task = ?"
+    query = f"SELECT {_COLUMNS} FROM chosen_digest WHERE task = ?"
     row = db.execute(query, (task,)).fetchone()
     if row is None:
         return None
     return _build_digest(*row)
 
 
-def _build_digest(digest: str, flags: int, depends: str) -> CachedDigest:
+def _build_digest(
+    digest: str, flags: int, depends: str, withdrawn: str, correction: str, corrected_ms: int
+) -> CachedDigest:
     return CachedDigest(
         digest,
         is_volatile=bool(flags & _VOLATILE),
@@ -86,21 +94,26 @@ def _build_digest(digest: str, flags: int, depends: str) -> CachedDigest:
         is_misrecorded=bool(flags & _MISRECORDED),
         is_replaced=bool(flags & _REPLACED),
         has_conflict=bool(flags & _CONFLICT),
+        withdrawn=withdrawn,
+        correction=correction,
+        corrected_ms=corrected_ms,
     )
+
+
+def _build_row(item: CachedDigest) -> tuple[str | int, ...]:
+    return item.digest, item.flags, item.depends, item.withdrawn, item.correction, item.corrected_ms
 
 
 def read_flags(db: sqlite3.Connection) -> dict[str, int]:
     """Return the `flags` of every row, by task."""
-    return dict(db.execute("SELECT task, is_volatile FROM chosen_digest"))
+    return dict(db.execute("SELECT task, flags FROM chosen_digest"))
 
 
 def read_suspects(db: sqlite3.Connection, tasks_json: str) -> dict[str, CachedDigest]:
     """Return the rows of the tasks in the JSON array `tasks_json`, and all volatile ones."""
     rows = db.execute(
-        f"""SELECT task, digest, is_volatile, depends FROM json_each(?)
-        CROSS JOIN chosen_digest ON task = value
-        UNION ALL SELECT task, digest, is_volatile, depends FROM chosen_digest
-        WHERE is_volatile AND is_volatile & {_VOLATILE}""",
+        f"""SELECT task, {_COLUMNS} FROM json_each(?) CROSS JOIN chosen_digest ON task = value
+        UNION ALL SELECT task, {_COLUMNS} FROM chosen_digest WHERE flags AND flags & {_VOLATILE}""",
         (tasks_json,),
     )
     return {task: _build_digest(*columns) for task, *columns in rows}
@@ -124,8 +137,8 @@ def save_digests(
         db.execute("DELETE FROM chosen_digest")
     else:
         db.executemany("DELETE FROM chosen_digest WHERE task = ?", [(task,) for task in outdated])
-    rows = [(task, item.digest, item.flags, item.depends) for task, item in digests.items()]
-    db.executemany("INSERT OR REPLACE INTO chosen_digest VALUES(?,?,?,?)", rows)
+    rows = [(task, *_build_row(item)) for task, item in digests.items()]
+    db.executemany("INSERT OR REPLACE INTO chosen_digest VALUES(?,?,?,?,?,?,?)", rows)
     db.execute("DELETE FROM chosen_digest_state")
     db.execute("INSERT INTO chosen_digest_state VALUES(?,?,?)", (after.premises, *after.cursor))
     return True

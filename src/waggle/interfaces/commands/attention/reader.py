@@ -192,6 +192,7 @@ def _add_progress(
         unfinished=unfinished,
         holders={task: claim.by for task, claim in working.items() if task in unfinished},
         assignees=assignees,
+        shared_steps=_read_shared_steps(space, unfinished.keys() & questions.keys()),
         offered_effects=_list_offered_effects(space) if assignees else (),
         start_times_ms={task: item.ready_ms for task, item in queued.items() if item.ready_ms},
         running=list_running_agents(space),
@@ -200,6 +201,16 @@ def _add_progress(
         stuck_tasks=[item for item in _iter_stuck_tasks(space) if item.task.id in unfinished],
         interrupted_races=_read_interrupted_races(space, unfinished),
     )
+
+
+def _read_shared_steps(space: LocalSpace, questions: Iterable[str]) -> dict[str, str]:
+    """Return the titles of the steps among `questions` that a trusted program has shared."""
+    view = space.read_snapshot()
+    return {
+        task.id: task.body.title
+        for task in list_tasks_by_id(view.db, questions)
+        if steps.may_have_twins(view, task) and not task.body.assignee
+    }
 
 
 def _iter_goal_dependents(
@@ -291,7 +302,7 @@ def _list_waiting_tasks(facts: AttentionFacts) -> set[str]:
     waiting = {notice.task for notice in facts.notices}
     waiting.update(task.task for task in facts.race_questions)
     waiting.update(race.outcome.task for race in facts.races)
-    waiting.update(facts.interrupted_races)
+    waiting.update(facts.interrupted_races, facts.shared_steps)
     waiting.update(stuck.task.id for stuck in facts.stuck_tasks)
     waiting.update(goal.task for goal in facts.goals)
     for queue in facts.queues:

@@ -127,6 +127,8 @@ def _format_consequences(result: AnswerConsequences, leader: str | None = None) 
         for task, title in titles.items():
             quoted = quote_untrusted(title, DEPENDENT_TITLE_BYTES_MAX)
             yield f"  task {shorten_id(task)} {quoted} {state}"
+    if result.conflict:
+        yield f"  {result.conflict}"
 
 
 def _format_decision(verb: str, decision: Decision) -> str:

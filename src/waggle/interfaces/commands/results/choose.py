@@ -47,6 +47,7 @@ from waggle.interfaces.commands.states.queue_state import read_queue_statuses
 from waggle.interfaces.commands.states.stage_reader import read_stage
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.interfaces.commands.tasks.shared_attempts import fetch_attempts
+from waggle.interfaces.commands.tasks.text_edits import warn_about_answer_conflicts
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -259,6 +260,7 @@ def record_ruling(
         require_well_formed(context.space, candidate, "No ruling was made.")
     written, body = context.append(sign_ruling(context.space, key, task, candidate, reason))
     record_states_after_write(context.space, [task])
+    warn_about_answer_conflicts(context, [task])
     context.space.commit_journal()
     landed = find_other_landed_candidate(context.space, task, body.candidate)
     refresh_snapshot(context, task)

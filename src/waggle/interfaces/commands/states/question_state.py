@@ -51,7 +51,7 @@ def _read_question_state(space: LocalSpace, task: Task, decision: AnswerDecision
     hold = decision.hold or _find_check_error(space, decision)
     if hold and not _is_being_judged(space, task, decision):
         return QuestionState(notice=hold)
-    return QuestionState()
+    return QuestionState(notice=decision.conflict)
 
 
 def has_lost_answer(space: LocalSpace, reader: AnswerReader, question: Task) -> bool:

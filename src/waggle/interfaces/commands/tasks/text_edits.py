@@ -6,9 +6,10 @@ from collections.abc import Sequence
 
 from waggle.core.state import claims
 from waggle.core.state.task_lists import add_all_dependents
-from waggle.core.state.tasks import Task
+from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes import candidates
 from waggle.core.winners.answer_states import record_states_after_write
+from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.interfaces.registry import is_package_present
@@ -17,11 +18,20 @@ from waggle.interfaces.registry import is_package_present
 def refresh_task_states(context: Context, *tasks: str) -> None:
     """Refresh the queue of `tasks`, and reopen or close them and their dependents to match it."""
     record_states_after_write(context.space, tasks)
+    warn_about_answer_conflicts(context, tasks)
     if snapshot := refresh_snapshot(context, *tasks):
         from waggle.workqueue.scheduling import task_states  # slow to load
 
         affected = add_all_dependents(context.space.refresh_view(), tasks)
         task_states.record_change_states(context.space, context.agent, snapshot, affected)
+
+
+def warn_about_answer_conflicts(context: Context, tasks: Sequence[str]) -> None:
+    """Say so if one of `tasks`, which were just decided, was acted on with another answer."""
+    reader = AnswerReader(context.space)
+    for task in list_tasks_by_id(context.space.refresh_view(), tasks):
+        if conflict := reader.read_decision(task).conflict:
+            context.emit("warning", conflict)
 
 
 def explain_text_changes(context: Context, tasks: Sequence[Task]) -> list[str]:

@@ -1,0 +1,94 @@
+"""Whether a step or an effect may still build on an answer that its program was given earlier."""
+
+from __future__ import annotations
+
+import sqlite3
+
+from msgspec import Struct
+
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.text import quote_untrusted, shorten_id
+from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
+from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.votes.wordings import identify_wording
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.corrections import is_same_answer
+
+TITLE_BYTES_MAX = 60
+_RUN_AGAIN = "Run the chain again from its start. It repeats only the steps after that answer."
+
+
+class LostPremise(Struct, frozen=True):
+    """Why an answer can no longer be built on, and what to do instead."""
+
+    reason: str
+    next_step: str = _RUN_AGAIN
+
+
+def check_answer(
+    db: sqlite3.Connection, reader: AnswerReader, question: Task, answer: str
+) -> LostPremise | None:
+    """Return why an effect may not act on `answer`, or None if `question` still has that."""
+    if withdrawn := reader.read_digest(question).withdrawn:
+        return describe_withdrawn_premise(db, withdrawn)
+    decision = reader.read_decision(question)
+    if _has_answer(question, decision, answer):
+        return None
+    return describe_changed_premise(db, reader, question)
+
+
+def _has_answer(question: Task, decision: AnswerDecision, answer: str) -> bool:
+    given = next((item for item in decision.answers if item.id == answer), None)
+    if given is None or decision.chosen is None:
+        return False
+    # A person may have corrected only the case of a name, which a count ignores.
+    if decision.approved_ms and identify_wording(given) != identify_wording(decision.chosen):
+        return False
+    return is_same_answer(question, given, decision.chosen)
+
+
+def is_corrected_since(reader: AnswerReader, question: Task, answer: str) -> bool:
+    """Return whether a person has replaced `answer`, in case the digest does not show that."""
+    if not question.body.vote_on:
+        return False
+    decision = reader.read_decision(question)
+    return bool(decision.approved_ms) and not _has_answer(question, decision, answer)
+
+
+def describe_withdrawn_premise(db: sqlite3.Connection, question: str) -> LostPremise:
+    """Say that somebody has dropped or removed `question`."""
+    name = shorten_id(question)
+    return LostPremise(
+        f"task {_name_task(find_task(db, question))}, which it builds on, was dropped or removed",
+        f"`waggle task edit {name} --state open` restores that task. If it is a step, running "
+        "the chain again from its start asks it again.",
+    )
+
+
+def describe_changed_premise(
+    db: sqlite3.Connection, reader: AnswerReader, question: Task
+) -> LostPremise:
+    """Say which answer has changed: that of `question`, or an earlier one that has replaced it."""
+    changed = [question]
+    visited: set[str] = set()
+    while replaced := [task for task in changed if not reader.read_decision(task).has_premises]:
+        step = replaced[0]
+        earlier = list_tasks_by_id(db, step.body.depends)
+        if step.id in visited or not earlier:  # its text was edited, or its dependencies were
+            break
+        visited.add(step.id)
+        later = [task for task in earlier if _may_have_changed(reader.read_decision(task), step)]
+        changed = later or earlier
+    names = " or ".join(map(_name_task, changed))
+    return LostPremise(f"an answer that it builds on has changed, that of task {names}")
+
+
+def _may_have_changed(decision: AnswerDecision, step: Task) -> bool:
+    """Return whether `decision` may have been another one when `step` was added."""
+    if decision.chosen is None or decision.overruled:
+        return True
+    return decision.chosen_at > step.at or decision.approved_ms >= timestamp_to_millis(step.at)
+
+
+def _name_task(task: Task) -> str:
+    return f"{shorten_id(task.id)} {quote_untrusted(task.body.title, TITLE_BYTES_MAX)}"

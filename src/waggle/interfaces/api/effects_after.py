@@ -1,0 +1,60 @@
+"""The effects of a space that act on the answers of some steps."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack
+from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+
+from waggle.base.errors import WaggleError
+from waggle.core.log.space import LocalSpace
+from waggle.core.winners.step_result import DecidedStep
+from waggle.interfaces.api.guarded_block import guarded_block
+
+if TYPE_CHECKING:
+    from waggle.core.ledger.saga import Saga
+
+R = TypeVar("R")
+OpenSpace: TypeAlias = Callable[[], AbstractContextManager[LocalSpace]]
+
+
+class EffectsAfter:
+    """What `Space.after` returns."""
+
+    def __init__(self, open_space: OpenSpace, steps: Sequence[DecidedStep[Any]]) -> None:
+        """Raise `usage` unless there are `steps`, so that no effect is unguarded by mistake."""
+        if not steps or not all(isinstance(step, DecidedStep) for step in steps):
+            raise WaggleError(
+                "usage",
+                "after takes the steps that `decide` has returned; nothing was run",
+                "Pass each awaited step as an argument, as in `space.after(total, approval)`.",
+            )
+        self._open_space = open_space
+        self._answers = tuple(step.candidate for step in steps)
+
+    def once(self, key: str, function: Callable[..., R], *args: Any, **given: Any) -> R:  # noqa: ANN401
+        """Do as `Space.once`. A key that is done returns its result, whatever is chosen now."""
+        from waggle.core.ledger.saga import call_once_after
+
+        with self._open_space() as space:
+            return call_once_after(space, self._answers, key, function, args, given)
+
+    @guarded_block
+    def saga(self, name: str) -> Iterator[Saga]:
+        """Do as `Space.saga`. Only its first step can be refused; then it runs to its end."""
+        yield from run_saga(self._open_space, name, self._answers)
+
+
+def run_saga(open_space: OpenSpace, name: str, answers: tuple[str, ...]) -> Iterator[Saga]:
+    """Yield the saga `name`, which acts on `answers`, and end it afterwards."""
+    from waggle.core.ledger.saga import Saga
+
+    owner_pid = os.getpid()
+    with open_space() as space, ExitStack() as stack:
+        saga = stack.enter_context(Saga(space, name, answers))
+        try:
+            yield saga
+        finally:
+            if os.getpid() != owner_pid:
+                stack.pop_all()  # a forked child must not finish or undo its parent's saga

@@ -1,0 +1,48 @@
+"""The fetch at the start of `async with`, and the send at its end."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import warnings
+from collections.abc import Callable
+from functools import partial
+
+from waggle.base.errors import WaggleError
+from waggle.core.log.space import LocalSpace
+from waggle.core.sync import catch_up
+from waggle.interfaces.api.effects_after import OpenSpace
+from waggle.interfaces.commands.cancellable import CancellableThread
+
+EXCHANGE_LIMIT_S = 10.0
+POLL_INTERVAL_S = 0.01
+
+
+async def fetch_at_start(open_space: OpenSpace) -> None:
+    """Fetch the logs, so that a program begins with the corrections that have been pushed."""
+    if problem := await _run_exchange(open_space, catch_up.fetch_logs):
+        warnings.warn(f"this program may use outdated answers: {problem}", stacklevel=1)
+
+
+async def send_at_end(open_space: OpenSpace) -> None:
+    """Send the entries that the sync daemon has not sent before it stopped."""
+    send = partial(catch_up.send_log, announce=logging.getLogger("waggle").warning)
+    if problem := await _run_exchange(open_space, send):
+        warnings.warn(f"the last entries wait for the next sync: {problem}", stacklevel=1)
+
+
+async def _run_exchange(open_space: OpenSpace, exchange: Callable[[LocalSpace, float], str]) -> str:
+    """Run `exchange` in a thread, and return why it failed. A program also works offline."""
+
+    def run(_stopped: object) -> str:
+        try:
+            with open_space() as space:
+                return exchange(space, EXCHANGE_LIMIT_S)
+        except WaggleError as error:
+            return error.message
+
+    job, _ = CancellableThread().start_job(run)
+    # Once the program has forked, a thread may be unable to wake this loop.
+    while not job.done():  # noqa: ASYNC110
+        await asyncio.sleep(POLL_INTERVAL_S)
+    return job.result()
