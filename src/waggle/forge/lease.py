@@ -32,7 +32,7 @@ class ForgeLease:
             space,
             remote,
             _NAME,
-            is_explicit=True,
+            accepted_location=_NAME,
             poll_interval_s=compute_sync_interval_s(url, 1) / 2,
             name=_NAME,
         )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from abc import abstractmethod
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext
@@ -38,7 +39,7 @@ def make_moved_error(old: str, new: str) -> WaggleError:
     return WaggleError(
         "environment",
         f"the ledger moved from {old} to {new}; nothing was written",
-        f"Switch to the new address with `waggle ledger move {new}`.",
+        f"Switch to the new address with `waggle ledger move {shlex.quote(new)}`.",
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 from collections.abc import Mapping
 
 from waggle.base.errors import WaggleError
@@ -19,7 +20,10 @@ ETCD_SCHEMES = ("etcd://", "etcds://")
 
 
 def open_ledger(space: LocalSpace, address: str = "") -> Ledger:
-    """Return the ledger at `address`, or the space's own ledger, without contacting it."""
+    """Return the ledger at `address`, or the space's own ledger, without contacting it.
+
+    Naming an `address` accepts the location that it points to now.
+    """
     settings = _load_ledger_settings(space)
     requested_address = address or settings.get("at", "")
     if requested_address.startswith(ETCD_SCHEMES):
@@ -34,11 +38,12 @@ def open_ledger(space: LocalSpace, address: str = "") -> Ledger:
     location = os.path.realpath(os.path.join(repo_root, url.removeprefix("file://")))
     if not os.path.exists(location):
         location = normalize_url(url)
+    accepted_location = location if address else settings.get("accepted", "")
     ledger = GitLedger(
         space,
         remote,
         location,
-        is_explicit=bool(requested_address),
+        accepted_location=accepted_location,
         poll_interval_s=compute_sync_interval_s(url, 1) / 2,
     )
     if (
@@ -63,7 +68,7 @@ def _open_local_ledger(space: LocalSpace) -> GitLedger:
     # This is the path that a clone would use.
     location = os.path.realpath(directory.removesuffix(f"{os.sep}.git"))
     return GitLedger(
-        space, remote, location, is_explicit=True, poll_interval_s=LOCAL_INTERVAL_S / 10
+        space, remote, location, accepted_location=location, poll_interval_s=LOCAL_INTERVAL_S / 10
     )
 
 
@@ -92,13 +97,26 @@ def _find_ledger_remote(space: LocalSpace, requested_address: str) -> Remote | N
 def init_ledger(space: LocalSpace, address: str = "") -> Ledger:
     """Create the ledger if it does not exist, and save its address if one was given."""
     ledger = open_ledger(space, address)
-    ledger.initialize({})
+    try:
+        ledger.initialize({})
+    except WaggleError as error:
+        if error.code != "damaged" or not address:
+            raise
+        # The next step is `ledger restore`, which acts on the saved address.
+        _switch_to_ledger(space, ledger)
+        message = f"the address was saved, but {error.message}"
+        raise WaggleError(error.code, message, error.next_step) from error
     if address:
-        warning = _describe_effects_left_behind(space, ledger)
-        _save_address(space, ledger)
-        if warning and space.on_notice:
-            space.on_notice(warning)
+        _switch_to_ledger(space, ledger)
     return ledger
+
+
+def _switch_to_ledger(space: LocalSpace, ledger: Ledger) -> None:
+    """Save the address of `ledger`, and warn of effects that only the previous one has."""
+    warning = _describe_effects_left_behind(space, ledger)
+    _save_address(space, ledger)
+    if warning and space.on_notice:
+        space.on_notice(warning)
 
 
 def _describe_effects_left_behind(space: LocalSpace, new_ledger: Ledger) -> str:
@@ -114,8 +132,9 @@ def _describe_effects_left_behind(space: LocalSpace, new_ledger: Ledger) -> str:
         return ""
     return (
         f"this ledger lacks {format_count(count, 'effect')} of the one at {old_ledger.address}, "
-        f"which can now run again. To prevent that, run `waggle ledger init {old_ledger.address}` "
-        f"and then `waggle ledger move {new_ledger.address}`"
+        "which can now run again. To prevent that, run "
+        f"`waggle ledger init {shlex.quote(old_ledger.address)}` and then "
+        f"`waggle ledger move {shlex.quote(new_ledger.address)}`"
     )
 
 
@@ -175,9 +194,11 @@ def _merge_diverged_values(key: str, first: bytes, second: bytes) -> bytes:
 
 
 def _save_address(space: LocalSpace, ledger: Ledger) -> None:
-    config.update_config(
-        space.store_dir, ledger={**_load_ledger_settings(space), "at": ledger.address}
-    )
+    settings = {**_load_ledger_settings(space), "at": ledger.address}
+    settings.pop("accepted", None)
+    if isinstance(ledger, GitLedger):  # a remote's name can later point to another repository
+        settings["accepted"] = ledger.location
+    config.update_config(space.store_dir, ledger=settings)
 
 
 def _load_ledger_settings(space: LocalSpace) -> Mapping[str, str]:

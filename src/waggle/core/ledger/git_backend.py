@@ -15,6 +15,7 @@ vouches for all its ancestors, provided that it descends from the last tip that 
 from __future__ import annotations
 
 import os
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from hashlib import blake2b
@@ -78,15 +79,16 @@ class GitLedger(Ledger):
         self,
         space: LocalSpace,
         remote: Remote,
-        expected_address: str,
+        location: str,
         *,
-        is_explicit: bool,
+        accepted_location: str,
         poll_interval_s: float,
         name: str = "",
     ) -> None:
-        """Open the ledger. Unless `is_explicit`, it must originate at `expected_address`.
+        """Open the ledger on `remote`, which currently points to `location`.
 
-        `name` selects a separate ledger that waggle keeps for a purpose of its own.
+        That must be `accepted_location` or, if that is empty, where the ledger was created. `name`
+        selects a separate ledger that waggle keeps for a purpose of its own.
         """
         self.address = remote.name
         if remote.cache_key.startswith("url-"):
@@ -94,8 +96,8 @@ class GitLedger(Ledger):
         self.poll_interval_s = poll_interval_s
         self._space = space
         self._remote = remote
-        self._expected_address = expected_address
-        self._is_explicit = is_explicit
+        self.location = location
+        self._accepted_location = accepted_location
         self._now_ms = space.runtime.now_ms
         self._timeout_s = TIMEOUT_S
         ref_prefix = REFS
@@ -280,7 +282,7 @@ class GitLedger(Ledger):
         if parents:
             root = self._read_root_tree(parents[0])
         if closed or not parents:
-            created_at = self._expected_address
+            created_at = self.location
             if parents:
                 created_at = self._read_metadata(parents[0]).at
             metadata = msgspec.json.encode(LedgerMetadata(at=created_at, closed=closed))
@@ -365,14 +367,16 @@ class GitLedger(Ledger):
         return tip
 
     def _raise_if_address_changed(self, metadata: LedgerMetadata) -> None:
-        """Raise if the ledger is not at its original address, unless the user chose this one."""
-        if metadata.at != self._expected_address and not self._is_explicit:
+        """Raise unless the remote points to the accepted location, or else to the original one."""
+        expected_location = self._accepted_location or metadata.at
+        if self.location != expected_location:
             raise WaggleError(
                 "environment",
-                f"this ledger was created at {metadata.at}, but {self.address} is a different "
-                "location; a mirror must not be written to",
+                f"this device expects the ledger at {expected_location}, but {self.address} is a "
+                f"different location, {self.location}; a mirror must not be written to",
                 "If it is the same location under another name, or all devices have moved there, "
-                f"run `waggle ledger init {self.address}`.",
+                f"run `waggle ledger init {shlex.quote(self.address)}`, first on the device that "
+                "used the ledger last.",
             )
 
     def _is_replica_trusted(self, replica: str) -> bool:

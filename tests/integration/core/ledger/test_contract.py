@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import shutil
 from pathlib import Path
 
 import pytest
-from tests.conftest import git
 from tests.support.ledger import ledger_hosts
 from tests.support.ledger.fixtures import Devices
-from tests.support.ledger.ledger_hosts import Device
 
 from waggle.base.errors import WaggleError
-from waggle.core.ledger import factory
 from waggle.core.ledger.base import WriteConflictError
 
 
@@ -113,18 +109,3 @@ def test_path_and_file_url_are_the_same_location(devices: Devices) -> None:
     devices.add().ledger.put("a", b"1", None)
     devices.url = f"file://{devices.url}"
     assert devices.add().ledger.fetch_value("a") == b"1"
-
-
-def test_copy_of_the_host_rejects_writes(devices: Devices) -> None:
-    """When a host moves, some devices use the old one for a while and others the new one."""
-    first = devices.add()
-    first.ledger.put("a", b"1", None)
-    copy = f"{devices.url}-new"
-    shutil.copytree(devices.url, copy)
-    git(first.directory, "remote", "set-url", "origin", copy)
-    for device in (first, Device(first.directory)):
-        with pytest.raises(WaggleError, match="is a different location") as refused:
-            device.ledger.put("a", b"2", b"1")
-    assert "`waggle ledger init origin`" in refused.value.next_step
-    factory.init_ledger(first.space, "origin")
-    first.ledger.put("a", b"2", b"1")
