@@ -17,6 +17,7 @@ from waggle.core.ledger.effects import (
     encode_effect,
     find_lost_attempt,
 )
+from waggle.core.ledger.logged_attempts import list_possible_attempts
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.effect_tasks import build_completion, build_effect_key, list_current_reports
@@ -25,7 +26,6 @@ from waggle.core.state.effects import (
     EffectReport,
     EffectResolution,
     State,
-    list_logged_attempts,
 )
 from waggle.core.state.tasks import find_task
 
@@ -73,7 +73,7 @@ def _restore_lost_attempt(space: LocalSpace, key: str, record: Effect | None) ->
     """Return `record`, or that of an attempt which a log shows and a restored ledger lacks."""
     if record is not None and record.state != "open":
         return record
-    lost = find_lost_attempt(record, list_logged_attempts(space.refresh_view(), key))
+    lost = find_lost_attempt(record, list_possible_attempts(space, key))
     if lost is None:
         return record
     attempt = build_next_attempt(
