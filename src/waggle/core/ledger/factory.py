@@ -12,8 +12,10 @@ from waggle.base.utils.text import format_count
 from waggle.core.ledger import effects
 from waggle.core.ledger.base import Ledger
 from waggle.core.ledger.git_backend import LOCAL_ADDRESS, GitLedger
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.journal import config
 from waggle.core.log.space import LocalSpace
+from waggle.core.log.view import trust
 from waggle.core.sync.rate_limit import LOCAL_INTERVAL_S, compute_sync_interval_s
 
 ETCD_SCHEMES = ("etcd://", "etcds://")
@@ -108,7 +110,20 @@ def init_ledger(space: LocalSpace, address: str = "") -> Ledger:
         raise WaggleError(error.code, message, error.next_step) from error
     if address:
         _switch_to_ledger(space, ledger)
+    _warn_of_unfetched_logs(space, ledger)
     return ledger
+
+
+def _warn_of_unfetched_logs(space: LocalSpace, ledger: Ledger) -> None:
+    """Warn if `ledger` starts empty, although a distrusted device may have run effects."""
+    distrusted = trust.load_device_decisions(space.refresh_view()).distrusted
+    if distrusted and space.on_notice and not _fetch_effects(ledger):
+        devices = ", ".join(map(format_device, sorted(distrusted)))
+        space.on_notice(
+            f"this ledger has no effects, and the logs of distrusted devices ({devices}) are not "
+            "fetched. An effect of theirs that had not reached this device can run again, so "
+            "check what happened before you repeat an old key"
+        )
 
 
 def _switch_to_ledger(space: LocalSpace, ledger: Ledger) -> None:
@@ -125,7 +140,10 @@ def _describe_effects_left_behind(space: LocalSpace, new_ledger: Ledger) -> str:
         old_ledger = _open_current_ledger(space)
         if old_ledger.address == new_ledger.address:
             return ""
-        count = len(_fetch_effects(old_ledger).keys() - _fetch_effects(new_ledger).keys())
+        old_effects = _fetch_effects(old_ledger)
+        if not old_effects:
+            return ""
+        count = len(old_effects.keys() - _fetch_effects(new_ledger).keys())
     except WaggleError as error:
         return f"no earlier ledger was checked for effects: {error.message}"
     if not count:
@@ -172,7 +190,19 @@ def move_ledger(space: LocalSpace, new_address: str) -> int:
         )
     new_ledger.check_move_target()
     values = old_ledger.close_and_redirect(new_ledger.address)
-    new_ledger.initialize(values)
+    try:
+        new_ledger.initialize(values)
+    except WaggleError as error:
+        if error.code != "damaged":
+            raise
+        # `ledger restore` cannot help, because it acts on the closed ledger until the move ends.
+        new_ledger.restore(_merge_diverged_values)
+        new_ledger.initialize(values)
+        if space.on_notice:
+            space.on_notice(
+                f"the ledger at {new_ledger.address} failed verification and was restored: see "
+                "`waggle effects`"
+            )
     _save_address(space, new_ledger)
     return len(values)
 

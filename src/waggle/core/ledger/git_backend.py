@@ -358,9 +358,7 @@ class GitLedger(Ledger):
         except (ValueError, MissingObjectError) as error:
             self._raise_damaged(f"contains a commit that is not a ledger write ({error})")
         if not self._is_replica_trusted(signer):
-            self._raise_damaged(
-                f"was last written by {signer[:12]}, which this device does not trust"
-            )
+            self._raise_untrusted(signer, metadata)
         if metadata.closed:
             raise make_moved_error(self.address, metadata.closed)
         self._raise_if_address_changed(metadata)
@@ -398,6 +396,24 @@ class GitLedger(Ledger):
             self._raise_damaged("was deleted (`git push --mirror` does that)")
         recovery_hint = "it was deleted: run `waggle ledger restore` on a device that used it"
         raise make_missing_error(self.address, recovery_hint)
+
+    def _raise_untrusted(self, signer: str, metadata: LedgerMetadata) -> NoReturn:
+        next_step = "Run `waggle ledger restore` to take the ledger over with all its effects."
+        if metadata.closed:
+            next_step = (
+                f"That device moved it to {metadata.closed}. If that location is yours, run "
+                f"`waggle ledger move {shlex.quote(metadata.closed)}`."
+            )
+        if signer not in self._space.get_distrusted_replicas():
+            # Without trust, its next write would block this device again.
+            trust_command = trust.format_trust_command(signer)
+            next_step += f" If that device is yours, run `{trust_command}` instead."
+        raise WaggleError(
+            "damaged",
+            f"the ledger at {self.address} was last written by {signer[:12]}, which this device "
+            "does not trust; effects and locks are blocked",
+            next_step,
+        )
 
     def _raise_damaged(self, problem: str) -> NoReturn:
         raise WaggleError(
@@ -450,25 +466,36 @@ class GitLedger(Ledger):
             return dict(self._iter_values(tip))
 
     def restore(self, resolve_conflict: ConflictResolver) -> int:
+        """Merge the remote's copy and this device's, of which one may be missing.
+
+        This device signs the result, so it also takes over from a writer that it does not trust.
+        """
         with self._lock_locally():
             verified_tip = self.get_verified_tip()
             remote_tip = self._fetch_tip()
             if remote_tip is not None and self._read_metadata(remote_tip).closed:
                 raise make_moved_error(self.address, self._read_metadata(remote_tip).closed)
-            if verified_tip is None:
-                self._raise_missing()
-            local_values = dict(self._iter_values(verified_tip))
+            parents = _list_parents(verified_tip, remote_tip)
+            if not parents:
+                raise WaggleError(
+                    "not_initialised",
+                    f"neither {self.address} nor this device has a copy of the ledger; nothing "
+                    "was restored",
+                    "Repeat this on a device that used the ledger. If none is left, run "
+                    "`waggle sync` and then `waggle ledger init`.",
+                )
+            base_values = dict(self._iter_values(parents[0]))
             changed: dict[str, bytes] = {}
             conflict_count = 0
             for key, value in self._iter_values(remote_tip):
-                if key not in local_values:
+                if key not in base_values:
                     changed[key] = value
-                elif local_values[key] != value:
-                    changed[key] = resolve_conflict(key, local_values[key], value)
+                elif base_values[key] != value:
+                    changed[key] = resolve_conflict(key, base_values[key], value)
                     conflict_count += 1
             # The commit has both histories as parents, so it descends from any tip that a device
             # has seen.
-            commit = self._create_commit(_list_parents(verified_tip, remote_tip), changed)
+            commit = self._create_commit(parents, changed)
             winning_tip = self._push_until_settled(commit, remote_tip, self._compute_deadline_ms())
             if winning_tip is not None:
                 raise WaggleError(

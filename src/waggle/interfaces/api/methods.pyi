@@ -325,7 +325,7 @@ class _Ledger:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> LedgerLocation:
-        """Restore a deleted or rolled-back ledger. The ledger is restored from this device's copy. An effect that is done in either copy stays done. Any other effect on which the copies differ is marked as in doubt."""
+        """Restore a deleted or rolled-back ledger. The ledger is restored from this device's copy. An effect that is done in either copy stays done. Any other effect on which the copies differ is marked as in doubt. This also takes over a ledger that a distrusted device wrote last, for which no copy is needed."""
 
 class _Members:
     def __call__(

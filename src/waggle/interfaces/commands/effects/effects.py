@@ -482,7 +482,8 @@ def ledger_restore(context: Context) -> LedgerLocation:
     """Restore a deleted or rolled-back ledger.
 
     The ledger is restored from this device's copy. An effect that is done in either copy stays
-    done. Any other effect on which the copies differ is marked as in doubt.
+    done. Any other effect on which the copies differ is marked as in doubt. This also takes over a
+    ledger that a distrusted device wrote last, for which no copy is needed.
     """
     ledger = factory.open_ledger(context.space)
     difference_count = factory.restore_ledger(context.space)
