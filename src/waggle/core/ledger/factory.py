@@ -40,6 +40,10 @@ def open_ledger(space: LocalSpace, address: str = "") -> Ledger:
     location = os.path.realpath(os.path.join(repo_root, url.removeprefix("file://")))
     if not os.path.exists(location):
         location = normalize_url(url)
+    if not address and "at" in settings and "accepted" not in settings:
+        # Versions up to 0.23.2 accepted any location of a saved address. This one is the last.
+        settings = {**settings, "accepted": location}
+        config.update_config(space.store_dir, ledger=settings)
     accepted_location = location if address else settings.get("accepted", "")
     ledger = GitLedger(
         space,

@@ -105,13 +105,15 @@ def test_each_change_of_address_must_be_accepted(
     assert system.happened == [KEY, "new"]
 
 
-def test_address_that_an_earlier_version_saved_is_checked(
+def test_move_that_an_earlier_version_accepted_stands_and_the_next_is_checked(
     devices: Devices, system: ExternalSystem
 ) -> None:
     device = devices.add()
+    accepted = copy_hub(devices.url, "accepted.git")
+    set_remote(device, accepted)
     update_config(device.space.store_dir, ledger={"at": "origin"})
     system.run_effect(device)
-    set_remote(device, copy_hub(devices.url, "moved.git"))
+    set_remote(device, copy_hub(accepted, "moved.git"))
     assert follow_advice(device, lambda: system.run_effect(device, "new")) == ["init"]
     system.run_effect(device, "new")
     assert system.happened == [KEY, "new"]
