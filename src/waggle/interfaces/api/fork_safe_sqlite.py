@@ -94,22 +94,14 @@ def _gate(method: Callable[..., Any]) -> Any:  # noqa: ANN401 - it has the type 
 
     def call_between_forks(self: Any, *args: object, **options: object) -> object:  # noqa: ANN401
         db: ForkSafeConnection = self.connection
-        if db.table is not _table:
-            if method.__name__ == "close":
-                return None
-            raise WaggleError(
-                "usage",
-                "this object belongs to the process that this one was forked from",
-                "Nothing was done. Get a new one from the space in this process.",
-            )
-        db.table.mark_busy(id(db))
-        db.call_depth += 1
+        if db.table is not _table and method.__name__ == "close":
+            return None
+        db.begin_call()
         try:
             return method(self, *args, **options)
         finally:
             db.call_depth -= 1
-            if not db.call_depth and (db.is_closed or db.is_lock or not db.in_transaction):
-                db.table.busy.pop(id(db), None)
+            db.mark_idle_if_done()
 
     return call_between_forks
 
@@ -129,40 +121,33 @@ class _ForkSafeCursor(sqlite3.Cursor):
             self.close()
 
 
-class _StatementResult:
+class _StatementResult(chain[Any]):
     """What `execute` returns in place of a cursor. Most results need no further call of SQLite.
 
-    Guarding a cursor's reads and its disposal costs more than a typical query does.
+    Guarding a cursor's reads and its disposal costs more than a typical query does. It chains the
+    rows that were read ahead, and the cursor if that may have more.
     """
 
-    __slots__ = ("_first", "_rest", "description", "lastrowid", "rowcount")
-
-    def __init__(self, cursor: sqlite3.Cursor, first: list[Any], *, has_more: bool) -> None:
-        self.description = cursor.description
-        self.lastrowid = cursor.lastrowid
-        self.rowcount = cursor.rowcount
-        self._first = iter(first)
-        self._rest = cursor if has_more else None
-
-    def __iter__(self) -> Iterator[Any]:
-        return self._first if self._rest is None else chain(self._first, self._rest)
-
-    def __next__(self) -> object:
-        return next(iter(self))
+    __slots__ = ("description", "first", "lastrowid", "rest", "rowcount")
+    first: Iterator[Any]
+    rest: sqlite3.Cursor | None
+    description: object
+    lastrowid: int | None
+    rowcount: int
 
     def fetchone(self) -> object:
-        return next(iter(self), None)
+        return next(self, None)
 
     def fetchmany(self, size: int = 1) -> list[Any]:
         return list(islice(self, size))
 
     def fetchall(self) -> list[Any]:
-        rows = list(self._first)
-        return rows if self._rest is None else rows + self._rest.fetchall()
+        rows = list(self.first)
+        return rows if self.rest is None else rows + self.rest.fetchall()
 
     def close(self) -> None:
-        if self._rest is not None:
-            self._rest.close()
+        if self.rest is not None:
+            self.rest.close()
 
 
 class ForkSafeConnection(sqlite3.Connection):
@@ -184,6 +169,22 @@ class ForkSafeConnection(sqlite3.Connection):
         """This connection, under the name that a cursor has for it."""
         return self
 
+    def begin_call(self) -> None:
+        """Wait for any fork, and delay the next. The caller must lower `call_depth` again."""
+        if self.table is not _table:
+            raise WaggleError(
+                "usage",
+                "this object belongs to the process that this one was forked from",
+                "Nothing was done. Get a new one from the space in this process.",
+            )
+        self.table.mark_busy(id(self))
+        self.call_depth += 1
+
+    def mark_idle_if_done(self) -> None:
+        """Let a fork proceed, unless a call or a transaction is still running."""
+        if not self.call_depth and (self.is_closed or self.is_lock or not self.in_transaction):
+            self.table.busy.pop(id(self), None)
+
     @_gate
     def _open(self, database: str, *args: Any, **options: Any) -> None:  # noqa: ANN401
         super().__init__(database, *args, **options)
@@ -201,26 +202,38 @@ class ForkSafeConnection(sqlite3.Connection):
 
     cursor = _gate(_open_cursor)
 
-    @_gate
-    def execute(self, sql: str, parameters: Any = (), /) -> _StatementResult:  # noqa: ANN401
+    def execute(self, sql: str, parameters: Any = (), /) -> Any:  # noqa: ANN401
         return self._run_statement(sqlite3.Cursor.execute, sql, parameters)
 
-    @_gate
-    def executemany(self, sql: str, parameters: Any, /) -> _StatementResult:  # noqa: ANN401
+    def executemany(self, sql: str, parameters: Any, /) -> Any:  # noqa: ANN401
         return self._run_statement(sqlite3.Cursor.executemany, sql, parameters)
 
     def _run_statement(
         self, run: Callable[..., object], sql: str, parameters: object
     ) -> _StatementResult:
-        cursor = self._idle_cursor or self._open_cursor()
-        self._idle_cursor = None  # an SQL function or a finalizer may execute a statement too
-        cursor.row_factory = self.row_factory
-        run(cursor, sql, parameters)
-        first = sqlite3.Cursor.fetchmany(cursor, PREFETCHED_ROWS)
-        has_more = len(first) == PREFETCHED_ROWS
-        if not has_more:
-            self._idle_cursor = cursor
-        return _StatementResult(cursor, first, has_more=has_more)
+        self.begin_call()  # `_gate` would forward the arguments, which is slow
+        try:
+            cursor = self._idle_cursor or self._open_cursor()
+            self._idle_cursor = None  # an SQL function or a finalizer may execute a statement too
+            cursor.row_factory = self.row_factory
+            run(cursor, sql, parameters)
+            rows = sqlite3.Cursor.fetchmany(cursor, PREFETCHED_ROWS)
+            first = iter(rows)
+            if len(rows) == PREFETCHED_ROWS:
+                result = _StatementResult(first, cursor)
+                result.rest = cursor
+            else:
+                result = _StatementResult(first)
+                result.rest = None
+                self._idle_cursor = cursor
+            result.first = first
+            result.description = cursor.description
+            result.lastrowid = cursor.lastrowid
+            result.rowcount = cursor.rowcount
+            return result
+        finally:
+            self.call_depth -= 1
+            self.mark_idle_if_done()
 
     def executescript(self, script: str, /) -> sqlite3.Cursor:
         return self.cursor().executescript(script)  # type: ignore[no-any-return]
