@@ -263,8 +263,9 @@ def list_fences(
 ) -> list[Claim]:
     """Return the fences called `name` on `tasks`, or on any, that are still in force."""
     has_task, ids = build_filter_sql("task", tasks)
-    condition = f"{has_task} AND released=0 AND ends_ms>? AND by GLOB ?"
-    return _select_claims(db, condition, ids, now_ms, f"*/{name}")
+    # If a whole pattern were the parameter, SQLite would compile the statement for each call.
+    condition = f"{has_task} AND released=0 AND ends_ms>? AND by GLOB '*/' || ?"
+    return _select_claims(db, condition, ids, now_ms, name)
 
 
 def list_writer_claims(

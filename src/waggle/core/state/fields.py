@@ -57,6 +57,7 @@ def _row_to_write(row: Row) -> FieldWrite:
 
 
 Fields = Mapping[Field, Register[FieldWrite]]
+_decode_state = msgspec.json.Decoder(tuple[str, str | None]).decode
 _FIELDS = Registers("task_field", _row_to_write)
 SCHEMA = f"""{_FIELDS.schema}
 CREATE TABLE task_removed(task TEXT, id TEXT, by TEXT, PRIMARY KEY(task, id, by)) WITHOUT ROWID;
@@ -287,7 +288,5 @@ def read_write_ids(db: sqlite3.Connection, task: str) -> set[str]:
 
 def get_task_state_candidate(fields: Fields) -> str | None:
     """Return the candidate that was recorded with the task's displayed state, if any."""
-    _, candidate = msgspec.json.decode(
-        fields["state"].latest_head.value, type=tuple[str, str | None]
-    )
+    _, candidate = _decode_state(fields["state"].latest_head.value)
     return candidate

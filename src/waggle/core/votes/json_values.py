@@ -34,7 +34,7 @@ def is_json(text: str) -> bool:
 def decode_json(text: str) -> object:
     """Return the JSON value `text`, in which 1.0 is 1. Raise ValueError if it is not JSON."""
     try:
-        return json.loads(text, parse_float=_parse_number, parse_constant=_parse_number)
+        return _DECODER.decode(text)
     except RecursionError as error:
         raise ValueError("it is nested too deeply") from error
 
@@ -54,6 +54,9 @@ def _parse_number(text: str) -> float | Decimal:
     if number.is_integer() and abs(number) < _EXACT_FLOAT_MAX:
         return int(number)
     return number
+
+
+_DECODER = json.JSONDecoder(parse_float=_parse_number, parse_constant=_parse_number)
 
 
 def round_numbers(value: object) -> object:
