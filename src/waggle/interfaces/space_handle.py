@@ -10,10 +10,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from functools import lru_cache
 
 from waggle.core.log.journal.journal import JOURNAL_FILE
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.view import VIEW_DIR
+from waggle.core.log.view.view import get_view_path
 
 
 class SpaceHandle:
@@ -45,15 +46,22 @@ class SpaceHandle:
 
     def _compute_fingerprint(self) -> object:
         """Return a value that changes when the journal, view or settings file is replaced."""
-        store_dir = self._get_store_dir()
-        view_path = (
-            os.path.join(store_dir, VIEW_DIR, f"{self._space.name}.db") if self._space else ""
-        )
+        name = self._space.name if self._space else ""
+        journal, view, settings = _list_watched_paths(self._get_store_dir(), name)
         return (
-            _get_file_identity(os.path.join(store_dir, JOURNAL_FILE)),
-            _get_file_identity(view_path),
-            _get_file_identity(os.path.join(store_dir, "config.toml"), track_changes=True),
+            _get_file_identity(journal),
+            _get_file_identity(view),
+            _get_file_identity(settings, track_changes=True),
         )
+
+
+@lru_cache(maxsize=16)  # joining the paths takes as long as checking the files
+def _list_watched_paths(store_dir: str, space: str) -> tuple[str, str, str]:
+    return (
+        os.path.join(store_dir, JOURNAL_FILE),
+        get_view_path(store_dir, space),
+        os.path.join(store_dir, "config.toml"),
+    )
 
 
 def _get_file_identity(path: str, *, track_changes: bool = False) -> tuple[int, ...] | None:

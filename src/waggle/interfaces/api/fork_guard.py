@@ -47,9 +47,8 @@ class ForkGuard:
         """Mark a call as running, after any fork in progress. Nested calls do not wait."""
         thread_id = threading.get_ident()
         with self._condition:
-            self._condition.wait_for(
-                lambda: not self._pending_forks or self._active_calls[thread_id]
-            )
+            while self._pending_forks and not self._active_calls[thread_id]:
+                self._condition.wait()
             self._active_calls[thread_id] += 1
         try:
             yield
@@ -57,8 +56,9 @@ class ForkGuard:
             with self._condition:
                 self._active_calls[thread_id] -= 1
                 if not self._active_calls[thread_id]:
-                    del self._active_calls[thread_id]
-                self._condition.notify_all()
+                    self._active_calls.pop(thread_id)
+                if self._pending_forks:
+                    self._condition.notify_all()
 
     def _prepare_fork(self) -> None:
         thread_id, deadline = threading.get_ident(), time.monotonic() + WAIT_S
