@@ -175,30 +175,37 @@ class TaskFold:
         edits = [(entry, body) for entry, body in pairs if isinstance(body, TaskEdit)]
         removals = [(entry, body) for entry, body in pairs if isinstance(body, TaskRemove)]
         bounds = [(entry, body) for entry, body in pairs if isinstance(body, TaskBound)]
-        task_entries.fold_task_bound_entries(db, bounds)
+        if bounds:
+            task_entries.fold_task_bound_entries(db, bounds)
         dependency_gaps.fold_gaps(db, [*adds, *edits])
-        db.executemany(
-            "INSERT OR IGNORE INTO task_issue VALUES(?,?)",
-            [(entry.id, entry.replica) for entry, body in adds if body.IS_FROM_ISSUE],
-        )
-        db.executemany(
-            "INSERT OR IGNORE INTO task_kept VALUES(?,?,?,?,?)",
-            [
-                (body.task, body.text_hash or "", old, entry.replica, entry.at)
-                for entry, body in edits
-                for old in body.keeps
-            ],
-        )
-        touched = fields.fold_edits(tables, edits)
-        touched |= fields.fold_removals(db, removals)
+        touched: set[str] = set()
+        if edits:
+            _store_kept_hashes(db, edits)
+            touched |= fields.fold_edits(tables, edits)
+        if removals:
+            touched |= fields.fold_removals(db, removals)
         changes = TaskChanges()
-        touched |= insert_tasks(db, adds, changes)
+        if adds:
+            db.executemany(
+                "INSERT OR IGNORE INTO task_issue VALUES(?,?)",
+                [(entry.id, entry.replica) for entry, body in adds if body.IS_FROM_ISSUE],
+            )
+            touched |= insert_tasks(db, adds, changes)
         for task in touched:
             _refresh_task(db, task, changes)
         recount_blockers(db, changes)
 
 
 TASK_FOLD = TaskFold()
+
+
+def _store_kept_hashes(db: sqlite3.Connection, edits: Iterable[tuple[Entry, TaskEdit]]) -> None:
+    rows = [
+        (body.task, body.text_hash or "", old, entry.replica, entry.at)
+        for entry, body in edits
+        for old in body.keeps
+    ]
+    db.executemany("INSERT OR IGNORE INTO task_kept VALUES(?,?,?,?,?)", rows)
 
 
 def row_to_task(db: sqlite3.Connection, row: _Columns) -> Task:

@@ -84,9 +84,9 @@ class RankingFold:
         added = candidates.fold_candidates(tables, by_kind[Candidate])
         for candidate in added:
             votes.activate_pending_votes(db, candidate.number, candidate.author)
-        decided_tasks |= rulings.filter_tasks_with_decisions(
-            db, {candidate.task for candidate in added}
-        )
+        if added:
+            tasks = {candidate.task for candidate in added}
+            decided_tasks |= rulings.filter_tasks_with_decisions(db, tasks)
         for task in decided_tasks:
             ruling = None
             if in_force := rulings.list_for_task(db, task):
@@ -97,7 +97,8 @@ class RankingFold:
             verdicts.store_verdict(tables, entry, record.candidate, record.verdict)
         comparisons.fold_comparisons(tables, by_kind[Comparison])
         tiebreak.fold_values_and_answers(tables, by_kind[Value] + by_kind[Answer])
-        votes.fold_votes(tables, by_kind[Vote])
+        if by_kind[Vote]:
+            votes.fold_votes(tables, by_kind[Vote])
         briefings.fold_reports(tables, by_kind[Candidate])
         briefings.fold_reviews(tables, by_kind[Vote])
         question_records.fold_requests(db, by_kind[BallotRequest])

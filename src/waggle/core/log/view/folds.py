@@ -174,9 +174,9 @@ def hash_fold_schema(fold: Fold) -> str:
     return blake2b(fold.schema.encode(), digest_size=4).hexdigest()
 
 
-def may_handle_kind(fold: Fold, kind: str) -> bool:
-    """Return whether `fold` might handle `kind`, without importing it."""
-    return not isinstance(fold, LazyFold) or kind in fold.kind_names
+def may_handle_any_kind(fold: Fold, kinds: Iterable[str]) -> bool:
+    """Return whether `fold` might handle one of `kinds`, without importing it."""
+    return not isinstance(fold, LazyFold) or not fold.kind_names.isdisjoint(kinds)
 
 
 class Decoders:
@@ -189,7 +189,7 @@ class Decoders:
     def get(self, kind: str) -> Callable[[bytes], Body] | None:
         """Return the decoder for `kind`, or None if the kind is unknown."""
         if kind not in self._decoders:
-            needed = [fold for fold in self._unloaded_folds if may_handle_kind(fold, kind)]
+            needed = [fold for fold in self._unloaded_folds if may_handle_any_kind(fold, [kind])]
             for fold in needed:
                 self._unloaded_folds.remove(fold)
                 self._decoders.update(build_decoders(fold.kinds))
