@@ -36,7 +36,7 @@ class ValueType(msgspec.Struct, frozen=True):
             # A field that is not serialized would merge different answers.
             is_lossless = self.decode(canonical) == decoded
             # A default such as the current time would split equal ones.
-            is_stable = self._read(conclusion, self.decode)[1] == decoded
+            is_stable = self.decode(json_values.encode_json(written)) == decoded
             if is_lossless and is_stable:
                 return json_values.decode_json(canonical)
         except (ValueError, TypeError, msgspec.MsgspecError):  # it cannot read what it writes

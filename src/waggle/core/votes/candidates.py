@@ -424,7 +424,7 @@ def list_for_task(view: ViewSnapshot, task: str) -> list[NumberedCandidate]:
         {build_name_join_sql("f", "c.family")}
         WHERE c.task = ?1 ORDER BY c.id""",
         (task,),
-    )
+    ).fetchall()
     numbered = []
     for number, author, family, flags, denied_hosts, start, end, malformed, effect, *fields in rows:
         candidate_id, writer, at, *_ = fields

@@ -37,7 +37,9 @@ LOOPBACK = "127.0.0.1"
 
 def wake_daemon(store_dir: str) -> None:
     """Wake the store's sync daemon if there is one. This never blocks or raises."""
-    _wake_listener(os.path.join(store_dir, WAKEUP_FILE))
+    path = os.path.join(store_dir, WAKEUP_FILE)
+    if os.access(path, os.F_OK):  # every append asks, and a failed `open` costs far more
+        _wake_listener(path)
 
 
 def wake_watchers(store_dir: str, skipped: str = "") -> None:
