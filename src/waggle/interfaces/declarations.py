@@ -7,8 +7,8 @@ FOLDS = (
     ("choices", 1, "1a30fbe6", "result.chosen", "core.votes.choices:CHOICE_FOLD"),
     (
         "choice",
-        23,
-        "43f183be",
+        24,
+        "5be7f59e",
         (
             "ballot.announce ballot.request candidate.bring candidate.compare candidate.publish "
             "candidate.verdict check.record question.answer question.value ruling.make "

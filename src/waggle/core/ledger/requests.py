@@ -39,7 +39,7 @@ from waggle.core.log.format.statements import find_rejection_reason, sign_statem
 from waggle.core.log.journal.config import CONFIG_BYTES_MAX
 from waggle.core.log.journal.identity import resolve_agent_fields
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.log.view.trust import get_effective_operators
+from waggle.core.log.view.delegation import get_effective_operators
 from waggle.core.state.effect_tasks import TASK_PREFIX, is_task_key, list_current_reports
 from waggle.core.state.effects import (
     MESSAGE_CHARS_MAX,

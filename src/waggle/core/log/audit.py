@@ -42,7 +42,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.log.storage import fork_proofs
 from waggle.core.log.storage.archive import ArchiveReader
 from waggle.core.log.storage.segments import SegmentReader
-from waggle.core.log.view import pools, trust
+from waggle.core.log.view import delegation, pools
 from waggle.core.log.view.trust import TrustDecision
 
 # --- report --------------------------------------------------------------------------------------
@@ -204,7 +204,7 @@ class _Verifier:
         self.logs = SegmentReader(space.objects)
         self.archives = ArchiveReader(space.objects)
         self.decoders = space.updater.decoders
-        self.operators = trust.get_effective_operators(
+        self.operators = delegation.get_effective_operators(
             space.view.db, frozenset(space.config.operators)
         )
         self.wall_ms = space.runtime.now_ms()

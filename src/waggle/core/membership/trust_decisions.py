@@ -13,6 +13,7 @@ from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.format.statements import sign_statement
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view import trust
+from waggle.core.log.view.delegation import read_delegations
 from waggle.core.log.view.trust import Admit, AdoptOperator, Distrust, Trust, TrustDecision
 from waggle.core.state.replicas import Replica, list_replicas
 
@@ -104,7 +105,7 @@ def _limit_trust_to_received(space: LocalSpace, decision: TrustDecision) -> list
 
 def are_operators_known(space: LocalSpace, replicas: Iterable[str]) -> bool:
     """Return whether something signed by the operator of each of `replicas` has arrived."""
-    signers = trust.get_delegated_operators(space.refresh_view(), frozenset(space.config.operators))
+    signers = read_delegations(space.refresh_view(), frozenset(space.config.operators)).active
     return all(signers.get(replica) for replica in replicas)
 
 

@@ -20,10 +20,9 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.votes.answer_rule import QuestionAction, RuleProposal, Terms, propose_next_step
 from waggle.core.votes.answer_tally import Tally
 from waggle.core.votes.ballot import Ballot, BallotCandidate
+from waggle.core.votes.candidate_entries import ANSWER_FILE as ANSWER_FILE  # noqa: PLC0414 - it moved
+from waggle.core.votes.candidate_entries import is_answer_content
 from waggle.core.votes.wordings import adopt_conclusions
-
-ANSWER_FILE = "waggle-answer.md"
-"""The only file of a candidate whose answer is too long for its entry."""
 
 
 class AnswerEvidence(Struct, frozen=True, kw_only=True):
@@ -105,8 +104,7 @@ class AnswerDecision(Struct, frozen=True):
 
 def is_answer(candidate: BallotCandidate) -> bool:
     """Return whether `candidate` is a text, in its entry or attached to it."""
-    is_inline = candidate.content.startswith('"') and candidate.content != '""'
-    return candidate.commit is None and (is_inline or candidate.content == f'["{ANSWER_FILE}"]')
+    return is_answer_content(candidate.commit, candidate.content)
 
 
 def drop_rejected_answers(

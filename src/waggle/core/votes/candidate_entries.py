@@ -18,6 +18,8 @@ MESSAGE_CHARS_MAX = 4096
 REPORT_CHARS_MAX = 4000
 FOLLOW_UPS_MAX = 5
 FOLLOW_UP_CHARS_MAX = 300
+ANSWER_FILE = "waggle-answer.md"
+"""The only file of a candidate whose answer is too long for its entry."""
 FollowUps = Annotated[tuple[ShortText, ...], Meta(max_length=FOLLOW_UPS_MAX)]
 Text = Annotated[str, Meta(max_length=16 * 1024)]
 ContentDigest = Annotated[str, Meta(pattern="^[0-9a-f]{32,64}\\Z")]
@@ -110,6 +112,12 @@ class AttachedCommits(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 Brought = AttachedCommits  # the released name
+
+
+def is_answer_content(commit: str | None, content: str) -> bool:
+    """Return whether a candidate is a text. `content` is its text or its files, as JSON."""
+    is_inline = content.startswith('"') and content != '""'
+    return commit is None and (is_inline or content == f'["{ANSWER_FILE}"]')
 
 
 def split_candidates(candidates: Sequence[str]) -> list[tuple[str, ...]]:

@@ -50,7 +50,7 @@ class RankingFold:
     """The fold for ranking entries. See view/folds.py for the contract of a fold."""
 
     name = "choice"
-    version = 23
+    version = 24
     kinds: tuple[type[Body], ...] = (
         Candidate,
         AttachedCommits,
@@ -88,6 +88,7 @@ class RankingFold:
             tasks = {candidate.task for candidate in added}
             decided_tasks |= rulings.filter_tasks_with_decisions(db, tasks)
         for task in decided_tasks:
+            rulings.apply_passed_on_rulings(db, task)
             ruling = None
             if in_force := rulings.list_for_task(db, task):
                 ruling = in_force[0].candidate, in_force[0].made

@@ -7,13 +7,14 @@ from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
 from msgspec import Struct
+from msgspec.structs import astuple
 
 from waggle.base.utils.grouping import group_pairs
 from waggle.base.utils.sqlite import query_int
 from waggle.core.log.format.entry import Entry, Id
-from waggle.core.log.format.statements import SignedStatement
+from waggle.core.log.format.statements import SignedStatement, is_validly_signed
 from waggle.core.log.view.view import Tables, build_filter_sql, build_upsert_sql, encode_json_array
-from waggle.core.votes.candidate_entries import Text
+from waggle.core.votes.candidate_entries import Text, is_answer_content
 
 
 class Ruling(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
@@ -63,19 +64,27 @@ CREATE TABLE verdict(task TEXT, candidate TEXT, operator TEXT, made INTEGER NOT 
   PRIMARY KEY(task, candidate, operator)) WITHOUT ROWID;
 CREATE TABLE past_decision(id TEXT PRIMARY KEY, task TEXT NOT NULL, candidate TEXT,
   rejects INTEGER NOT NULL, made INTEGER NOT NULL, at INTEGER NOT NULL) WITHOUT ROWID;
+CREATE TABLE ignored_ruling(task TEXT, id TEXT, candidate TEXT, rejects INTEGER NOT NULL,
+  made INTEGER NOT NULL, at INTEGER NOT NULL, operator TEXT NOT NULL, reason TEXT NOT NULL,
+  replica TEXT NOT NULL, is_passed_on INTEGER NOT NULL, PRIMARY KEY(task, id)) WITHOUT ROWID;
 """
 """Each operator's latest decision on a task (`ruling`) and on a candidate (`verdict`), and every
 decision ever made, so that track records can be computed as they were at an earlier time.
+`ignored_ruling` has the validly signed decisions that do not count on this device.
 """
+_DECISION_COLUMNS = "task, id, candidate, rejects, made, at, operator, reason, replica"
 DIGESTS: Mapping[str, str] = {
     "ruling": "SELECT * FROM ruling ORDER BY task, operator",
     "verdict": "SELECT * FROM verdict ORDER BY task, candidate, operator",
     "past_decision": "SELECT * FROM past_decision ORDER BY id",
+    "ignored_ruling": f"SELECT {_DECISION_COLUMNS} FROM ignored_ruling ORDER BY task, id",
 }
 SANDBOX_VIEWS_SQL = """
 CREATE TEMP VIEW ruling AS SELECT * FROM main.ruling
   WHERE candidate IN (SELECT value FROM json_each(results()));
 CREATE TEMP VIEW verdict AS SELECT * FROM main.verdict
+  WHERE candidate IN (SELECT value FROM json_each(results()));
+CREATE TEMP VIEW ignored_ruling AS SELECT * FROM main.ignored_ruling
   WHERE candidate IN (SELECT value FROM json_each(results()));
 """
 """An agent in a race sees only the rulings on its own candidates; see broker/permissions.py."""
@@ -99,28 +108,81 @@ class RulingInForce(Struct, frozen=True):
     made: int
 
 
+class SignedRuling(Struct, frozen=True):
+    """A ruling or a rejection with a valid signature, whether or not it counts."""
+
+    task: str
+    id: str
+    candidate: str | None
+    rejects: int
+    made: int
+    at: int
+    operator: str
+    reason: str
+    replica: str
+    """The device in whose log it is."""
+
+
 def fold_rulings(tables: Tables, entries: Iterable[tuple[Entry, Ruling | Rejection]]) -> set[str]:
-    """Store the decisions that an operator of this store signed, and return their tasks."""
+    """Store the validly signed decisions, in force or as ignored, and return their tasks."""
     tasks = set()
     for entry, body in entries:
-        payload = body.get_bytes_to_sign(tables.space)
-        if not tables.is_signed_by_operator(body, payload, entry.replica):
+        ruling = SignedRuling(
+            task=body.task,
+            id=entry.id,
+            candidate=body.candidate,
+            rejects=int(isinstance(body, Rejection)),
+            made=body.made,
+            at=entry.at,
+            operator=body.operator,
+            reason=body.reason,
+            replica=entry.replica,
+        )
+        if tables.is_signed_by_operator(body, body.get_bytes_to_sign(tables.space), entry.replica):
+            _put_in_force(tables.db, ruling)
+        elif is_validly_signed(body, tables.space):
+            is_passed_on = tables.delegations.is_passed_on(body.operator, entry.replica, entry.seq)
+            query = "INSERT OR IGNORE INTO ignored_ruling VALUES(?,?,?,?,?,?,?,?,?,?)"
+            tables.db.execute(query, (*astuple(ruling), is_passed_on))
+        else:
             continue
         tasks.add(body.task)
-        rejects = int(isinstance(body, Rejection))
-        tables.db.execute(
-            "INSERT OR IGNORE INTO past_decision VALUES(?,?,?,?,?,?)",
-            (entry.id, body.task, body.candidate, rejects, body.made, entry.at),
-        )
-        if isinstance(body, Ruling):
-            row = (body.task, body.operator, body.made, entry.id, body.candidate, body.reason)
-            tables.db.execute(_UPSERT_RULING, row)
-        if body.candidate is not None:
-            key = (body.task, body.candidate, body.operator)
-            tables.db.execute(
-                _UPSERT_CANDIDATE_DECISION, (*key, body.made, rejects, entry.id, body.reason)
-            )
     return tasks
+
+
+def apply_passed_on_rulings(db: sqlite3.Connection, task: str) -> None:
+    """Put in force what passed-on operators have decided about the answers to `task`.
+
+    The candidate tells an answer from a change, because anyone can edit what a task asks for.
+    It may arrive after the decision, so call this whenever `task` gets either.
+    """
+    query = f"SELECT {_DECISION_COLUMNS} FROM ignored_ruling WHERE task = ? AND is_passed_on"
+    waiting = [SignedRuling(*row) for row in db.execute(query, (task,))]
+    if not waiting:
+        return
+    rows = db.execute("SELECT id, commit_id, content FROM candidate WHERE task = ?", (task,))
+    answers = {candidate for candidate, *fields in rows if is_answer_content(*fields)}
+    for ruling in waiting:
+        rejects_all_answers = ruling.candidate is None and bool(answers)
+        if ruling.candidate in answers or rejects_all_answers:
+            _put_in_force(db, ruling)
+            db.execute("DELETE FROM ignored_ruling WHERE task = ? AND id = ?", (task, ruling.id))
+
+
+def _put_in_force(db: sqlite3.Connection, ruling: SignedRuling) -> None:
+    db.execute(
+        "INSERT OR IGNORE INTO past_decision VALUES(?,?,?,?,?,?)",
+        (ruling.id, ruling.task, ruling.candidate, ruling.rejects, ruling.made, ruling.at),
+    )
+    if not ruling.rejects:
+        values = (ruling.made, ruling.id, ruling.candidate, ruling.reason)
+        db.execute(_UPSERT_RULING, (ruling.task, ruling.operator, *values))
+    if ruling.candidate is not None:
+        key = (ruling.task, ruling.candidate, ruling.operator)
+        db.execute(
+            _UPSERT_CANDIDATE_DECISION,
+            (*key, ruling.made, ruling.rejects, ruling.id, ruling.reason),
+        )
 
 
 def list_for_task(db: sqlite3.Connection, task: str) -> list[RulingInForce]:
@@ -211,11 +273,11 @@ def list_tasks_rejected_since(db: sqlite3.Connection, since_ms: int) -> set[str]
 
 
 def filter_tasks_with_decisions(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
-    """Return those of `tasks` that have a ruling or a decision on one of their candidates."""
-    query = "SELECT task FROM json_each(?) JOIN verdict ON task = value"
-    with_rulings = filter_tasks_with_rulings(db, tasks)
-    rows = db.execute(query, (encode_json_array(tasks),))
-    return with_rulings | {task for (task,) in rows}
+    """Return those of `tasks` that have a decision which counts, or will for an answer."""
+    query = """SELECT value FROM json_each(?) WHERE EXISTS(SELECT 1 FROM ruling WHERE task = value)
+        OR EXISTS(SELECT 1 FROM verdict WHERE task = value)
+        OR EXISTS(SELECT 1 FROM ignored_ruling WHERE task = value AND is_passed_on)"""
+    return {task for (task,) in db.execute(query, (encode_json_array(tasks),))}
 
 
 def filter_tasks_with_rulings(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:

@@ -66,3 +66,9 @@ def find_rejection_reason(
     if sshsig.format_public_key(signer) != statement.operator:
         return "it was signed with a different key"
     return None
+
+
+def is_validly_signed(statement: SignedStatement, space: str) -> bool:
+    """Return whether the key that `statement` names has signed it, whoever's key that is."""
+    payload = statement.get_bytes_to_sign(space)
+    return find_rejection_reason(statement, payload, {statement.operator}) is None

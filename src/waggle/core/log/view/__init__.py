@@ -11,6 +11,7 @@ updater          bring the tables up to date
 accepted_entries the entries themselves, reread from storage
 copies           which entry stands for one that was appended again
 trust            which logs are accepted and how far, according to the operator's decisions
+delegation       which keys are operators besides the configured ones, and for what
 trusted_ranges   whose entries are evidence, and up to where
 pools            invited workers: their certificates, revocations and restrictions
 """

@@ -18,6 +18,7 @@ from waggle.core.log.format.entry import Body, Entry, build_decoders
 from waggle.core.log.format.invitations import POOL_KINDS
 from waggle.core.log.format.statements import SignedStatement, find_rejection_reason
 from waggle.core.log.view import trust
+from waggle.core.log.view.delegation import Delegations, read_delegations
 
 NAMES_SCHEMA = """
 CREATE TABLE name(n INTEGER PRIMARY KEY, text TEXT NOT NULL UNIQUE);
@@ -32,9 +33,9 @@ class Tables:
         self.db = db
         self.space = space
         self.operators = operators
-        """All operators, including delegated ones that are not in the store's settings."""
+        """The operators who can make every decision, including the directly delegated ones."""
+        self.delegations = Delegations()
         self._configured_operators = operators
-        self._cut_off_operators: dict[str, str] = {}
         self._intern_cache: dict[str, int] = {}
 
     def intern_name(self, text: str) -> int:
@@ -56,17 +57,17 @@ class Tables:
         With `replica`, in whose log it is, the operator of that device also counts after a cut.
         """
         operators = self.operators
-        if replica in self._cut_off_operators:
-            operators |= {self._cut_off_operators[replica]}
+        if replica in self.delegations.cut_off:
+            operators |= {self.delegations.cut_off[replica]}
         return find_rejection_reason(statement, payload, operators) is None
 
     def refresh_operators(self) -> bool:
-        """Recompute the set of operators and return whether it changed."""
-        before = (self.operators, self._cut_off_operators)
-        delegations = trust.read_delegations(self.db, self._configured_operators)
+        """Recompute the operators and return whether they changed."""
+        before = (self.operators, self.delegations.cut_off, self.delegations.passed_on)
+        delegations = read_delegations(self.db, self._configured_operators)
         self.operators = self._configured_operators.union(filter(None, delegations.active.values()))
-        self._cut_off_operators = delegations.cut_off
-        return before != (self.operators, self._cut_off_operators)
+        self.delegations = delegations
+        return before != (self.operators, delegations.cut_off, delegations.passed_on)
 
     def clear_intern_cache(self) -> None:
         """Forget the interned names, which a rollback or another process may have changed."""
