@@ -27,6 +27,7 @@ def read_table(space: LocalSpace) -> DecidedTable | None:
     from waggle.agents.records.query_costs import sum_usage_by_agent
     from waggle.agents.tables.row_records import RowRecords
     from waggle.agents.tables.table_report import TableStanding
+    from waggle.core.state.ignored_decisions import describe_ignored_decisions
 
     listing = load_listing(space.store_dir)
     if listing is None:
@@ -34,7 +35,8 @@ def read_table(space: LocalSpace) -> DecidedTable | None:
     records = RowRecords(space.store_dir, (row.step for row in listing.rows))
     records.refresh(space)
     records.save()
-    return TableStanding(listing, records.by_step).build_report(sum_usage_by_agent(space.view.db))
+    table = TableStanding(listing, records.by_step).build_report(sum_usage_by_agent(space.view.db))
+    return msgspec.structs.replace(table, ignored_decisions=describe_ignored_decisions(space))
 
 
 def summarize_table(table: DecidedTable) -> TableSummary:

@@ -112,6 +112,8 @@ class TableSummary(Model, frozen=True, kw_only=True):
     """The remote that has received the table in this run."""
     not_shared: str = ""
     """Why that remote has not received the results, with the next step."""
+    ignored_decisions: tuple[str, ...] = ()
+    """A sentence for each operator whose decisions do not count on this device."""
 
 
 class DecidedTable(TableSummary, frozen=True, kw_only=True):

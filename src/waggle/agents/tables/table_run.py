@@ -25,6 +25,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_dollars, sanitize_line
 from waggle.core.events import RowProgress
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.winners.step_result import OpenQuestionError
 
 DEFAULT_JOBS = 64
@@ -100,7 +101,10 @@ class TableRun:
             save_listing(self._store_dir, self._add_problems())
         self._records.save()
         usages = sum_usage_by_agent(self._hooks.space.view.db)
-        return replace(standing.build_report(usages), stopped=self._stopped)
+        ignored = describe_ignored_decisions(self._hooks.space)
+        return replace(
+            standing.build_report(usages), stopped=self._stopped, ignored_decisions=ignored
+        )
 
     def _add_problems(self) -> TableListing:
         rows = list(self._listing.rows)

@@ -32,6 +32,7 @@ replicas.py          the replicas whose logs are known
 device_names.py      what each device calls itself
 retirement.py        which devices have finished
 pauses.py            whether queue work is paused
+ignored_decisions.py the decisions that do not count here, and how to make them count
 start_gate.py        whether agents and effects may start
 file_saves.py        saves of shared files
 file_modes.py        which shared files have a stamp

@@ -18,8 +18,9 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import decode_json
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Body, Count, Entry, ExitStatus, Id, Name, Oid, ShortText
-from waggle.core.log.format.statements import SignedStatement
+from waggle.core.log.format.statements import Gist, SignedStatement
 from waggle.core.log.view.view import Tables, build_filter_sql, build_upsert_sql
 from waggle.core.state.task_entries import DEPENDS_MAX
 
@@ -72,6 +73,11 @@ class EffectApproval(SignedStatement, frozen=True, kw_only=True, omit_defaults=T
         """Return the bytes that the operator signs."""
         decision = "refused" if self.refused else "allowed"
         return "\0".join((space, self.request, decision, str(self.made))).encode()
+
+    def describe(self) -> Gist:
+        """Return what this decides."""
+        verb = "refused" if self.refused else "approved"
+        return Gist(self.request, "effect", verb, f"{verb} request {shorten_id(self.request)}")
 
 
 class EffectOutcome(Model, frozen=True, kw_only=True, omit_defaults=True):

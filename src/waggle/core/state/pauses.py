@@ -10,7 +10,7 @@ from msgspec import Meta, Struct
 
 from waggle.base.utils.sqlite import query_int
 from waggle.core.log.format.entry import Body, Entry
-from waggle.core.log.format.statements import SignedStatement
+from waggle.core.log.format.statements import Gist, SignedStatement
 from waggle.core.log.view.view import Tables, build_upsert_sql
 
 
@@ -29,6 +29,12 @@ class WorkPause(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
         action = "resume" if self.over else "pause"
         fields = (space, action, str(self.made), self.reason)
         return "\n".join(("waggle work", *fields)).encode()
+
+    def describe(self) -> Gist:
+        """Return what this decides."""
+        if self.over:
+            return Gist("", "pause", "", "resumed the work")
+        return Gist("", "pause", "paused", "paused the work")
 
 
 SCHEMA = """

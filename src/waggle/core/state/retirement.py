@@ -10,9 +10,10 @@ import sqlite3
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Agent, Body, Count, Entry
 from waggle.core.log.format.invitations import ReplicaId
-from waggle.core.log.format.statements import SignedStatement
+from waggle.core.log.format.statements import Gist, SignedStatement
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.log.view import pools
 from waggle.core.log.view.accepted_vector import ACCEPTED_SEQ_JOIN_SQL
@@ -38,6 +39,11 @@ class DeviceRetire(SignedStatement, frozen=True, kw_only=True, omit_defaults=Tru
         """Return the bytes that the operator signs."""
         fields = (space, self.replica, str(self.last), str(self.made))
         return "\n".join(("waggle retire", *fields)).encode()
+
+    def describe(self) -> Gist:
+        """Return what this decides."""
+        summary = f"retired device {shorten_id(self.replica)}"
+        return Gist(self.replica, "retirement", "retired", summary)
 
 
 _UPSERT_RETIREMENT = """INSERT INTO retirement VALUES(?,?,?) ON CONFLICT(replica) DO UPDATE

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from enum import IntEnum
 from typing import Annotated, ClassVar
 
 from msgspec import Meta
@@ -112,6 +113,28 @@ class AttachedCommits(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 Brought = AttachedCommits  # the released name
+
+
+class WorkerStatus(IntEnum):
+    """What the queue's worker that made a candidate says about it. The view stores the numbers."""
+
+    NONE = 0
+    """No worker made it."""
+    FAILED = 1
+    PASSED = 2
+    AWAITS_CHOICE = 3
+    """It passed, but its race has yet to choose a winner."""
+
+
+def get_worker_status(body: Candidate) -> WorkerStatus:
+    """Return what the worker that made the candidate `body` says about it."""
+    if body.on is None:
+        return WorkerStatus.NONE
+    if not body.passed:
+        return WorkerStatus.FAILED
+    if body.rivals:
+        return WorkerStatus.AWAITS_CHOICE
+    return WorkerStatus.PASSED
 
 
 def is_answer_content(commit: str | None, content: str) -> bool:

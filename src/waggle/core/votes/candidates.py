@@ -23,22 +23,18 @@ from waggle.core.log.view.view import (
     decode_json_strings,
     encode_json_array,
 )
-from waggle.core.votes.candidate_entries import AttachedCommits, Brought, Candidate
+from waggle.core.votes.candidate_entries import (
+    AttachedCommits,
+    Brought,
+    Candidate,
+    WorkerStatus,
+    get_worker_status,
+    is_answer_content,
+)
 from waggle.core.votes.families import get_agent_family
 from waggle.core.votes.verdicts import store_verdict
 
-__all__ = ["AttachedCommits", "Brought", "Candidate"]  # older pickles name this module
-
-
-class WorkerStatus(IntEnum):
-    """What the queue's worker that made a candidate says about it. The view stores the numbers."""
-
-    NONE = 0
-    """No worker made it."""
-    FAILED = 1
-    PASSED = 2
-    AWAITS_CHOICE = 3
-    """It passed, but its race has yet to choose a winner."""
+__all__ = ["AttachedCommits", "Brought", "Candidate", "WorkerStatus"]  # older pickles name them
 
 
 class RulingEffect(IntEnum):
@@ -84,16 +80,6 @@ CREATE TEMP VIEW candidate AS SELECT * FROM main.candidate
   WHERE author = {build_name_id_sql("viewer()")};
 """
 """An agent in a race sees only its own candidates; see broker/permissions.py."""
-
-
-def _get_worker_status(body: Candidate) -> WorkerStatus:
-    if body.on is None:
-        return WorkerStatus.NONE
-    if not body.passed:
-        return WorkerStatus.FAILED
-    if body.rivals:
-        return WorkerStatus.AWAITS_CHOICE
-    return WorkerStatus.PASSED
 
 
 _SUCCESSORS = """SELECT 1 FROM candidate s WHERE s.supersedes = c.id
@@ -145,7 +131,7 @@ def fold_candidates(
                 # sqlite3 binds an integer faster than a bool.
                 1 if body.raced else 0,
                 1 if body.blind else 0,
-                _get_worker_status(body),
+                get_worker_status(body),
                 body.person,
                 body.review,
                 encode_json_array(body.held_for),
@@ -274,6 +260,12 @@ def read_text_hashes(db: sqlite3.Connection, task: str) -> dict[str, str]:
 def read_stated_digests(db: sqlite3.Connection, task: str) -> dict[str, str]:
     """Return the digest that each of a task's candidates states, whether trusted or not."""
     return dict(db.execute("SELECT id, result FROM candidate WHERE task=?", (task,)))
+
+
+def list_answer_ids(db: sqlite3.Connection, task: str) -> set[str]:
+    """Return those of a task's candidates that are texts."""
+    rows = db.execute("SELECT id, commit_id, content FROM candidate WHERE task=?", (task,))
+    return {candidate for candidate, commit, content in rows if is_answer_content(commit, content)}
 
 
 def exist_for_task(db: sqlite3.Connection, task: str) -> bool:

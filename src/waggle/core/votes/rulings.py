@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import ClassVar
 
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from waggle.base.utils.grouping import group_pairs
+from waggle.base.utils.grouping import group_by, group_pairs
 from waggle.base.utils.sqlite import query_int
 from waggle.core.log.format.entry import Entry, Id
 from waggle.core.log.format.statements import SignedStatement, is_validly_signed
 from waggle.core.log.view.view import Tables, build_filter_sql, build_upsert_sql, encode_json_array
-from waggle.core.votes.candidate_entries import Text, is_answer_content
+from waggle.core.votes.candidate_entries import Text
+from waggle.core.votes.candidates import list_answer_ids
 
 
 class Ruling(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
@@ -33,6 +34,9 @@ class Ruling(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
         """Return the bytes that the operator signs."""
         fields = (space, self.task, self.candidate or "none", str(self.made), self.reason)
         return "\n".join(("waggle ruling", *fields)).encode()
+
+    def describe(self) -> None:
+        """Return nothing, because `list_ignored_rulings` finds it."""
 
 
 class Rejection(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
@@ -54,6 +58,9 @@ class Rejection(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
         """Return the bytes that the operator signs."""
         fields = (space, self.task, self.candidate, str(self.made), self.reason)
         return "\n".join(("waggle rejection", *fields)).encode()
+
+    def describe(self) -> None:
+        """Return nothing, because `list_ignored_rulings` finds it."""
 
 
 SCHEMA = """
@@ -160,8 +167,7 @@ def apply_passed_on_rulings(db: sqlite3.Connection, task: str) -> None:
     waiting = [SignedRuling(*row) for row in db.execute(query, (task,))]
     if not waiting:
         return
-    rows = db.execute("SELECT id, commit_id, content FROM candidate WHERE task = ?", (task,))
-    answers = {candidate for candidate, *fields in rows if is_answer_content(*fields)}
+    answers = list_answer_ids(db, task)
     for ruling in waiting:
         rejects_all_answers = ruling.candidate is None and bool(answers)
         if ruling.candidate in answers or rejects_all_answers:
@@ -231,6 +237,52 @@ def get_rejection_times(
         for candidate, rejection in get_rejections(db, task).items():
             times[candidate] = rejection.made
     return times
+
+
+def has_ignored_rulings(db: sqlite3.Connection) -> bool:
+    return db.execute("SELECT 1 FROM ignored_ruling LIMIT 1").fetchone() is not None
+
+
+def list_tasks_with_ignored_rulings(db: sqlite3.Connection) -> set[str]:
+    return {task for (task,) in db.execute("SELECT DISTINCT task FROM ignored_ruling")}
+
+
+def list_ignored_rulings(db: sqlite3.Connection, twins: Collection[str]) -> list[SignedRuling]:
+    """Return the ignored decisions on `twins` that would be news if their operator counted."""
+    condition, ids = build_filter_sql("task", twins)
+    query = f"SELECT {_DECISION_COLUMNS} FROM ignored_ruling WHERE {condition} ORDER BY made, id"
+    ignored = [SignedRuling(*row) for row in db.execute(query, (ids,))]
+    if not ignored:
+        return []
+    query = f"""SELECT candidate, 0, made FROM ruling WHERE {condition}
+        UNION SELECT candidate, rejects, made FROM verdict WHERE {condition}"""
+    counted = [PastDecision(*row) for row in db.execute(query, (ids, ids))]
+    in_force = _list_standing(counted)
+    known = {(item.candidate, item.rejects) for item in in_force}
+    news = []
+    for own in group_by(ignored, lambda item: item.operator).values():
+        by_decision = {PastDecision(item.candidate, item.rejects, item.made): item for item in own}
+        for decision in _list_standing([*counted, *by_decision]):
+            # A later rejection of all candidates also covers those that have arrived since.
+            is_known = decision.candidate and (decision.candidate, decision.rejects) in known
+            if decision in by_decision and not is_known:
+                news.append(by_decision[decision])
+    return news
+
+
+def _list_standing(decisions: Iterable[PastDecision]) -> list[PastDecision]:
+    """Return the rejections and the one ruling that no later one of `decisions` has replaced."""
+    ruling = None
+    rejections: dict[str | None, PastDecision] = {}
+    for decision in sorted(decisions, key=lambda item: (item.made, item.rejects)):
+        if not decision.rejects:
+            ruling = decision
+            rejections.pop(decision.candidate, None)
+            continue
+        rejections[decision.candidate] = decision
+        if ruling and ruling.candidate == decision.candidate:
+            ruling = None
+    return [*rejections.values(), *filter(None, [ruling])]
 
 
 def get_latest_decision_time(db: sqlite3.Connection, task: str) -> int:

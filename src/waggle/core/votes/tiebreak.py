@@ -18,8 +18,9 @@ from msgspec import Struct
 
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.sqlite import query_int
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Body, Entry, Id, ShortText
-from waggle.core.log.format.statements import SignedStatement
+from waggle.core.log.format.statements import Gist, SignedStatement
 from waggle.core.log.view.view import (
     Tables,
     build_name_id_sql,
@@ -64,6 +65,11 @@ class Answer(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
         """Return the bytes that the operator signs."""
         fields = (space, self.task, str(self.made), self.call, self.value)
         return msgspec.json.encode(["waggle answer", *fields])  # a value may contain newlines
+
+    def describe(self) -> Gist:
+        """Return what this decides."""
+        summary = f"answered a tie-break of task {shorten_id(self.task)}"
+        return Gist(self.task, self.call, f"returns {self.value}", summary)
 
 
 # --- choosing the question -----------------------------------------------------------------------

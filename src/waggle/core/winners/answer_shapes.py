@@ -80,6 +80,8 @@ class TaskAnswers(Model, frozen=True, kw_only=True):
     """How many attempts have been used, including those that gave a malformed answer."""
     next_step: str = ""
     """How to supply the check or the samples that the count still needs, if it needs any."""
+    ignored_decisions: tuple[str, ...] = ()
+    """A sentence for each operator whose decisions on the task do not count on this device."""
 
     @property
     def ranked(self) -> tuple[AnswerShape, ...]:

@@ -14,6 +14,7 @@ from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.tasks import Task
 from waggle.core.votes import votes
 from waggle.core.votes.answer_choice import AnswerDecision, is_answer
@@ -76,6 +77,7 @@ def build_task_answers(
         untrusted=list_untrusted_devices(ranked),
         samples=len(decision.tally.authors),
         next_step=_describe_next_step(space, task, decision, render_command),
+        ignored_decisions=describe_ignored_decisions(space, [task.id]),
     )
 
 

@@ -19,6 +19,7 @@ from waggle.base.git.locate import (
     find_subdirectory,
 )
 from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX
+from waggle.base.utils.ids import DEFAULT_SPACE as DEFAULT_SPACE  # noqa: PLC0414 - for commands
 from waggle.base.utils.ids import normalize_id_prefix
 from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import decode_json
@@ -54,8 +55,6 @@ RaceAccess = Literal["freely", "its task", "own tasks", "results"]
 `freely`: anything. `its task`: work only on the race's task. `own tasks`: write only to tasks that
 it added. `results`: anything, once its own candidate is final.
 """
-DEFAULT_SPACE = "main"
-"""The space used when none is specified."""
 TEXT_FILE_BYTES_MAX = 1024 * 1024
 """The maximum size of the file that an `@FILE` argument names."""
 AGENT_NAME_CHARS_MAX = 40

@@ -18,6 +18,7 @@ from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_size
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.question_terms import read_terms
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes import candidates, checks
@@ -148,6 +149,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
             "rows": rows,
             "cards": cards,
             "untrusted": list_untrusted_devices(ranked),
+            "ignored_decisions": describe_ignored_decisions(context.space, [task.id]),
             "matrix": test_matrix,
             "tooltip_rows": tooltip_rows,
             "paths": {

@@ -161,6 +161,16 @@ def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         action = f"if it is yours, run `{trust}`"
         item = build_item("untrusted", device, _name_device(device), cause, action)
         yield replace(item, ignored_candidates=count)
+    for ignored in facts.ignored_operators:
+        title = _name_device(ignored.device)
+        yield build_item(
+            "ignored decision",
+            ignored.device,
+            title,
+            ignored.cause,
+            ignored.action,
+            ignored.latest_ms,
+        )
     for device in facts.older_devices:
         cause = describe_older_devices([device])
         item = build_item("upgrade", device, _name_device(device), cause, UPGRADE_STEP)

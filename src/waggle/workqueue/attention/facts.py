@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from waggle.core.files.doubts import FileDoubts
+from waggle.core.state.ignored_decisions import IgnoredOperator
 
 if TYPE_CHECKING:
     from waggle.agents.races.running import RunningAgent
@@ -131,6 +132,8 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     invalid_logs: Collection[str] = ()
     untrusted: dict[str, int] = {}
     """The number of passing candidates that are ignored, by the device that made them."""
+    ignored_operators: Sequence[IgnoredOperator] = ()
+    """The passed-on operators who have decided more than answers."""
     quarantined: Sequence[QuarantinedEntry] = ()
     quarantined_count: int = 0
     """It includes those that cannot be read."""

@@ -22,7 +22,7 @@ AttentionKind = Literal[
     "tie", "failed", "stopped", "review", "answer", "on hold", "answer conflict", "dependency",
     "effect", "in doubt", "landing", "objection", "winner", "file conflict", "task conflict",
     "fact conflict", "unresponsive", "fork", "invalid log", "untrusted", "secret", "unpushed",
-    "upgrade",
+    "upgrade", "ignored decision",
 ]  # fmt: skip
 
 
@@ -64,6 +64,7 @@ KINDS: dict[str, KindTraits] = {
     "fork": KindTraits("Forked log", is_problem=True),
     "invalid log": KindTraits("Invalid log", is_problem=True),
     "untrusted": KindTraits("Untrusted device"),
+    "ignored decision": KindTraits("Ignored decision"),
     "secret": KindTraits("Possible secret"),
     "unpushed": KindTraits("Not sent"),
     "upgrade": KindTraits("Older version"),

@@ -16,7 +16,12 @@ from msgspec import Meta, Struct
 from waggle.base.utils.ids import REPLICA_CHARS
 from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.format.entry import Body, Count, Millis
-from waggle.core.log.format.statements import SignatureText, SignedStatement, find_rejection_reason
+from waggle.core.log.format.statements import (
+    Gist,
+    SignatureText,
+    SignedStatement,
+    find_rejection_reason,
+)
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -49,6 +54,10 @@ class Invite(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
         fields = (self.KIND, space, self.pool, self.replica, self.expires, self.made)
         return "\n".join(("waggle pool", *map(str, fields), self.public_key)).encode()
 
+    def describe(self) -> Gist:
+        """Return what this decides."""
+        return Gist(self.pool, "pool", self.public_key, f"invited workers to pool {self.pool}")
+
 
 class Revoke(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     """Ends a pool's earlier invitations, and cuts off each worker's log where the operator saw it.
@@ -70,6 +79,10 @@ class Revoke(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
         kept = " ".join(f"{replica}:{seq}" for replica, seq in self.kept)
         fields = (self.KIND, space, self.pool, kept, str(self.made), self.reason)
         return "\n".join(("waggle pool", *fields)).encode()
+
+    def describe(self) -> Gist:
+        """Return what this decides."""
+        return Gist(self.pool, "pool", "revoked", f"revoked pool {self.pool}")
 
 
 class Enroll(Body, frozen=True, kw_only=True, omit_defaults=True):

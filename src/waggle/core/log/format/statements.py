@@ -10,7 +10,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING, Annotated, ClassVar, TypeVar
 
 import msgspec
-from msgspec import Meta
+from msgspec import Meta, Struct
 
 from waggle.base.utils.model import make_alias_property
 from waggle.core.log.format.entry import Body, Count
@@ -19,6 +19,18 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 SignatureText = Annotated[str, Meta(max_length=1024)]
+
+
+class Gist(Struct, frozen=True):
+    """What a statement decides. A later one with the same subject and topic replaces it."""
+
+    subject: str
+    """The id of a task, request or device, or the name of a pool."""
+    topic: str
+    value: str
+    """Equal for statements that agree, and empty for what holds without any statement."""
+    summary: str
+    """What the operator did, for a person."""
 
 
 class SignedStatement(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -34,6 +46,10 @@ class SignedStatement(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     def get_bytes_to_sign(self, space: str) -> bytes:
         """Return the bytes that the operator signs for this decision in `space`."""
+        raise NotImplementedError
+
+    def describe(self) -> Gist | None:
+        """Return what this decides, or None if that is shown otherwise where it is ignored."""
         raise NotImplementedError
 
     said = make_alias_property("get_bytes_to_sign")

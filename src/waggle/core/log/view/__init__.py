@@ -12,6 +12,7 @@ accepted_entries the entries themselves, reread from storage
 copies           which entry stands for one that was appended again
 trust            which logs are accepted and how far, according to the operator's decisions
 delegation       which keys are operators besides the configured ones, and for what
+statement_log    every operator's latest statements, to find those that are ignored
 trusted_ranges   whose entries are evidence, and up to where
 pools            invited workers: their certificates, revocations and restrictions
 """

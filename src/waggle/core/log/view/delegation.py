@@ -17,8 +17,8 @@ from waggle.core.log.view.trust import (
     UNLIMITED_SEQ,
     AdoptOperator,
     Distrust,
-    Trust,
     get_device_operator_key,
+    list_decisions_on_delegates,
 )
 
 
@@ -74,7 +74,7 @@ def read_delegations(db: sqlite3.Connection, configured_operators: frozenset[str
 
     For each device, only the nearest operators who have decided anything about it count.
     """
-    statements = _read_statements(db)
+    statements = [_SignedDecision(*row) for row in list_decisions_on_delegates(db)]
     direct: dict[str, DelegatedKey] = {}
     passed_on: dict[str, DelegatedKey] = {}
     decided: set[str] = set()
@@ -108,18 +108,6 @@ def read_delegations(db: sqlite3.Connection, configured_operators: frozenset[str
             if grant.key and grant.key not in configured_operators
         },
     )
-
-
-def _read_statements(db: sqlite3.Connection) -> list[_SignedDecision]:
-    """Return the decisions about the devices that anyone has delegated to, oldest first."""
-    # In a tie, the distrust decision sorts last and wins.
-    rows = db.execute(
-        "SELECT replica, kind, detail, operator FROM signed_decree WHERE kind IN (?1, ?2, ?3)"
-        " AND replica IN (SELECT replica FROM signed_decree WHERE kind = ?1)"
-        " ORDER BY made, kind DESC, detail",
-        (AdoptOperator.KIND, Distrust.KIND, Trust.KIND),
-    )
-    return [_SignedDecision(*row) for row in rows]
 
 
 def _resolve_grant(

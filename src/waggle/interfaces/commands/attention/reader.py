@@ -25,6 +25,7 @@ from waggle.core.state.effect_tasks import TASK_PREFIX
 from waggle.core.state.effects import RecordedRequest, iter_unexpired_requests, list_logged_attempts
 from waggle.core.state.facts import FACTS
 from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.core.state.ignored_decisions import list_passed_on_operators
 from waggle.core.state.replicas import list_replicas
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
@@ -121,6 +122,7 @@ def _read_device_facts(context: Context) -> AttentionFacts:
         forks={item.replica: item.last for item in list_replicas(space) if item.forked == "open"},
         invalid_logs={name.split(",")[2] for name in refused},
         untrusted=count_untrusted_candidates(space),
+        ignored_operators=list_passed_on_operators(space),
         quarantined=_list_quarantined(space) if quarantined_count else (),
         quarantined_count=quarantined_count,
         unpushed=select_private_refs(refs, "unpushed", space.name) if remotes else (),

@@ -21,7 +21,6 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.log.format.device_labels import format_device
-from waggle.core.log.space import LocalSpace
 from waggle.core.log.view import pools, trust
 from waggle.core.log.view.trust import (
     Admit,
@@ -38,12 +37,13 @@ from waggle.core.membership.trust_decisions import (
     resolve_replica_id,
     sign_trust_decisions,
 )
+from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.replicas import Replica, list_replicas
 from waggle.core.state.retirement import get_retired_replicas
 from waggle.core.sync.last_sync import LastSync
 from waggle.core.winners import reopened
 from waggle.core.winners.reopened import ReopenedTask
-from waggle.interfaces.commands.context import DEFAULT_SPACE, Context, Durable
+from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
 from waggle.interfaces.commands.output.agent_text import format_agent
 from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
@@ -123,6 +123,8 @@ class MemberList(Model, frozen=True, kw_only=True):
     """The number of retired devices that are not listed."""
     last_sync: LastSync | None = None
     """When this device last synced; None if there is nothing to sync with."""
+    ignored_decisions: tuple[str, ...] = ()
+    """A sentence for each operator whose decisions do not count on this device."""
 
 
 def _build_member_model(replica: Replica) -> MemberShape:
@@ -233,6 +235,7 @@ def _format_members(result: MemberList) -> Iterator[str]:
     yield from map(_format_pool, result.pools)
     if result.hidden:
         yield f"{format_count(result.hidden, 'retired device')} not shown: `waggle members --all`"
+    yield from (f"! {sentence}" for sentence in result.ignored_decisions)
     yield from format_last_sync(result.last_sync)
 
 
@@ -263,6 +266,7 @@ def members(
         agents=agents,
         pools=tuple(_list_pools(context, replicas)),
         last_sync=find_last_sync(context),
+        ignored_decisions=describe_ignored_decisions(context.space),
     )
 
 
@@ -369,7 +373,7 @@ def _record_trust_decision(
         notes=notes,
         reopened=reopened.list_reopened_tasks(space, outcomes),
         lapsed_rejections=reopened.list_lapsed_rejections(space, rejections),
-        trust_command=_format_return_command(space) if is_pending else None,
+        trust_command=format_trust_command(space.replica, space.name) if is_pending else None,
         durable=Durable(frame=True),
     )
 
@@ -408,14 +412,6 @@ def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str]:
         place = "on each of them" if result.others else "on that device"
         yield f"to be trusted in return, run this {place}, unless you already have:"
         yield f"  {result.trust_command}"
-
-
-def _format_return_command(space: LocalSpace) -> str:
-    """Return the command that trusts this device elsewhere. Trust holds only within a space."""
-    command = format_trust_command(space.replica)
-    if space.name == DEFAULT_SPACE:
-        return command
-    return f"{command} --space {space.name}"
 
 
 def _format_tasks(tasks: Sequence[ReopenedTask]) -> Iterator[str]:

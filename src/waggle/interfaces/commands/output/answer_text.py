@@ -64,6 +64,7 @@ def format_answers(result: TaskAnswers, limits: AnswerLimits = SUMMARY) -> Itera
     elif result.overruled:
         other = shorten_id(result.overruled[0])
         yield f"another device chose {other} before it synced, and the earlier choice stands"
+    yield from format_ignored_decisions(result.ignored_decisions)
     yield from format_untrusted_devices(result.untrusted)
 
 
@@ -176,6 +177,12 @@ def format_next_step(result: TaskAnswers) -> Iterator[str]:
         yield f"to choose a dissenting answer instead: {approve}"
     else:
         yield f"next: {approve} chooses the leading answer"
+
+
+def format_ignored_decisions(sentences: Sequence[str]) -> Iterator[str]:
+    """Yield the results of `describe_ignored_decisions` as warnings."""
+    for sentence in sentences:
+        yield f"! {sentence}"
 
 
 def format_untrusted_devices(devices: Sequence[str]) -> Iterator[str]:

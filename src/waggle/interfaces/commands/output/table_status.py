@@ -47,6 +47,7 @@ def format_tables(tables: Sequence[TableSummary]) -> Iterator[str]:
         if table.counts["open"]:
             line += ": `waggle web`"
         yield line
+        yield from (f"  ! {sentence}" for sentence in table.ignored_decisions)
     if len(tables) > TABLES_SHOWN_MAX:
         yield f"… {len(tables) - TABLES_SHOWN_MAX} more tables: `waggle status --json`"
 

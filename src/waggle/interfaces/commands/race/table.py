@@ -128,6 +128,8 @@ class TableJob:
                 await run.ask_rows()
             finally:
                 table = self._write_output(run.build_report())
+            for sentence in table.ignored_decisions:
+                self._warn(sentence)
             if self._remotes:
                 return await self._send_rows(table)
             return table

@@ -11,6 +11,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import quote_untrusted, shorten_id, shorten_prose
 from waggle.core.log.format.device_labels import label_writer
+from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.task_lists import add_twins
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates, votes
@@ -101,6 +102,7 @@ def build_ranking_model(
         answers=answers,
         texts={} if answers else read_texts(context.space, ranked[: len(places)]),
         untrusted=list(list_untrusted_devices(ranked)),
+        ignored_decisions=() if answers else describe_ignored_decisions(context.space, [task.id]),
     )
 
 

@@ -49,6 +49,7 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output.answer_text import (
     SUMMARY,
     format_answers,
+    format_ignored_decisions,
     format_next_step,
     format_text,
     format_untrusted_devices,
@@ -219,6 +220,8 @@ class Choice(Model, frozen=True, kw_only=True):
     """For `choose`, when this device last synced; None if there is nothing to sync with."""
     stage: TaskStage | None = None
     """For `choose`, the state that every view shows. A previewed rule does not change it."""
+    ignored_decisions: tuple[str, ...] = ()
+    """As in `answers`, for a task that asks for a change."""
 
 
 def build_display_names(candidates: Iterable[CandidateShape]) -> dict[str, str]:
@@ -353,6 +356,7 @@ def _format_ranked_changes(choice: Choice) -> Iterator[str]:
         yield from (f"       {label_sentence(line)}" for line in _format_place_reason(place))
     for line in choice.disagreed:
         yield f"voted against the winner: {line}"
+    yield from format_ignored_decisions(choice.ignored_decisions)
     yield from format_untrusted_devices(choice.untrusted)
     yield from format_choices(choice.finding, queued=choice.queued)
     yield from choice.notes

@@ -20,6 +20,7 @@ from waggle.base.utils.text import (
 from waggle.core.events import RunStatus, format_run_status
 from waggle.core.log.format.device_labels import label_agent, label_sentence
 from waggle.core.log.format.entry import format_writer
+from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.task_stage import TaskStage, append_stage
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
@@ -40,6 +41,7 @@ from waggle.interfaces.commands.output.answer_text import (
     WHOLE,
     AnswerLimits,
     format_answers,
+    format_ignored_decisions,
     format_text,
 )
 from waggle.interfaces.commands.output.briefing_lines import format_briefing
@@ -144,6 +146,8 @@ class Shown(Model, frozen=True, kw_only=True):
     """For any other task, the text of each candidate that is one."""
     stage: TaskStage | None = None
     """The state that every view shows. A blind review omits it, because votes affect it."""
+    ignored_decisions: tuple[str, ...] = ()
+    """As in `answers`, for a task that asks for a change."""
 
 
 def _choose_limits(result: Shown) -> AnswerLimits:
@@ -210,6 +214,7 @@ def _format_task_details(result: Shown) -> Iterator[str]:
     else:
         for candidate in result.candidates:
             yield from _format_candidate(result, candidate)
+    yield from format_ignored_decisions(result.ignored_decisions)
     for run in result.runs:
         text = format_run_note(run)
         repeats_verdict = text.partition("\n")[0] in reasons
@@ -279,6 +284,9 @@ def _build_task_details(
     task_answers = None
     if task.body.wants_answer:
         task_answers = build_task_answers(context.space, task, only=candidate_id, blind=blind)
+    ignored: tuple[str, ...] = ()
+    if not (blind or task_answers):
+        ignored = describe_ignored_decisions(context.space, [task.id])
     shown = Shown(
         task=task.id,
         title=task.body.title,
@@ -295,6 +303,7 @@ def _build_task_details(
         answers=task_answers,
         texts={} if task_answers else read_texts(context.space, selected),
         stage=None if blind else read_stage(context.space, task.id),
+        ignored_decisions=ignored,
     )
     # Runs, checkpoints and the rest would reveal the agents' names.
     if blind or not is_package_present("workqueue"):

@@ -14,6 +14,7 @@ from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state import claims, cycles, task_lists, tasks
 from waggle.core.state.duplicate_titles import Similar, find_similar_tasks
 from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.task_entries import State
 from waggle.core.state.task_lists import TaskDependency
 from waggle.core.state.tasks import Task
@@ -24,7 +25,11 @@ from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners.answer_shapes import TaskAnswers
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import TASK, Arg, LimitOpt, TaskArg, Tool, operation, opt
-from waggle.interfaces.commands.output.answer_text import format_answers, format_next_step
+from waggle.interfaces.commands.output.answer_text import (
+    format_answers,
+    format_ignored_decisions,
+    format_next_step,
+)
 from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
 from waggle.interfaces.commands.output.offered_answers import format_question_or_answers
 from waggle.interfaces.commands.output.verdict_text import (
@@ -214,6 +219,8 @@ class TaskDetail(Model, frozen=True, kw_only=True):
     """When this device last synced; None if there is nothing to sync with."""
     offered_answers: tuple[OfferedAnswer, ...] = ()
     """What its agents answered instead of changing files, if that is what it waits with."""
+    ignored_decisions: tuple[str, ...] = ()
+    """As in `answers`, for a task that asks for a change."""
 
 
 def _format_progress(result: TaskDetail) -> Iterator[str]:
@@ -267,6 +274,7 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
     if result.result and not is_shown_below:
         yield f"completed by candidate {shorten_id(result.result)}"
     yield from _format_progress(result)
+    yield from format_ignored_decisions(result.ignored_decisions)
     yield from _format_further_claims(result.claims)
     for dependency in result.needs:
         yield f"depends on {shorten_id(dependency.id)} ({dependency.state})"
@@ -315,7 +323,11 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         from waggle.agents.races.offered_answers import list_offered_answers  # not in the core
 
         offered = list_offered_answers(context.space, resolved_task.id, queue_task.why)
+    ignored: tuple[str, ...] = ()
+    if not (answers or context.in_race):
+        ignored = describe_ignored_decisions(context.space, [resolved_task.id])
     return TaskDetail(
+        ignored_decisions=ignored,
         offered_answers=offered,
         task=output.build_task_rows(context, [resolved_task])[0],
         prompt=resolved_task.prompt,

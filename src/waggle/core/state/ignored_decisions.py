@@ -1,0 +1,105 @@
+"""The decisions that do not count on this device, because it does not trust their operators."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+
+from msgspec import Struct
+
+from waggle.base.utils.grouping import group_by
+from waggle.base.utils.text import format_count, shorten_id
+from waggle.core.log.format.device_labels import format_device
+from waggle.core.log.space import LocalSpace
+from waggle.core.log.view import trust
+from waggle.core.log.view.delegation import read_delegations
+from waggle.core.log.view.statement_log import IgnoredDecision, list_ignored_statements
+from waggle.core.state.task_lists import add_twins
+from waggle.core.votes import rulings
+from waggle.core.votes.rulings import SignedRuling
+
+DECISIONS_SHOWN_MAX = 3
+OPERATORS_SHOWN_MAX = 5
+
+
+class IgnoredOperator(Struct, frozen=True):
+    """An operator with ignored decisions."""
+
+    device: str
+    cause: str
+    """Names the newest of those decisions."""
+    action: str
+    """How to make them count."""
+    latest_ms: int
+
+
+def describe_ignored_decisions(
+    space: LocalSpace, subjects: Collection[str] | None = None
+) -> tuple[str, ...]:
+    """Return a sentence for each operator whose decisions are ignored, with the remedy.
+
+    `subjects` limits this to some tasks or requests. The view of `space` must be up to date.
+    """
+    operators = _group_by_operator(space, _list_ignored_decisions(space, subjects))
+    sentences = [f"{item.cause}; {item.action}" for item in operators[:OPERATORS_SHOWN_MAX]]
+    if omitted := len(operators) - len(sentences):
+        sentences.append(f"the decisions of {format_count(omitted, 'more operator')} are ignored")
+    return tuple(sentences)
+
+
+def list_passed_on_operators(space: LocalSpace) -> list[IgnoredOperator]:
+    """Return the passed-on operators with ignored decisions. They are probably the user."""
+    delegations = read_delegations(space.refresh_view(), frozenset(space.config.operators))
+    keys = {grant.key for grant in delegations.passed_on.values() if grant.is_active}
+    if not keys:
+        return []
+    decisions = _list_ignored_decisions(space, None)
+    return _group_by_operator(space, [item for item in decisions if item.operator in keys])
+
+
+def _list_ignored_decisions(
+    space: LocalSpace, subjects: Collection[str] | None
+) -> list[IgnoredDecision]:
+    decisions = list_ignored_statements(space.view.db, space.replica, subjects)
+    if not rulings.has_ignored_rulings(space.view.db):  # `decide` gets here for every step
+        return decisions
+    db = space.refresh_view()  # this hides from an agent in a race what it may not see
+    unread = rulings.list_tasks_with_ignored_rulings(db) if subjects is None else set(subjects)
+    while unread:
+        # All tasks of a step have one decision.
+        tasks = add_twins(db, [unread.pop()])
+        unread -= tasks
+        for ruling in rulings.list_ignored_rulings(db, tasks):
+            summary = _summarize_ruling(ruling)
+            decisions.append(IgnoredDecision(ruling.made, ruling.replica, ruling.operator, summary))
+    return decisions
+
+
+def _summarize_ruling(ruling: SignedRuling) -> str:
+    if ruling.candidate is None:
+        return f"rejected every candidate of task {shorten_id(ruling.task)}"
+    verb = "rejected" if ruling.rejects else "approved"
+    return f"{verb} {shorten_id(ruling.candidate)} for task {shorten_id(ruling.task)}"
+
+
+def _group_by_operator(
+    space: LocalSpace, decisions: Iterable[IgnoredDecision]
+) -> list[IgnoredOperator]:
+    newest_first = sorted(decisions, key=lambda item: (item.made, item.summary), reverse=True)
+    groups = group_by(newest_first, lambda item: item.operator).values()
+    return [_describe_operator(space, group) for group in groups]
+
+
+def _describe_operator(space: LocalSpace, decisions: Sequence[IgnoredDecision]) -> IgnoredOperator:
+    latest = decisions[0]
+    summaries = ", ".join(item.summary for item in decisions[:DECISIONS_SHOWN_MAX])
+    if omitted := len(decisions[DECISIONS_SHOWN_MAX:]):
+        summaries += f" and made {format_count(omitted, 'other decision')}"
+    cause = (
+        f"an operator on device {format_device(latest.replica)} {summaries}, which is ignored "
+        "because this device has not trusted that operator"
+    )
+    # The command trusts the first key that has signed in that log, and no other.
+    remedy = f"run `{trust.format_trust_command(latest.replica, space.name)}`"
+    if trust.get_device_operator_key(space.view.db, latest.replica) != latest.operator:
+        remedy = f'add "{latest.operator}" to `operators` in .git/waggle/config.toml'
+    return IgnoredOperator(latest.replica, cause, f"if that is you, {remedy}", latest.made)
