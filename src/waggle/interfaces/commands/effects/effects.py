@@ -35,6 +35,7 @@ from waggle.core.state.effects import (
     find_first_done_outcome,
     find_rejection_reason,
 )
+from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import find_task
 from waggle.core.sync.last_sync import LastSync
@@ -89,6 +90,8 @@ class Effects(Model, frozen=True, kw_only=True):
     """Why this device starts none of the requested effects, such as a pause."""
     last_sync: LastSync | None = None
     """When this device last synced; None without tasks, requests or anything to sync with."""
+    ignored_decisions: tuple[str, ...] = ()
+    """A sentence for each operator whose decisions on the requests do not count on this device."""
 
 
 _STATE_ORDER = ("in doubt", "running", "open", "done")
@@ -112,6 +115,7 @@ def _format_effects(result: Effects) -> Iterator[str]:
                 f"  approve it with `waggle effects approve {shorten_id(request.id)}` before "
                 f"{request.until}"
             )
+    yield from (f"! {sentence}" for sentence in result.ignored_decisions)
     if result.blocked:
         yield f"no request starts here: {sanitize_line(result.blocked, len(result.blocked))}"
     for row in result.effects:
@@ -202,6 +206,7 @@ def effects(
         blocked=block.reason if block else "",
         # Only these come from the log. The effects were just read from the ledger.
         last_sync=find_last_sync(context) if tasks or pending else None,
+        ignored_decisions=describe_ignored_decisions(space, [row.id for row in pending]),
     )
 
 
