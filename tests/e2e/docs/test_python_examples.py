@@ -36,12 +36,15 @@ def test_docs_link_to_the_platform_example_and_it_stays_short() -> None:
 
 def test_examples_pass_a_strict_type_checker(tmp_path: Path) -> None:
     """With the project's settings, mypy reuses what `make lint` has cached about waggle."""
-    short = [*read_python_blocks("README.md"), *read_python_blocks("docs/how-to/python.md")]
+    program, *short = read_python_blocks("docs/how-to/python.md")
+    short += read_python_blocks("README.md")
+    whole = tmp_path / "invoices.py"
+    whole.write_text(program)
     functions = [FUNCTION_HEADER.format(n) + indent(text, "    ") for n, text in enumerate(short)]
     examples = tmp_path / "documented_examples.py"
     examples.write_text("".join([PREAMBLE, *functions]))
     process = subprocess.run(
-        [sys.executable, "-m", "mypy", "--strict", examples, PLATFORM.relative_to(ROOT)],
+        [sys.executable, "-m", "mypy", "--strict", whole, examples, PLATFORM.relative_to(ROOT)],
         cwd=ROOT, capture_output=True, text=True, check=False,
     )  # fmt: skip
     assert process.returncode == 0, process.stdout
