@@ -6,6 +6,7 @@ import json
 import re
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 from textwrap import indent
 
@@ -66,3 +67,25 @@ def test_the_platform_serves_its_customers(workspace: Workspace) -> None:
     assert {(event["author"], *event["changed"]) for event in accepted} == {
         ("careful", "prices.py")
     }
+
+
+def test_the_guides_program_pays_only_what_was_approved(workspace: Workspace) -> None:
+    workspace.write({"invoices.py": read_python_blocks("docs/how-to/python.md")[0]})
+    workspace.json("init")
+    start = partial(
+        subprocess.Popen,
+        [sys.executable, "invoices.py"],
+        cwd=workspace.repo_root,
+        env=workspace.env,
+        stdout=subprocess.PIPE,
+        text=True,
+    )
+    answers = {"Pay 20 for A-17?": "true", "Pay 90000 for A-18?": "false"}
+    with start() as program:
+        while answers and program.poll() is None:
+            for item in workspace.json("status")["attention"]:
+                workspace.json("approve", item["task"], "--text", answers.pop(item["title"]))
+        assert program.communicate()[0] == "paid 20 for A-17\n"
+    with start() as repeat:
+        assert repeat.communicate()[0] == ""
+    assert (program.returncode, repeat.returncode) == (0, 0)

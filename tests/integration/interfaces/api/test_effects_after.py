@@ -1,0 +1,214 @@
+"""An effect starts only while the answers that it acts on stand, and a late correction is told."""
+
+import asyncio
+import errno
+from unittest.mock import patch
+
+import pytest
+from tests.conftest import git
+from tests.support.api.invoices import Clerk, Record
+
+import waggle
+from waggle.core.log.space import LocalSpace
+
+OBSTACLES = {
+    "correction": lambda space, step: space.approve(step.task, text='"no"'),
+    "rejection": lambda space, step: space.reject(step.candidate, reason="wrong"),
+    "drop": lambda space, step: space.task.edit(step.task, state="dropped"),
+    "removal": lambda space, step: space.task.remove(step.task),
+}
+
+
+@pytest.fixture
+def clerk(space):
+    return Clerk(space)
+
+
+@pytest.fixture
+def clerks(workspace):
+    """Return the clerks of two connected devices, which have a ledger on their remote."""
+    git(workspace.directory, "clone", "-q", "--bare", "project", "hub.git")
+    for name in "ab":
+        git(workspace.directory, "clone", "-q", "hub.git", name)
+    with (
+        waggle.open(workspace.directory / "a", init=True) as first,
+        waggle.open(workspace.directory / "b", init=True) as second,
+    ):
+        first.members.trust(second.init().replica, operator=True)
+        second.members.trust(first.init().replica, operator=True)
+        first.ledger.init()
+        yield Clerk(first), Clerk(second)
+
+
+def list_notices(space):
+    return [item.summary for item in space.status().attention if item.kind == "answer conflict"]
+
+
+@pytest.mark.parametrize("position", [0, 2])
+@pytest.mark.parametrize("obstacle", OBSTACLES)
+def test_a_refusal_names_the_answer_and_leaves_the_key_unused(clerk, obstacle, position):
+    steps = [clerk.decide("Is it due?", "yes")]
+    for prompt in ("Is it right?", "Pay it?"):
+        steps.append(clerk.decide(prompt, "yes", steps[-1]))
+    OBSTACLES[obstacle](clerk.space, steps[position])
+    with pytest.raises(waggle.NotRunError, match=steps[position].task[:8]):
+        clerk.space.after(steps[-1]).once("pay-A", clerk.pay, 100)
+    assert clerk.space.after(clerk.decide("Other?", 10)).once("pay-A", clerk.pay, 10) == 10
+    assert clerk.paid == [10]
+
+
+def test_a_pause_stops_only_a_new_effect_on_an_answer(clerk):
+    effects = clerk.space.after(clerk.decide("Total?", 100))
+    effects.once("done", clerk.pay, 1)
+    clerk.space.pause()
+    with pytest.raises(waggle.NotRunError, match="paused"):
+        effects.once("new", clerk.pay, 2)
+    assert effects.once("done", clerk.pay, 1) == 1
+    clerk.space.resume()
+    effects.once("new", clerk.pay, 2)
+    assert clerk.paid == [1, 2]
+
+
+def test_a_corrected_field_outside_vote_on_is_not_paid(clerk):
+    record = clerk.decide("Read it", Record(100, "eve"), vote_on="total")
+    clerk.space.approve(record.task, text='{"total": 100, "payee": "ann"}')
+    with pytest.raises(waggle.NotRunError):
+        clerk.space.after(record).once("pay-A", clerk.pay, record.value)
+
+
+@pytest.mark.parametrize("steps", [(), ("5e21c9d4",), ([],)])
+def test_after_takes_only_decided_steps(space, steps):
+    with pytest.raises(waggle.UsageError):
+        space.after(*steps)
+
+
+def test_a_saga_is_refused_only_before_its_first_step(clerk):
+    total = clerk.decide("Total?", 100)
+
+    def fail():
+        raise waggle.NothingHappenedError("declined")
+
+    def run(name):
+        with clerk.space.after(total).saga(name) as saga:
+            saga.step("reserve", lambda: clerk.pay(1), undo=lambda amount: clerk.pay(-amount))
+            clerk.space.approve(total.task, text="10")
+            saga.step("book", lambda: clerk.pay(2), undo=lambda amount: clerk.pay(-amount))
+            saga.step("ship", fail)
+
+    with pytest.raises(waggle.NothingHappenedError):
+        run("first")
+    with pytest.raises(waggle.NotRunError):
+        run("second")
+    assert clerk.paid == [1, 2, -2, -1]
+
+
+def test_a_refused_saga_runs_after_the_new_answer(clerk):
+    def run(total):
+        with clerk.space.after(total).saga("order") as saga:
+            saga.step("pay", lambda: clerk.pay(total.value))
+
+    overruled = clerk.decide("Total?", 100)
+    clerk.space.approve(overruled.task, text="10")
+    with pytest.raises(waggle.NotRunError):
+        run(overruled)
+    run(clerk.decide("Total?", 100))
+    assert clerk.paid == [10]
+
+
+def test_a_late_correction_is_reported_until_it_is_confirmed(clerk):
+    total, _, approval = clerk.check_invoice("A")
+    clerk.space.after(approval).once("pay-A", clerk.pay, 100)
+    assert not clerk.space.approve(total.candidate).approved[0].answer.conflict
+    corrected = clerk.space.approve(total.task, text="10").approved[0].answer
+    assert "the effect pay-A has already started" in corrected.conflict
+    assert list_notices(clerk.space) == [corrected.conflict]
+    assert clerk.space.after(approval).once("pay-A", clerk.pay, 100) == 100
+    clerk.space.approve(corrected.chosen)
+    assert (list_notices(clerk.space), clerk.paid) == ([], [100])
+
+
+def test_a_full_disk_after_the_payment_is_not_reported_as_nothing(clerk):
+    full_disk = patch.object(LocalSpace, "append", side_effect=OSError(errno.ENOSPC, "disk full"))
+
+    def pay():
+        full_disk.start()
+        return clerk.pay(100)
+
+    try:
+        with pytest.raises(waggle.UndecidedError, match="pay-A was run") as error:
+            clerk.space.once("pay-A", pay)
+    finally:
+        full_disk.stop()
+    assert error.value.to_dict()["happened"] == "maybe"
+
+
+def test_the_gate_fetches_a_correction_and_stops_without_the_remote(clerks, workspace):
+    server, laptop = clerks
+    total = server.decide("Total?", 100)
+    server.space.sync()
+    laptop.space.sync()
+    laptop.space.approve(total.task, text="10")
+    laptop.space.sync()
+    hub = workspace.directory / "hub.git"
+    away = hub.rename(hub.with_name("away"))
+    with pytest.raises(waggle.NotRunError):
+        server.space.after(total).once("pay-A", server.pay, 100)
+    away.rename(hub)
+    with pytest.raises(waggle.NotRunError, match="has changed"):
+        server.space.after(total).once("pay-A", server.pay, 100)
+    assert server.paid == []
+
+
+def test_a_key_that_another_device_has_done_gives_its_result(clerks):
+    server, laptop = clerks
+    overruled = server.decide("Total?", 100)
+    server.space.sync()
+    laptop.space.sync()
+    laptop.space.approve(overruled.task, text="10")
+    laptop.space.after(laptop.decide("Total?", 100)).once("pay-A", lambda: laptop.pay(10))
+    laptop.space.sync()
+    assert server.space.after(overruled).once("pay-A", lambda: server.pay(100)) == 10
+    server.space.sync()
+    assert (server.paid, list_notices(server.space)) == ([], [])
+
+
+def test_a_live_space_starts_with_corrections_and_sends_its_last_step(clerks, workspace):
+    server, laptop = clerks
+    total = server.decide("Total?", 100)
+    server.space.sync()
+    laptop.space.sync()
+    laptop.space.approve(total.task, text="10")
+    laptop.space.sync()
+
+    async def run():
+        async with waggle.open(workspace.directory / "a") as space:
+            first = await space.decide("Total?", lead=1, type=int, shared=True)
+            return first, await space.decide("Last?", agents=[lambda _prompt: "yes"])
+
+    first, last = asyncio.run(run())
+    laptop.space.sync()
+    assert first.value == 10
+    assert laptop.space.task.show(last.task).task.stage == "answered"
+
+
+@pytest.mark.usefixtures("clerks")
+def test_a_live_space_warns_if_it_cannot_fetch_or_send(workspace):
+    async def run():
+        async with waggle.open(workspace.directory / "a") as space:
+            return await space.decide("Last?", agents=[lambda _prompt: "yes"])
+
+    (workspace.directory / "hub.git").rename(workspace.directory / "away")
+    with pytest.warns(UserWarning, match="outdated answers|wait for the next sync") as seen:
+        assert asyncio.run(run()).value == "yes"
+    assert len(seen) == 2
+
+
+def test_the_command_runs_only_after_the_chosen_answer(workspace):
+    with waggle.open(workspace.repo_root, init=True) as space:
+        total = Clerk(space).decide("Total?", 100)
+        corrected = space.approve(total.task, text="10").approved[0].answer.chosen
+
+    def run(answer):
+        return workspace.waggle("once", "pay-A", "--after", answer[:8], "--", "true").status
+
+    assert [run(total.candidate), run(total.task), run(corrected)] == [125, 125, 0]
