@@ -7,8 +7,8 @@ FOLDS = (
     ("choices", 1, "1a30fbe6", "result.chosen", "core.votes.choices:CHOICE_FOLD"),
     (
         "choice",
-        24,
-        "5be7f59e",
+        25,
+        "2bddf9d5",
         (
             "ballot.announce ballot.request candidate.bring candidate.compare candidate.publish "
             "candidate.verdict check.record question.answer question.value ruling.make "
@@ -21,8 +21,8 @@ FOLDS = (
     ("device_names", 1, "0c8de366", "device.name", "core.state.device_names:DEVICE_NAME_FOLD"),
     (
         "effects",
-        6,
-        "42858a93",
+        7,
+        "6df4bff1",
         "effect.approval effect.end effect.report effect.request effect.resolved effect.start",
         "core.state.effects:EFFECT_FOLD",
     ),

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable, Sequence
 
+from msgspec import Struct
+
 from waggle.base.errors import WaggleError
+from waggle.core.ledger.held_rulings import find_device_with_held_decision
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.answers import AnswersUsed, list_effect_uses
+from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.core.sync.catch_up import fetch_logs
@@ -16,6 +22,17 @@ from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.premises import check_answer
 
 FETCH_LIMIT_S = 120.0
+ALWAYS_RECORDED_ANSWERS = 32
+"""A late correction of so many nearest answers names an effect, even if others have used them."""
+
+
+class GatePassage(Struct, frozen=True):
+    """What follows from letting an effect start."""
+
+    uses: list[AnswersUsed]
+    """The entries that make its answers stand, with all before them."""
+    ignored_decisions: tuple[str, ...]
+    """Those on the same questions that do not count on this device."""
 
 
 def require_open_gate(space: LocalSpace, key: str, answers: Iterable[tuple[Task, str]]) -> None:
@@ -25,6 +42,13 @@ def require_open_gate(space: LocalSpace, key: str, answers: Iterable[tuple[Task,
     """
     if block := find_start_block(space):
         raise WaggleError("not_run", f"{key} was not run: {block.reason}", "Then try again.")
+    if device := find_device_with_held_decision(space):
+        raise WaggleError(
+            "not_run",
+            f"{key} was not run: a person's decision on device {format_device(device)} is ahead "
+            "of this device's clock, and is not applied yet",
+            "Correct the clock that is wrong. `waggle members` shows the held entries.",
+        )
     reader = AnswerReader(space)
     for question, answer in answers:
         if lost := check_answer(space.view.db, reader, question, answer):
@@ -32,11 +56,8 @@ def require_open_gate(space: LocalSpace, key: str, answers: Iterable[tuple[Task,
             raise WaggleError("not_run", message, f"{lost.next_step} Keep the effect's key.")
 
 
-def fetch_and_pass_gate(space: LocalSpace, key: str, names: Sequence[str]) -> list[AnswersUsed]:
-    """Fetch the logs, and raise `not_run` unless the effect `key` may act on the answers `names`.
-
-    Return the entries that make those answers stand, with all before them.
-    """
+def fetch_and_pass_gate(space: LocalSpace, key: str, names: Sequence[str]) -> GatePassage:
+    """Fetch the logs, and raise `not_run` unless the effect `key` may use the answers `names`."""
     if reason := fetch_logs(space, FETCH_LIMIT_S):
         message = f"{key} was not run, because a correction may be missing: {reason}"
         raise WaggleError("not_run", message, "`waggle sync` shows why. Then try again.")
@@ -44,11 +65,13 @@ def fetch_and_pass_gate(space: LocalSpace, key: str, names: Sequence[str]) -> li
     require_open_gate(space, key, answers)
     reader = AnswerReader(space)
     uses: list[AnswersUsed] = []
+    questions: set[str] = set()
     for question, answer in answers:
-        relied_on = {answer, *_list_new_reliance(space, reader, question)}
-        batches = split_candidates(sorted(relied_on))
+        earlier = _list_reliance(space, reader, question)
+        questions.update(earlier)
+        batches = split_candidates(sorted({answer, *earlier.values()}))
         uses += [AnswersUsed(task=question.id, candidates=batch, effect=key) for batch in batches]
-    return uses
+    return GatePassage(uses, describe_ignored_decisions(space, sorted(questions)))
 
 
 def _find_answer(space: LocalSpace, key: str, name: str) -> tuple[Task, str]:
@@ -65,17 +88,17 @@ def _find_answer(space: LocalSpace, key: str, name: str) -> tuple[Task, str]:
     return task, answer
 
 
-def _list_new_reliance(space: LocalSpace, reader: AnswerReader, question: Task) -> list[str]:
-    """Return the answers of `question` and before it, back to those that an effect has used."""
+def _list_reliance(space: LocalSpace, reader: AnswerReader, question: Task) -> dict[str, str]:
+    """Return the answers of `question` and before it by task. A long chain is not read again."""
     view = space.read_snapshot()
-    answers = []
-    pending = [question]
+    answers = {}
+    pending = deque([question])
     visited = {question.id}
     while pending:
-        task = pending.pop()
+        task = pending.popleft()
         if chosen := reader.read_decision(task).chosen:
-            answers.append(chosen.id)
-            if list_effect_uses(view, [chosen.id]):
+            answers[task.id] = chosen.id
+            if len(answers) >= ALWAYS_RECORDED_ANSWERS and list_effect_uses(view, [chosen.id]):
                 continue  # that effect has relied on all before it
         earlier = set(task.body.depends) - visited
         visited |= earlier

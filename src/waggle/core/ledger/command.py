@@ -78,6 +78,8 @@ class EffectCommandResult(Struct, frozen=True, kw_only=True):
     """Why the outcome is not in the ledger yet."""
     input_warning: str = ""
     """Why the command or its caller may have missed some of the standard input."""
+    answer_warning: str = ""
+    """Which decisions on the answers that it has acted on are ignored on this device."""
 
 
 class _RunnerReport(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -292,7 +294,10 @@ def _run_or_follow_attempt(
     effect_dir = EffectDirectory(space, ledger, job.request.key)
     guard = InputGuard(job.input, effect_dir.get_path(STATE_FILE))
     probe = partial(_probe_whether_effect_happened, job.probe, job) if job.probe else None
-    request = msgspec.structs.replace(job.request, probe=probe, check_start=guard.require_intact)
+    warnings: list[str] = []
+    request = msgspec.structs.replace(
+        job.request, probe=probe, check_start=guard.require_intact, warn=warnings.append
+    )
     followed_run = ""
     intervals = iter_poll_intervals()
     while True:
@@ -305,9 +310,10 @@ def _run_or_follow_attempt(
                     return _replay_recorded_result(effect_dir, effect, send_report)
                 effect_dir.mark_launched(effect)
                 guard.record_launch()
-                return _execute_attempt(
+                result = _execute_attempt(
                     effect_dir, space.runtime.now_ms, effect, job, guard, send_report
                 )
+                return msgspec.structs.replace(result, answer_warning=next(iter(warnings), ""))
         except BusyError:
             # Another call on this device is running the effect, so share its outcome.
             run = effect_dir.find_running_attempt_id()

@@ -54,19 +54,22 @@ def resolve_effect(
         raise WaggleError(
             "busy", f"{key} was changed by someone else", "Check its state with `waggle effects`."
         ) from conflict
-    record_resolution(space, key, stored, by)
+    record_resolution(space, key, stored, by, is_open=not is_done)
     if not space.is_enrolled:
         _report_to_tasks(space, key, by, is_done=is_done)
     return outcome.state
 
 
-def record_resolution(space: LocalSpace, key: str, attempt: Effect, by: Agent) -> None:
+def record_resolution(
+    space: LocalSpace, key: str, attempt: Effect, by: Agent, *, is_open: bool = False
+) -> None:
     """Tell all devices that the ledger no longer has `attempt` in doubt."""
     if not attempt.run:  # its record was unreadable
         return
     # The ledger has decided already. Without this entry, a device finds out when it reads that.
     with suppress(WaggleError):
-        space.append(Draft(body=EffectResolution(effect=key, run=attempt.run)), by)
+        resolution = EffectResolution(effect=key, run=attempt.run, is_open=is_open)
+        space.append(Draft(body=resolution), by)
 
 
 def _restore_lost_attempt(space: LocalSpace, key: str, record: Effect | None) -> Effect | None:

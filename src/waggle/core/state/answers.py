@@ -12,7 +12,7 @@ from waggle.core.log.format.entry import Body, Entry, Id, TextHash
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, encode_json_array
 from waggle.core.state.deliveries import is_any_delivered
-from waggle.core.state.effects import Key
+from waggle.core.state.effects import Key, list_devices_finding_nothing
 from waggle.core.votes import candidates
 from waggle.core.votes.candidate_entries import CANDIDATES_PER_ENTRY_MAX
 
@@ -92,13 +92,21 @@ def has_effect_uses(db: sqlite3.Connection) -> bool:
 
 
 def list_effect_uses(view: ViewSnapshot, answers: Iterable[str]) -> list[EffectUse]:
-    """Return which effects trusted devices have started with one of `answers`, oldest first."""
+    """Return which effects trusted devices have started with one of `answers`, oldest first.
+
+    Leave out an attempt that is known to have had no effect.
+    """
     rows = view.db.execute(
         "SELECT replica, candidate, task, effect, at FROM json_each(?)"
         " CROSS JOIN answer_use ON candidate = value WHERE text_hash = '' ORDER BY at",
         (encode_json_array(answers),),
     )
-    return [EffectUse(*use) for replica, *use in rows if view.trusts(replica, use[-1])]
+    uses = []
+    for replica, answer, task, key, at in rows.fetchall():
+        finders = list_devices_finding_nothing(view.db, key, replica, at)
+        if view.trusts(replica, at) and not any(map(view.trusts, finders)):
+            uses.append(EffectUse(answer, task, key, at))
+    return uses
 
 
 def list_answers_used_by(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:

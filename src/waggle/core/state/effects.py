@@ -124,6 +124,8 @@ class EffectResolution(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The idempotency key."""
     run: AttemptId
     """The id of the attempt, as in the ledger."""
+    is_open: bool = False
+    """Whether the finding is that nothing has happened."""
 
 
 class EffectReport(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -187,7 +189,7 @@ class EffectFold:
     """The fold of effect requests, approvals and outcomes."""
 
     name = "effects"
-    version = 6
+    version = 7
     kinds: tuple[type[Body], ...] = (
         EffectRequest,
         EffectApproval,
@@ -206,7 +208,8 @@ CREATE TABLE effect_end(effect TEXT, run TEXT, replica TEXT, at INTEGER NOT NULL
   body TEXT NOT NULL, PRIMARY KEY(effect, run, replica)) WITHOUT ROWID;
 CREATE TABLE effect_start(effect TEXT, run TEXT, replica TEXT, at INTEGER,
   PRIMARY KEY(effect, run, replica, at)) WITHOUT ROWID;
-CREATE TABLE effect_resolution(run TEXT, replica TEXT, PRIMARY KEY(run, replica)) WITHOUT ROWID;
+CREATE TABLE effect_resolution(run TEXT, replica TEXT, is_open INTEGER,
+  PRIMARY KEY(run, replica, is_open)) WITHOUT ROWID;
 CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, body))
   WITHOUT ROWID;
 """
@@ -215,7 +218,7 @@ CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, b
         "effect_approval": "SELECT * FROM effect_approval ORDER BY request, id",
         "effect_end": "SELECT * FROM effect_end ORDER BY effect, run, replica",
         "effect_start": "SELECT * FROM effect_start ORDER BY effect, run, replica, at",
-        "effect_resolution": "SELECT * FROM effect_resolution ORDER BY run, replica",
+        "effect_resolution": "SELECT * FROM effect_resolution ORDER BY run, replica, is_open",
         "effect_report": "SELECT * FROM effect_report ORDER BY at, by, body",
     }
 
@@ -246,7 +249,8 @@ CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, b
                 )
             elif isinstance(body, EffectResolution):
                 tables.db.execute(
-                    "INSERT OR IGNORE INTO effect_resolution VALUES(?,?)", (body.run, entry.replica)
+                    "INSERT OR IGNORE INTO effect_resolution VALUES(?,?,?)",
+                    (body.run, entry.replica, body.is_open),
                 )
             elif isinstance(body, EffectEnd):
                 tables.db.execute(
@@ -320,6 +324,23 @@ def list_doubted_effects(db: sqlite3.Connection) -> list[str]:
 def list_resolving_replicas(db: sqlite3.Connection, run: str) -> list[str]:
     """Return the devices that say they have resolved the attempt `run`."""
     rows = db.execute("SELECT replica FROM effect_resolution WHERE run = ?", (run,))
+    return [replica for (replica,) in rows]
+
+
+def list_devices_finding_nothing(
+    db: sqlite3.Connection, effect: str, runner: str, since: int
+) -> list[str]:
+    """Return who has found that the first attempt of `runner` after `since` had no effect."""
+    query = "SELECT run FROM effect_start WHERE effect=? AND replica=? AND at>? ORDER BY at"
+    row = db.execute(query, (effect, runner, since)).fetchone()
+    if row is None:
+        return []
+    outcome = find_attempt_outcome(db, effect, row[0], runner)
+    if outcome and outcome.state == "open":
+        return [runner]
+    if outcome and outcome.state == "done":
+        return []
+    rows = db.execute("SELECT replica FROM effect_resolution WHERE run=? AND is_open", row)
     return [replica for (replica,) in rows]
 
 

@@ -76,6 +76,10 @@ class AnswerDecision(Struct, frozen=True):
     """When a person chose it, or 0."""
     correction: str = ""
     """Identifies `chosen` if that person has changed only fields that its digest leaves out."""
+    is_disputed: bool = False
+    """Whether that person has contradicted a decision that had not reached their device."""
+    overruled_uses: str = ""
+    """A hash of the effects that have started with another answer, or "" if none has."""
     electorate: tuple[str, ...] = ()
     terms: Terms = Terms()
     tally: Tally = Tally()

@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Collection, Iterable, Mapping
-from typing import ClassVar
+from typing import Annotated, ClassVar
 
-from msgspec import Struct
+import msgspec
+from msgspec import Meta, Struct
 from msgspec.structs import astuple
 
 from waggle.base.utils.grouping import group_by, group_pairs
 from waggle.base.utils.sqlite import query_int
-from waggle.core.log.format.entry import Entry, Id
+from waggle.core.log.format.entry import Count, Entry, Id, TextHash
 from waggle.core.log.format.statements import SignedStatement, is_validly_signed
 from waggle.core.log.view.view import Tables, build_filter_sql, build_upsert_sql, encode_json_array
 from waggle.core.votes.candidate_entries import Text
 from waggle.core.votes.candidates import list_answer_ids
+
+SEEN_DECISIONS_MAX = 64
 
 
 class Ruling(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
@@ -29,6 +32,10 @@ class Ruling(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     candidate: Id | None = None
     """None means that no candidate so far is good enough."""
     reason: Text = ""
+    seen: Annotated[tuple[Count, ...], Meta(max_length=SEEN_DECISIONS_MAX)] | None = None
+    """For a question, the `made` of the latest decisions that its device had. None means all."""
+    confirms: TextHash | None = None
+    """A hash of the effects that its device had reported to have used another answer."""
 
     def get_bytes_to_sign(self, space: str) -> bytes:
         """Return the bytes that the operator signs."""
@@ -71,19 +78,23 @@ CREATE TABLE verdict(task TEXT, candidate TEXT, operator TEXT, made INTEGER NOT 
   PRIMARY KEY(task, candidate, operator)) WITHOUT ROWID;
 CREATE TABLE past_decision(id TEXT PRIMARY KEY, task TEXT NOT NULL, candidate TEXT,
   rejects INTEGER NOT NULL, made INTEGER NOT NULL, at INTEGER NOT NULL) WITHOUT ROWID;
+CREATE INDEX past_decision_task ON past_decision(task);
+CREATE TABLE ruling_basis(id TEXT PRIMARY KEY, seen TEXT NOT NULL, confirms TEXT) WITHOUT ROWID;
 CREATE TABLE ignored_ruling(task TEXT, id TEXT, candidate TEXT, rejects INTEGER NOT NULL,
   made INTEGER NOT NULL, at INTEGER NOT NULL, operator TEXT NOT NULL, reason TEXT NOT NULL,
   replica TEXT NOT NULL, is_passed_on INTEGER NOT NULL, PRIMARY KEY(task, id)) WITHOUT ROWID;
 """
 """Each operator's latest decision on a task (`ruling`) and on a candidate (`verdict`), and every
 decision ever made, so that track records can be computed as they were at an earlier time.
-`ignored_ruling` has the validly signed decisions that do not count on this device.
+`ignored_ruling` has the validly signed decisions that do not count on this device, and
+`ruling_basis` what the device of a ruling knew.
 """
 _DECISION_COLUMNS = "task, id, candidate, rejects, made, at, operator, reason, replica"
 DIGESTS: Mapping[str, str] = {
     "ruling": "SELECT * FROM ruling ORDER BY task, operator",
     "verdict": "SELECT * FROM verdict ORDER BY task, candidate, operator",
     "past_decision": "SELECT * FROM past_decision ORDER BY id",
+    "ruling_basis": "SELECT * FROM ruling_basis ORDER BY id",
     "ignored_ruling": f"SELECT {_DECISION_COLUMNS} FROM ignored_ruling ORDER BY task, id",
 }
 SANDBOX_VIEWS_SQL = """
@@ -154,6 +165,9 @@ def fold_rulings(tables: Tables, entries: Iterable[tuple[Entry, Ruling | Rejecti
         else:
             continue
         tasks.add(body.task)
+        if isinstance(body, Ruling) and body.seen is not None:
+            basis = (entry.id, msgspec.json.encode(body.seen).decode(), body.confirms)
+            tables.db.execute("INSERT OR IGNORE INTO ruling_basis VALUES(?,?,?)", basis)
     return tasks
 
 
@@ -301,6 +315,14 @@ class PastDecision(Struct, frozen=True):
     candidate: str | None
     rejects: int
     made: int
+    seen: tuple[int, ...] | None = None
+    confirms: str | None = None
+
+    def has_seen(self, other: PastDecision) -> bool:
+        """Return whether the device of this decision had `other`, as far as that is recorded."""
+        if self.seen is None:
+            return other.made < self.made
+        return other.made in self.seen
 
 
 def read_past_decisions(db: sqlite3.Connection, until: int) -> dict[str, list[PastDecision]]:
@@ -312,9 +334,24 @@ def read_past_decisions(db: sqlite3.Connection, until: int) -> dict[str, list[Pa
 
 def list_past_decisions(db: sqlite3.Connection, tasks: Iterable[str]) -> list[PastDecision]:
     """Return every decision that was ever made on one of `tasks`."""
-    query = """SELECT candidate, rejects, made FROM past_decision
-      WHERE task IN (SELECT value FROM json_each(?))"""
-    return [PastDecision(*row) for row in db.execute(query, (encode_json_array(tasks),))]
+    query = """SELECT candidate, rejects, made, coalesce(seen, 'null'), confirms
+      FROM past_decision LEFT JOIN ruling_basis USING(id)
+      WHERE task IN (SELECT value FROM json_each(?)) ORDER BY made, id"""
+    decisions = []
+    for candidate, rejects, made, seen, confirms in db.execute(query, (encode_json_array(tasks),)):
+        seen_times = msgspec.json.decode(seen, type=tuple[int, ...] | None)
+        decisions.append(PastDecision(candidate, rejects, made, seen_times, confirms))
+    return decisions
+
+
+def list_ignored_times(db: sqlite3.Connection, tasks: Iterable[str]) -> list[int]:
+    """Return when each decision on one of `tasks` that does not count here was made."""
+    query = "SELECT made FROM ignored_ruling WHERE task IN (SELECT value FROM json_each(?))"
+    return [made for (made,) in db.execute(query, (encode_json_array(tasks),))]
+
+
+def has_past_decisions(db: sqlite3.Connection) -> bool:
+    return db.execute("SELECT 1 FROM past_decision LIMIT 1").fetchone() is not None
 
 
 def list_tasks_rejected_since(db: sqlite3.Connection, since_ms: int) -> set[str]:

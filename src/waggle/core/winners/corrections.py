@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from hashlib import blake2b
 
-from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.answers import EffectUse, list_effect_uses
 from waggle.core.state.tasks import Task
-from waggle.core.votes.answer_choice import AnswerDecision, AnswerEvidence
+from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.ballot import Ballot, BallotCandidate
 from waggle.core.votes.rulings import PastDecision
 from waggle.core.votes.wordings import identify_wording
@@ -41,33 +40,65 @@ def hash_correction(
 
 
 def list_overruled_uses(
-    view: ViewSnapshot, task: Task, ballot: Ballot, chosen: BallotCandidate | None
+    view: ViewSnapshot,
+    task: Task,
+    answers: Iterable[BallotCandidate],
+    chosen: BallotCandidate | None,
 ) -> list[EffectUse]:
-    """Return the effects that have started with another answer to `task` than `chosen`."""
+    """Return the effects that may have acted on one of `answers` that differs from `chosen`."""
     overruled = [
         answer.id
-        for answer in ballot.candidates
+        for answer in answers
         if chosen is None or not is_same_answer(task, answer, chosen)
     ]
     return list_effect_uses(view, overruled)
 
 
-def is_confirmed(
-    evidence: AnswerEvidence, decisions: Iterable[PastDecision], uses: Sequence[EffectUse]
-) -> bool:
-    """Return whether a person has approved the answer after `uses`, when it was already chosen.
+def hash_uses(uses: Iterable[EffectUse]) -> str:
+    """Return what a ruling records to acknowledge exactly `uses`."""
+    times = " ".join(map(str, sorted({use.at for use in uses})))
+    return blake2b(times.encode(), digest_size=16).hexdigest()
 
-    The decision that overrules an effect's answer cannot also acknowledge that it has done so.
+
+def find_unseen_dissent(
+    task: Task,
+    answers: Iterable[BallotCandidate],
+    chosen: BallotCandidate,
+    decisions: Sequence[PastDecision],
+) -> PastDecision | None:
+    """Return a decision against `chosen` that has lost only by the clock, since no ruling saw it.
+
+    `answers` are the current ones of `task`, including those that are rejected.
     """
-    if not evidence.approved or evidence.approved_ms < timestamp_to_millis(uses[-1].at):
-        return False
-    earlier = [decision for decision in decisions if decision.made < evidence.approved_ms]
-    if not earlier:
-        return False
-    previous = max(earlier, key=lambda decision: decision.made)
-    if previous.rejects or previous.candidate is None:
-        return evidence.approved in evidence.chosen_at  # the count has chosen it instead
-    return previous.candidate == evidence.approved
+    by_id = {answer.id: answer for answer in answers}
+    rulings = [decision for decision in decisions if not decision.rejects]
+    for decision in decisions:
+        if any(ruling.has_seen(decision) for ruling in rulings):
+            continue
+        if decision.candidate is None:  # it has rejected all answers
+            return decision
+        answer = by_id.get(decision.candidate)
+        if answer is None:
+            continue
+        # The digest of an untrusted answer is its id.
+        has_same_text = identify_wording(answer) == identify_wording(chosen)
+        agrees = has_same_text or is_same_answer(task, answer, chosen)
+        if decision.rejects and agrees:
+            return decision
+        if not (decision.rejects or agrees) and answer.rejected is None:
+            return decision
+    return None
+
+
+def describe_dissent(task: Task, chosen: BallotCandidate, dissent: PastDecision) -> str:
+    """Say that `dissent` contradicts the approval of `chosen`, and what ends that."""
+    verb = "rejected" if dissent.rejects else "approved"
+    other = f"{verb} {shorten_id(dissent.candidate)}" if dissent.candidate else "rejected them all"
+    return (
+        f"a person approved answer {shorten_id(chosen.id)} without knowing that one had {other}, "
+        f"so no effect starts on it; `waggle show {shorten_id(task.id)}` lists the answers, and "
+        "`waggle approve ANSWER` decides"
+    )
 
 
 def describe_overruled_uses(decision: AnswerDecision, uses: Sequence[EffectUse]) -> str:

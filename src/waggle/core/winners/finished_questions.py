@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.tasks import read_question_states
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.tasks import Task, read_question_states, read_task_fields
 from waggle.core.winners.chosen_answers import AnswerReader
 
 if TYPE_CHECKING:
@@ -33,6 +34,14 @@ def divide_questions(space: LocalSpace) -> DividedQuestions:
         if done := [task for task, state in states.items() if state == "done"]:
             finished = AnswerReader(space).filter_finished_questions(done)
     return DividedQuestions(finished, [task for task in states if task not in finished])
+
+
+def is_closed_by_hand(space: LocalSpace, task: Task) -> bool:
+    """Return whether `task` was marked as done without naming a candidate."""
+    if task.state != "done":
+        return False
+    fields = read_task_fields(space.refresh_view(), task.id)
+    return get_task_state_candidate(fields) is None
 
 
 class QuestionState(Struct, frozen=True, kw_only=True):

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.format import statements
@@ -34,7 +36,24 @@ def sign_ruling(
         operator="",
         signature="",
     )
-    return statements.sign_statement(key, unsigned, space.name)
+    return statements.sign_statement(key, _add_basis(space, unsigned), space.name)
+
+
+def _add_basis(space: LocalSpace, ruling: Ruling) -> Ruling:
+    """Return `ruling` with what this device knows about its task, if that is a question."""
+    db = space.refresh_view()
+    task = find_task(db, ruling.task)
+    if not task.body.wants_answer:
+        return ruling
+    reader = AnswerReader(space)
+    times = {decision.made for decision in reader.list_past_decisions(task)}
+    times.update(rulings.list_ignored_times(db, add_twins(db, [task.id])))
+    ruling = replace(ruling, seen=tuple(sorted(times)[-rulings.SEEN_DECISIONS_MAX :]))
+    decision = reader.read_decision(task)
+    # The ruling that overrules an effect's answer cannot also acknowledge that it has done so.
+    if decision.chosen and decision.chosen.id == ruling.candidate:
+        return replace(ruling, confirms=decision.overruled_uses or None)
+    return ruling
 
 
 def sign_rejection(

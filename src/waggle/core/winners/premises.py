@@ -29,12 +29,19 @@ def check_answer(
     db: sqlite3.Connection, reader: AnswerReader, question: Task, answer: str
 ) -> LostPremise | None:
     """Return why an effect may not act on `answer`, or None if `question` still has that."""
-    if withdrawn := reader.read_digest(question).withdrawn:
-        return describe_withdrawn_premise(db, withdrawn)
-    decision = reader.read_decision(question)
-    if _has_answer(question, decision, answer):
-        return None
-    return describe_changed_premise(db, reader, question)
+    known = reader.read_digest(question)
+    if known.withdrawn:
+        return describe_withdrawn_premise(db, known.withdrawn)
+    if not _has_answer(question, reader.read_decision(question), answer):
+        return describe_changed_premise(db, reader, question)
+    if known.disputed:
+        name = _name_task(find_task(db, known.disputed))
+        return LostPremise(
+            f"people have decided task {name} differently, without knowing of each other",
+            f"`waggle show {shorten_id(known.disputed)}` lists its answers. Decide with "
+            "`waggle approve ANSWER`, and try again.",
+        )
+    return None
 
 
 def _has_answer(question: Task, decision: AnswerDecision, answer: str) -> bool:

@@ -13,7 +13,7 @@ from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import prompts, steps
 from waggle.core.state.tasks import Task, read_added_body
 from waggle.core.votes import candidates
-from waggle.core.votes.ballot import Ballot, read_ballot
+from waggle.core.votes.ballot import Ballot, BallotCandidate, read_ballot
 from waggle.core.votes.rulings import RulingInForce, get_rejections
 from waggle.core.winners.text_versions import OUTDATED_REASON, TextVersion
 
@@ -108,6 +108,14 @@ class AnswerSources(Struct, frozen=True, kw_only=True):
             key=lambda item: (item.made, item.operator, item.candidate or ""), reverse=True
         )
         return replace(own, candidates=tuple(pooled), rulings=tuple(rulings))
+
+    def list_withdrawn_answers(self, view: ViewSnapshot) -> list[BallotCandidate]:
+        """Return the answers of its withdrawn twins, which an effect may have used before."""
+        answers: list[BallotCandidate] = []
+        for twin in self.withdrawn:
+            ballot = read_ballot(view, twin.id, with_track_records=False, with_tests=False)
+            answers += ballot.candidates
+        return answers
 
 
 def _list_rulings_for_none(ballot: Ballot) -> list[RulingInForce]:

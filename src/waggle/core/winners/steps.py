@@ -8,7 +8,7 @@ from waggle.base.utils.ids import get_writer_replica
 from waggle.core.state import task_lists
 from waggle.core.state.answers import has_effect_uses
 from waggle.core.state.tasks import list_tasks_by_id
-from waggle.core.votes import candidates, question_records
+from waggle.core.votes import candidates, question_records, rulings
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.finished_questions import divide_questions
 
@@ -22,16 +22,19 @@ def find_counting_conflicts(space: LocalSpace) -> dict[str, str]:
     db = space.refresh_view()
     counted = question_records.list_counted_answers(db)
     tasks = list_tasks_by_id(db, candidates.list_tasks_with_differing(db, counted))
-    if task_lists.has_repeated_steps(db) or has_effect_uses(db):
-        unfinished = list_tasks_by_id(db, divide_questions(space).unfinished)
-        tasks += [task for task in unfinished if task.body.step]
+    if task_lists.has_repeated_steps(db) or has_effect_uses(db) or rulings.has_past_decisions(db):
+        unfinished = divide_questions(space).unfinished
+        decided = rulings.filter_tasks_with_decisions(db, unfinished)
+        for task in list_tasks_by_id(db, unfinished):
+            if task.body.step or task.id in decided:
+                tasks.append(task)
     reader = AnswerReader(space)
     reported: dict[str, str] = {}
     for task in sorted(tasks, key=lambda task: (task.at, task.id)):
         decision = reader.read_decision(task)
-        if decision.chosen and decision.conflict:
+        if decision.conflict:
             reported.setdefault(decision.conflict, task.id)
-            if candidates.get_task_id(db, decision.chosen.id) == task.id:
+            if decision.chosen and candidates.get_task_id(db, decision.chosen.id) == task.id:
                 reported[decision.conflict] = task.id
     return {task: conflict for conflict, task in reported.items()}
 

@@ -2,14 +2,17 @@
 
 import asyncio
 import errno
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
+from msgspec.structs import replace
 from tests.conftest import git
 from tests.support.api.invoices import Clerk, Record
 
 import waggle
+from waggle.base.git.locate import find_repository
 from waggle.core.log.space import LocalSpace
+from waggle.interfaces import system
 
 OBSTACLES = {
     "correction": lambda space, step: space.approve(step.task, text='"no"'),
@@ -212,3 +215,103 @@ def test_the_command_runs_only_after_the_chosen_answer(workspace):
         return workspace.waggle("once", "pay-A", "--after", answer[:8], "--", "true").status
 
     assert [run(total.candidate), run(total.task), run(corrected)] == [125, 125, 0]
+
+
+def sync_all(*clerks):
+    return [clerk.space.sync() for clerk in (*clerks, *clerks)]
+
+
+def list_sync_conflicts(clerk):
+    return [text for space in clerk.space.sync().spaces for text in space.conflicts.values()]
+
+
+@pytest.mark.parametrize("position", [0, 2])
+@pytest.mark.parametrize("first", ["approves", "rejects"])
+def test_a_decision_that_loses_unseen_holds_the_effect(clerks, first, position):
+    server, laptop = clerks
+    steps = server.check_invoice("A")
+    step = steps[position]
+    sync_all(server, laptop)
+    if first == "approves":
+        assert laptop.space.approve(step.task, text=["10", "", "false"][position]).needs_sync
+    else:
+        assert laptop.space.reject(step.candidate, reason="wrong").needs_sync
+    laptop.space.sync()
+    server.space.approve(step.candidate)
+    [conflict] = list_sync_conflicts(server)
+    assert list_notices(server.space) == [conflict]
+    with pytest.raises(waggle.NotRunError, match=f"decided task {step.task[:8]}.* differently"):
+        server.space.after(steps[2]).once("pay-A", server.pay, 100)
+    server.space.approve(step.candidate)
+    assert server.space.after(steps[2]).once("pay-A", server.pay, 100) == 100
+
+
+def test_equal_decisions_on_two_devices_are_no_conflict(clerks):
+    server, laptop = clerks
+    total = server.decide("Total?", 100)
+    sync_all(server, laptop)
+    for clerk in clerks:
+        clerk.space.approve(total.task, text="10")
+    sync_all(server, laptop)
+    assert server.space.after(server.decide("Total?", 100)).once("pay-A", server.pay, 10) == 10
+
+
+@pytest.mark.parametrize("decision", ["rejection", "confirmed correction"])
+def test_a_device_that_did_not_know_of_the_effect_is_told(clerks, decision):
+    server, laptop = clerks
+    total, _, approval = server.check_invoice("A")
+    sync_all(server, laptop)
+    for key in ("mail-A", "pay-A"):
+        server.space.after(approval).once(key, server.pay, 100)
+    server.space.sync()
+    if decision == "rejection":
+        laptop.space.reject(total.candidate, reason="wrong")
+    else:
+        laptop.space.approve(laptop.space.approve(total.task, text="10").candidate)
+    [conflict] = list_sync_conflicts(laptop)
+    assert "mail-A, pay-A" in conflict
+    if decision == "rejection":  # the model only repeats the rejected answer
+        with pytest.raises(waggle.OpenQuestionError):
+            laptop.check_invoice("A")
+    assert conflict in [item.summary for item in laptop.space.status().attention]
+
+
+@pytest.mark.parametrize("error", [waggle.NothingHappenedError("declined"), TimeoutError()])
+def test_an_attempt_without_an_effect_is_not_reported(clerk, error):
+    total = clerk.decide("Total?", 100)
+    with pytest.raises(type(error)):
+        clerk.space.after(total).once("pay-A", Mock(side_effect=error))
+    clerk.space.approve(total.task, text="10")
+    if isinstance(error, TimeoutError):
+        assert list_notices(clerk.space)
+        clerk.space.effects.resolve("pay-A", not_done=True, reason="looked")
+    assert not list_notices(clerk.space)
+
+
+def test_a_paid_step_that_is_dropped_and_then_denied_is_reported(clerk):
+    *_, approval = clerk.check_invoice("A")
+    clerk.space.after(approval).once("pay-A", clerk.pay, 100)
+    clerk.space.task.edit(approval.task, state="dropped")
+    clerk.space.approve(clerk.check_invoice("A")[2].task, text="false")
+    [notice] = list_notices(clerk.space)
+    assert "pay-A" in notice
+
+
+def test_a_ruling_from_the_future_holds_the_effect_whatever_its_device(clerks, workspace):
+    server, _ = clerks
+    total = server.decide("Total?", 100)
+    server.space.sync()
+    git(workspace.directory, "clone", "-q", "hub.git", "restored")
+    with waggle.open(workspace.directory / "restored", init=True) as space:
+        space.sync()
+    runtime = system.create_runtime()
+    ahead = replace(runtime, now_ms=lambda: runtime.now_ms() + 3_600_000)
+    repository = find_repository(str(workspace.directory / "restored"), {})
+    with waggle.Space(repository, "main", ahead) as space:
+        space.task.add("An ordinary entry of an untrusted device stops nothing")
+        space.sync()
+        server.space.after(total).once("pay-A", server.pay, 100)
+        space.reject(total.candidate, reason="wrong")
+        space.sync()
+    with pytest.raises(waggle.NotRunError, match="ahead of this device's clock"):
+        server.space.after(total).once("pay-B", server.pay, 100)

@@ -110,6 +110,26 @@ def test_a_shared_step_without_a_worker_needs_a_person(space):
     assert not space.status().attention
 
 
+def test_a_shared_step_that_is_closed_without_an_answer_ends_the_call(space):
+    async def run():
+        call = asyncio.create_task(space.decide("Pay it?", shared=True))
+        while not space.task.list().tasks:
+            assert not call.done()
+            await asyncio.sleep(0)
+        space.task.done(space.task.list().tasks[0].id)
+        await call
+
+    with pytest.raises(waggle.OpenQuestionError, match="done without an answer"):
+        asyncio.run(run())
+
+
+def test_a_replaced_step_cannot_be_answered(clerk):
+    total, _, approval = clerk.check_invoice("A")
+    clerk.space.approve(total.task, text="10")
+    with pytest.raises(waggle.InvalidError, match="was replaced"):
+        clerk.space.approve(approval.task, text="false")
+
+
 def test_a_former_chain_replays_with_its_correction(clerk):
     with use_former_identity():
         recorded = clerk.check_invoice("A")

@@ -111,6 +111,9 @@ def test_ignored_rejection_is_shown_until_its_operator_is_trusted(workspace: Wor
         assert devices.read("server", *command, step.task).count(warning) == 1
     assert warning in devices.read("server", "members")
     assert "ignored" not in devices.read("server", "show", step.task, "--blind")
+    devices.json("server", "ledger", "init")
+    once = ("once", "pay", "--after", step.candidate, "--", "true")
+    assert warning in " ".join(workspace.waggle(*once, **devices.locate("server")).err.split())
     devices.follow_advice("server", warning)
     again, warned = devices.decide("server", 10)
     assert (again.value, warned) == (10, [])

@@ -8,7 +8,8 @@ on. The rows are valid for the entries up to a cursor of mentions.py.
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
 from msgspec import Struct
 
@@ -16,13 +17,13 @@ from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor
 
 SCHEMA = """
 CREATE TABLE chosen_digest(task TEXT PRIMARY KEY, digest TEXT NOT NULL,
-  flags INTEGER NOT NULL, depends TEXT NOT NULL, withdrawn TEXT NOT NULL,
+  flags INTEGER NOT NULL, depends TEXT NOT NULL, withdrawn TEXT NOT NULL, disputed TEXT NOT NULL,
   correction TEXT NOT NULL, corrected_ms INTEGER NOT NULL) WITHOUT ROWID;
 CREATE INDEX chosen_digest_flagged ON chosen_digest(task) WHERE flags;
 CREATE TABLE chosen_digest_state(premises TEXT NOT NULL, batch INTEGER NOT NULL,
   token INTEGER NOT NULL);
 """
-_COLUMNS = "digest, flags, depends, withdrawn, correction, corrected_ms"
+_COLUMNS = "digest, flags, depends, withdrawn, disputed, correction, corrected_ms"
 _VOLATILE = 1
 _MISRECORDED = 2
 _REPLACED = 4
@@ -45,6 +46,8 @@ class CachedDigest(Struct, frozen=True, gc=False):
     has_conflict: bool = False
     withdrawn: str = ""
     """A question that somebody has dropped or removed: this one, or one that it builds on."""
+    disputed: str = ""
+    """Likewise a question that people have decided differently without knowing it."""
     correction: str = ""
     """Identifies the answer if a person has changed only fields that `digest` does not cover."""
     corrected_ms: int = 0
@@ -81,12 +84,11 @@ def find_digest(db: sqlite3.Connection, task: str) -> CachedDigest | None:
     row = db.execute(query, (task,)).fetchone()
     if row is None:
         return None
-    return _build_digest(*row)
+    return _build_digest(row)
 
 
-def _build_digest(
-    digest: str, flags: int, depends: str, withdrawn: str, correction: str, corrected_ms: int
-) -> CachedDigest:
+def _build_digest(row: Sequence[Any]) -> CachedDigest:
+    digest, flags, depends, withdrawn, disputed, correction, corrected_ms = row
     return CachedDigest(
         digest,
         is_volatile=bool(flags & _VOLATILE),
@@ -95,13 +97,15 @@ def _build_digest(
         is_replaced=bool(flags & _REPLACED),
         has_conflict=bool(flags & _CONFLICT),
         withdrawn=withdrawn,
+        disputed=disputed,
         correction=correction,
         corrected_ms=corrected_ms,
     )
 
 
 def _build_row(item: CachedDigest) -> tuple[str | int, ...]:
-    return item.digest, item.flags, item.depends, item.withdrawn, item.correction, item.corrected_ms
+    correction = item.correction, item.corrected_ms
+    return item.digest, item.flags, item.depends, item.withdrawn, item.disputed, *correction
 
 
 def read_flags(db: sqlite3.Connection) -> dict[str, int]:
@@ -116,7 +120,7 @@ def read_suspects(db: sqlite3.Connection, tasks_json: str) -> dict[str, CachedDi
         UNION ALL SELECT task, {_COLUMNS} FROM chosen_digest WHERE flags AND flags & {_VOLATILE}""",
         (tasks_json,),
     )
-    return {task: _build_digest(*columns) for task, *columns in rows}
+    return {task: _build_digest(columns) for task, *columns in rows}
 
 
 def save_digests(
@@ -138,7 +142,7 @@ def save_digests(
     else:
         db.executemany("DELETE FROM chosen_digest WHERE task = ?", [(task,) for task in outdated])
     rows = [(task, *_build_row(item)) for task, item in digests.items()]
-    db.executemany("INSERT OR REPLACE INTO chosen_digest VALUES(?,?,?,?,?,?,?)", rows)
+    db.executemany("INSERT OR REPLACE INTO chosen_digest VALUES(?,?,?,?,?,?,?,?)", rows)
     db.execute("DELETE FROM chosen_digest_state")
     db.execute("INSERT INTO chosen_digest_state VALUES(?,?,?)", (after.premises, *after.cursor))
     return True

@@ -33,6 +33,7 @@ from waggle.core.sync.upkeep import FinishedSync, LargeContent, run_upkeep, uplo
 from waggle.core.sync.withheld_commits import publish_withheld_commits
 from waggle.core.votes.candidates import has_worker_candidates
 from waggle.core.votes.question_records import has_counted_choices
+from waggle.core.votes.rulings import has_past_decisions
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.skip_refused import (
     Skipped,
@@ -273,7 +274,8 @@ def _sync_space(
 
 def _list_answer_conflicts(space: LocalSpace) -> dict[str, str]:
     """Return how devices have answered the same question differently, by task."""
-    if not has_counted_choices(space.refresh_view()):
+    db = space.refresh_view()
+    if not (has_counted_choices(db) or has_past_decisions(db)):
         return {}
     from waggle.core.winners.steps import find_counting_conflicts  # slow to load
 

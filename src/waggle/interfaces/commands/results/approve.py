@@ -32,6 +32,7 @@ from waggle.core.winners.publishing import Claims, publish_answer
 from waggle.core.winners.representatives import find_landed_candidate
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
+from waggle.interfaces.commands.output.last_sync import find_last_sync
 from waggle.interfaces.commands.output.verdict_text import format_heading_with_reason
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
@@ -57,6 +58,7 @@ if TYPE_CHECKING:
 
 TITLE_BYTES_MAX = 120
 DEPENDENT_TITLE_BYTES_MAX = 60
+SYNC_HINT = "other devices obey this only once it is sent: `waggle sync` does that now"
 
 
 class Decision(Model, frozen=True, kw_only=True):
@@ -152,6 +154,12 @@ class Approvals(Ruled, frozen=True, kw_only=True):
     """The number of candidates that `waggle land` would land now."""
     onto: str = ""
     """The branch to pass to `--onto`; empty if it is this clone's primary target."""
+    needs_sync: bool = False
+    """Whether it concerns an answer, and other devices may act before they have received it."""
+
+
+def _needs_sync(context: Context, decisions: Sequence[Decision]) -> bool:
+    return any(item.answer for item in decisions) and find_last_sync(context) is not None
 
 
 def _format_approval(decision: Decision) -> Iterator[str]:
@@ -175,6 +183,8 @@ def _format_approval(decision: Decision) -> Iterator[str]:
 def _format_approvals(result: Approvals) -> Iterator[str]:
     for decision in result.approved:
         yield from _format_approval(decision)
+    if result.needs_sync:
+        yield SYNC_HINT
     if all(decision.state is None for decision in result.approved):
         return
     onto = format_onto_option(result.onto)
@@ -271,6 +281,7 @@ def approve(
         landed=decisions[0].landed,
         durable=Durable(frame=True),
         approved=decisions,
+        needs_sync=_needs_sync(context, decisions),
         released=list_held_tasks_now_done(before, after, chosen) if before and after else [],
         in_review=sum(task.state == "review" for task in after.tasks.values()) if after else 0,
         to_land=len(after.for_landing().branch.candidates) if after else 0,
@@ -295,6 +306,8 @@ class Rejected(Model, frozen=True, kw_only=True):
     """The branch to pass to `--onto`; empty if it is this clone's primary target."""
     deployed: list[str] = msgspec.field(default_factory=list)
     """A sentence for each effect that has run with a rejected change, or may have."""
+    needs_sync: bool = False
+    """Whether it concerns an answer, and other devices may act before they have received it."""
 
 
 def _format_rejections(result: Rejected) -> Iterator[str]:
@@ -309,6 +322,8 @@ def _format_rejections(result: Rejected) -> Iterator[str]:
         onto = format_onto_option(result.onto)
         yield f"`waggle land{onto}` will revert {names} on the target branch"
     yield from (sanitize_line(line, len(line)) for line in result.deployed)
+    if result.needs_sync:
+        yield SYNC_HINT
     yield f"to undo this: `waggle approve {shorten_id(result.results[0])}`"
 
 
@@ -368,6 +383,7 @@ def reject(
     for task in task_ids:
         winner = leaderboard.rank_candidates(space, task).winner
         new_leaders[task] = winner.id if winner else None
+    decisions = [_build_decision_model(context, body.candidate, snapshot) for body in bodies]
     return Rejected(
         results=list(rejected),
         instead=new_leaders,
@@ -375,5 +391,6 @@ def reject(
         landed=sorted(rejected.keys() & landed),
         deployed=[line for body in bodies for line in describe_deployments(space, body.candidate)],
         durable=Durable(frame=True),
-        rejected=[_build_decision_model(context, body.candidate, snapshot) for body in bodies],
+        rejected=decisions,
+        needs_sync=_needs_sync(context, decisions),
     )

@@ -6,12 +6,15 @@ from collections.abc import Mapping
 
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.claims import find_working_claim
-from waggle.core.state.fields import get_task_state_candidate
-from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.core.winners.finished_questions import QuestionState, divide_questions
+from waggle.core.winners.finished_questions import (
+    QuestionState,
+    divide_questions,
+    is_closed_by_hand,
+)
 from waggle.interfaces.registry import is_package_present
 
 _DONE = QuestionState(is_done=True)
@@ -46,19 +49,24 @@ def _read_question_state(space: LocalSpace, task: Task, decision: AnswerDecision
         return QuestionState(is_replaced=True)
     if decision.lacks_prompt:
         return QuestionState(lacks_prompt=True)
-    if _is_closed_by_hand(space, task):
-        return _DONE
+    if is_closed_by_hand(space, task):
+        return QuestionState(is_done=True, notice=decision.conflict)
+    # An effect that has happened matters more than any hold.
+    return QuestionState(notice=decision.conflict or _find_hold(space, task, decision))
+
+
+def _find_hold(space: LocalSpace, task: Task, decision: AnswerDecision) -> str:
     hold = decision.hold or _find_check_error(space, decision)
-    if hold and not _is_being_judged(space, task, decision):
-        return QuestionState(notice=hold)
-    return QuestionState(notice=decision.conflict)
+    if hold and _is_being_judged(space, task, decision):
+        return ""
+    return hold
 
 
 def has_lost_answer(space: LocalSpace, reader: AnswerReader, question: Task) -> bool:
     """Return whether the done `question` is open again, before any device has recorded that."""
     if reader.read_digest(question).digest:
         return False
-    return not _is_closed_by_hand(space, question)
+    return not is_closed_by_hand(space, question)
 
 
 def _find_check_error(space: LocalSpace, decision: AnswerDecision) -> str:
@@ -73,11 +81,3 @@ def _is_being_judged(space: LocalSpace, task: Task, decision: AnswerDecision) ->
     if decision.propose(is_sampling_over=True).action is not QuestionAction.ASK_JUDGE:
         return False
     return find_working_claim(space.view.db, task.id, space.runtime.now_ms()) is not None
-
-
-def _is_closed_by_hand(space: LocalSpace, task: Task) -> bool:
-    """Return whether `task` was marked as done without naming a candidate."""
-    if task.state != "done":
-        return False
-    fields = read_task_fields(space.refresh_view(), task.id)
-    return get_task_state_candidate(fields) is None

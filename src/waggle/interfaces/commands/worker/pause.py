@@ -35,8 +35,8 @@ def _format_pause_state(result: Paused) -> Iterator[str]:
     reason_suffix = f": {sanitize_line(result.reason, 200)}" if result.reason else ""
     yield f"Paused since {result.since} by {label_writer(result.by or '')}{reason_suffix}"
     yield (
-        "Other devices stop when they next sync (send this with `waggle sync`). Undo with "
-        "`waggle resume`."
+        "Other devices stop when they next sync, if they trust this one with --operator (send "
+        "this with `waggle sync`). Undo with `waggle resume`."
     )
 
 
