@@ -4,6 +4,7 @@ runtime   simulated time, randomness, kills, and the event loop that runs on the
 programs  the agents, tests and effects, as functions in this process
 world     the clones and their remote, and the processes that run in them
 trust     whom each user has said that they trust
+acts      what a person has decided, and what follows from that alone
 promises  what users were shown and did, and the promises that follow from it
 chains    the program that calls `decide`
 actors    what programs, agents and people do

@@ -11,7 +11,8 @@ from waggle.core.ledger import locks
 from waggle.core.ledger.factory import open_ledger
 
 from . import programs
-from .chains import read_chain
+from .acts import WORK
+from .chains import Chain
 from .programs import Mood, is_goal_met
 from .promises import FORGED_TEXT, LONG_PADDING, PROMPT_END, read_answer
 from .world import ROUNDS_MAX, SETTINGS, World
@@ -114,7 +115,7 @@ def _decide_on_candidate(world, user, space, rng, kind) -> None:
         subject = world.oracle.memories[user].tasks[task]
         world.log(f"    {value} of {task[:8]} ({subject[:24]})")
         getattr(space, kind)(candidate, reason="I looked")
-        _record_act(world, user, kind, subject, value=value, candidate=candidate)
+        _record_act(world, user, kind, subject, value=value, candidate=candidate, task=task)
 
 
 def reject_all_answers(world: World, user: str, space: Space, rng: Random) -> None:
@@ -132,9 +133,20 @@ def reject_all_answers(world: World, user: str, space: Space, rng: Random) -> No
 def drop_step(world: World, user: str, space: Space, rng: Random) -> None:
     """Drop one task of a step. It may then be asked again, but its rejections stay."""
     if task := pick_task(world, user, rng, "step"):
-        world.log(f"    {task[:8]} ({world.oracle.memories[user].tasks[task]})")
+        subject = world.oracle.memories[user].tasks[task]
+        world.log(f"    {task[:8]} ({subject})")
         space.task.edit(task, state="dropped")
         _record_act(world, user, "drop", "*", task=task)
+
+
+def pause_work(world: World, user: str, space: Space, _rng: Random) -> None:
+    space.pause(reason="wait")
+    _record_act(world, user, "pause", WORK)
+
+
+def resume_work(world: World, user: str, space: Space, _rng: Random | None = None) -> None:
+    space.resume()
+    _record_act(world, user, "resume", WORK)
 
 
 def _record_act(world, user, kind, subject, **details) -> None:
@@ -243,6 +255,7 @@ def check_mail(world: World, user: str, key: str, text: str, files: dict[str, st
     space = world.devices[user].space
     world.log(f"    {user} sends {text!r} for {key}")
     oracle.check_effect(user, space, key)
+    oracle.check_not_paused(user, space, key)
     if text.startswith("brief"):  # the tasks of one period must share a key
         oracle.check_effect(user, space, text)
     task = next((task for task in oracle.subjects if task[:16] in key), None)
@@ -256,7 +269,7 @@ def check_mail(world: World, user: str, key: str, text: str, files: dict[str, st
         oracle.require("goal-holds", is_met, f"{user} acts on a goal that is not met")
     if kind in {"step", "question"}:
         if kind == "step":
-            current = (read_chain(world, user, space) or {}).get(subject)
+            current = (Chain(world, user, space).read() or {}).get(subject)
         else:
             current, _ = read_answer(space, parent)
         oracle.require(f"current-{kind}", text == current, f"{user} sends {text}, not {current}")
@@ -306,9 +319,10 @@ def require_approval(world: World, user: str, _rng: Random) -> None:
     world.offer_mail(user, needs_approval=True)
 
 
-def approve_requests(_world: World, _user: str, space: Space, rng: Random) -> None:
+def approve_requests(world: World, user: str, space: Space, rng: Random) -> None:
     for request in space.effects().requests:
         space.effects.approve(request.id, refuse=rng.random() < 0.2)
+        _record_act(world, user, "permit", WORK)
 
 
 def hold_lock(world: World, user: str, space: Space, rng: Random) -> None:

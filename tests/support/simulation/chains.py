@@ -7,6 +7,7 @@ import contextlib
 import warnings
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from random import Random
 
 from waggle import DecidedStep, OpenQuestionError, Space, WaggleError
@@ -22,6 +23,18 @@ TAKEN_BACK = -1
 
 class NotDecidedError(Exception):
     """The program only reads, and has reached a step that needs a sample."""
+
+
+@dataclass
+class Question:
+    """One call of `decide`."""
+
+    subject: str
+    """Describes the step with all that came before it, which its prompt need not do."""
+    prompt: str
+    terms: dict[str, object]
+    reply: Callable[[], object] | None
+    """The model, or None if the program only reads."""
 
 
 def build_subject(index: int, previous: int) -> str:
@@ -67,35 +80,62 @@ class Chain:
     def list_values(self) -> dict[str, str]:
         return {subject: str(step.value) for subject, step in self.steps.items()}
 
-    async def _decide_step(self, index: int, previous: DecidedStep | None, calls: int):
+    def read(self) -> dict[str, str] | None:
+        """Return the value of each step that `decide` returns unpaid, or None if it refuses."""
+        try:
+            with ThreadPoolExecutor(1) as thread:  # the caller may be inside a worker's event loop
+                thread.submit(self.run).result()
+        except WaggleError as error:
+            self._world.log(f"    {self._user}: decide refuses: {error.message}")
+            return None
+        return self.list_values()
+
+    def _build_question(self, index: int, previous: DecidedStep | None) -> Question:
         value = previous.value if previous else 0
         subject = build_subject(index, value)
-        self._calls = 0
-        self._warnings.clear()
         explain = index == EXPLAINED_STEP
 
-        async def agent(prompt):
-            self._oracle.check_prompt(prompt)
-            if self._model is None:
-                raise NotDecidedError
-            if not self._calls:
-                was_warned = any("members" in str(item.message) for item in self._warnings)
-                self._oracle.check_sample(self._user, self._space, subject, was_warned=was_warned)
-            self._calls += 1
-            await asyncio.sleep(0.01)
+        def reply():
             total = value * 10 + self._model(index)
             if explain:  # every device reasons differently, and takes the same answer back
                 return f"ANSWER: {TAKEN_BACK}\n\nNo, says {self._user}.\n\nANSWER: {total}"
             return total
 
         prompt = build_prompt(self._world, subject)
+        terms = {"type": int, "explain": explain}
+        return Question(subject, prompt, terms, reply if self._model else None)
+
+    async def _decide_step(self, index: int, previous: DecidedStep | None, calls: int):
+        question = self._build_question(index, previous)
+        subject = question.subject
+        self._calls = 0
+        self._warnings.clear()
+
+        async def agent(prompt):
+            self._oracle.check_prompt(prompt)
+            if question.reply is None:
+                raise NotDecidedError
+            if not self._calls:
+                was_warned = any("members" in str(item.message) for item in self._warnings)
+                self._oracle.check_sample(self._user, self._space, subject, was_warned=was_warned)
+            self._calls += 1
+            await asyncio.sleep(0.01)
+            return question.reply()
+
         jobs = [
-            self._space.decide(prompt, agents=[agent], type=int, after=previous, explain=explain)
+            self._space.decide(question.prompt, agents=[agent], after=previous, **question.terms)
             for _ in range(calls)
         ]
-        step, *_ = await asyncio.gather(*jobs)
+        try:
+            step, *_ = await asyncio.gather(*jobs)
+        except OpenQuestionError as error:
+            self._record_open_step(subject, error)
+            raise
         self._record_step(subject, step)
         return step
+
+    def _record_open_step(self, subject: str, error: OpenQuestionError) -> None:
+        """Do nothing, because this program asks no person."""
 
     def _record_step(self, subject: str, step: DecidedStep) -> None:
         oracle, user, space = self._oracle, self._user, self._space
@@ -108,8 +148,7 @@ class Chain:
             oracle.decided[subject].append(oracle.mark(user, space))
         if step.conflict:
             oracle.count("a step has a conflict")
-        oracle.kinds[step.task] = "step"
-        oracle.memories[user].tasks[step.task] = subject
+        oracle.record_step_task(user, subject, step.task)
         self.steps[subject] = step
 
 
@@ -128,18 +167,6 @@ def decide_chain(world: World, user: str, space: Space, rng: Random) -> None:
     chain.run(sync_sometimes, calls=CONCURRENT_CALLS if rng.random() < 0.1 else 1)
     # What the program has finished must be one chain, and not the rest of one that has lost.
     if synced and len(chain.steps) == STEPS:
-        is_current = read_chain(world, user, space) in (None, chain.list_values())
+        is_current = Chain(world, user, space).read() in (None, chain.list_values())
         was_told = any(step.conflict for step in chain.steps.values())
         world.oracle.require("whole-chain", is_current or was_told, f"{user} finished a lost one")
-
-
-def read_chain(world: World, user: str, space: Space) -> dict[str, str] | None:
-    """Return the value of each step that `decide` returns unpaid, or None if it refuses."""
-    chain = Chain(world, user, space)
-    try:
-        with ThreadPoolExecutor(1) as thread:  # the caller may be inside a worker's event loop
-            thread.submit(chain.run).result()
-    except WaggleError as error:
-        world.log(f"    {user}: decide refuses: {error.message}")
-        return None
-    return chain.list_values()

@@ -11,10 +11,12 @@ from waggle import Space
 from waggle.core.log.format.line import encode_body
 from waggle.core.log.journal.journal import PendingLine
 
+from .acts import WORK
 from .promises import FORGED_TEXT, Memory, read_accepted, read_shown_tasks
 from .world import Device, World
 
 DAY_S = 86_400
+HUB = "a"
 STRANGER = "stranger"
 FORGERIES = 8
 """Of several copies of an entry, the one with the smallest id is the likeliest to be used."""
@@ -35,15 +37,17 @@ def _pick_known(world: World, user: str, space: Space, rng: Random) -> Device:
 # --- the network ---------------------------------------------------------------------------------
 
 
-def sync_logs(_world: World, _user: str, space: Space, _rng: Random) -> None:
+def sync_logs(world: World, user: str, space: Space, _rng: Random | None = None) -> None:
     space.sync()
+    if world.devices[user].is_online:
+        world.oracle.record_push(user)
 
 
 def sync_everyone(world: World) -> None:
     names = list(world.devices)
     for name in names + names[:-1]:
         with world.use(name) as space:
-            space.sync()
+            sync_logs(world, name, space)
 
 
 def toggle_network(world: World, user: str, _rng: Random) -> None:
@@ -118,7 +122,7 @@ def back_up_remote(world: World, _user: str, _rng: Random) -> None:
 
 def restore_remote(world: World, _user: str, _rng: Random) -> None:
     world.copy_directory("hub.backup", "hub.git")
-    world.oracle.rollbacks += 1
+    world.oracle.record_rollback()
 
 
 # --- trust ---------------------------------------------------------------------------------------
@@ -136,6 +140,19 @@ def trust_everyone(world: World) -> None:
     for name in world.devices:
         with world.use(name) as space:
             trust_others(world, name, space)
+    sync_everyone(world)
+
+
+def connect_through_hub(world: World) -> None:
+    """Connect one device with all the others, as the manual says. They do not name each other."""
+    world.oracle.hub = HUB
+    hub = world.devices[HUB].replicas[-1]
+    for name in world.devices:
+        with world.use(name) as space:
+            if name == HUB:
+                trust_others(world, name, space)
+            else:
+                space.members.trust(hub, operator=True)
     sync_everyone(world)
 
 
@@ -212,6 +229,7 @@ def _read_chosen_answers(space: Space) -> dict[str, str]:
 
 def retire_device(world: World, user: str, space: Space, rng: Random) -> None:
     space.members.retire(pick_other(world, user, rng).replicas[-1])
+    world.oracle.record_act(user, space, "retire", WORK)
 
 
 # --- other writers -------------------------------------------------------------------------------

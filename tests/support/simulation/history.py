@@ -33,6 +33,8 @@ COMMANDS = {
     "reject": actors.reject_candidate,
     "reject_all": actors.reject_all_answers,
     "drop": actors.drop_step,
+    "pause": actors.pause_work,
+    "resume": actors.resume_work,
     "fact": actors.write_fact,
     "change": actors.add_change,
     "goal": actors.plan_goal,
@@ -67,11 +69,12 @@ EVENTS = {
     "clone": faults.replace_clone,
     "backup_hub": faults.back_up_remote,
     "restore_hub": faults.restore_remote,
+    "star": lambda *_: None,  # a history with this has three devices, connected through one
     "strangers": lambda *_: None,  # the devices of a history with this start without trust
 }
 FEATURES = (
-    (0.55, "chain chain chain"),
-    (0.4, "ask answer answer answer"),
+    (0.4, "chain chain chain"),
+    (0.3, "ask answer answer answer"),
     (0.15, "once once once resolve"),
     (0.12, "once once resolve meet restore_hub"),
     (0.25, "send send work step"),
@@ -88,7 +91,8 @@ FEATURES = (
     (0.4, "approve"),
     (0.4, "reject"),
     (0.15, "reject_all"),
-    (0.1, "drop"),
+    (0.15, "drop"),
+    (0.12, "pause resume"),
     (0.2, "edit"),
     (0.2, "partition"),
     (0.2, "kill"),
@@ -96,6 +100,7 @@ FEATURES = (
     (0.25, "backup restore"),
     (0.08, "clone"),
     (0.25, "backup_hub restore_hub"),
+    (0.2, "star"),
     (0.12, "strangers trust"),
     (0.15, "distrust distrust trust"),
     (0.2, "cut_off"),
@@ -109,16 +114,20 @@ FEATURES = (
 Short histories with a few features reach more situations in a second than long ones with all.
 """
 WORKLOADS = frozenset({"chain", "ask", "once", "change", "goal", "routine"})
-OPENINGS = ("ask", "chain", "chain", "change", "goal", "routine")
+OPENINGS = ("star", "ask", "chain", "chain", "change", "goal", "routine")
 """Without these first, most operations would find nothing to act on."""
 WORKER_OPERATIONS = frozenset({"work", "step", "routine"})
-TRUST_OPERATIONS = frozenset({"strangers", "restore", "clone", "distrust", "cut_off"})
+TRUST_OPERATIONS = frozenset({"strangers", "restore", "clone", "trust", "distrust", "cut_off"})
 KILLABLE = frozenset({"chain", "answer", "once", "sync"})
 """In a history with `kill`, these commands die too."""
 WRITING = frozenset({"chain", "ask", "answer", "once", "fact", "change", "send"})
-UNSEEN = frozenset({"partition", "backup", "backup_hub", "restore_hub", "once", "chain", "lock"})
+UNSEEN = frozenset(
+    {"partition", "backup", "backup_hub", "restore_hub", "once", "chain", "lock", "star"}
+)
 """The operations after which the user has nothing new to look at."""
 LENGTH = 24
+Connect = Callable[[World], None]
+"""Makes the devices of a new world trust each other."""
 
 
 class Operation(NamedTuple):
@@ -158,21 +167,22 @@ def generate_history(
         names = [
             name for feature in features if set(excluded).isdisjoint(feature) for name in feature
         ]
-    devices = rng.choice(["ab", "ab", "abc"])
+    devices = "abc" if "star" in names else rng.choice(["ab", "ab", "ab", "abc"])
     opening = [name for name in OPENINGS if name in names] + ["meet"] * rng.randrange(2)
+    names = [name for name in names if name != "star"]
     chosen = opening + rng.choices(names, k=LENGTH * 2 // 3 if "work" in names else LENGTH)
     return [Operation(name, rng.choice(devices), rng.randrange(100)) for name in chosen]
 
 
 @functools.cache
-def _create_template(names: str, *, is_trusting: bool) -> tuple[World, object]:
+def _create_template(names: str, connect: Connect | None) -> tuple[World, object]:
     """Return a closed world to copy, which is quicker than setting one up, and its directory."""
     directory = tempfile.TemporaryDirectory(prefix="sim-")
     root = Path(directory.name)
     with _use_environ(root), closing(World(root, names, lambda _text: None)) as world:
         world.create()
-        if is_trusting:
-            faults.trust_everyone(world)
+        if connect is not None:
+            connect(world)
     return world, directory
 
 
@@ -186,16 +196,17 @@ def _use_environ(root: Path) -> Iterator[None]:
 def open_world(
     names: str = "ab",
     *,
-    is_trusting: bool = True,
+    connect: Connect | None = faults.trust_everyone,
     log: Callable[[str], None] = lambda _text: None,
     world_type: type[World] = World,
 ) -> Iterator[World]:
     """Yield a world with the devices `names`, and delete it afterwards."""
-    template, _ = _create_template(names, is_trusting=is_trusting)
+    template, _ = _create_template(names, connect)
     with tempfile.TemporaryDirectory(prefix="sim-", ignore_cleanup_errors=True) as directory:
         root = Path(directory)
         with _use_environ(root), closing(world_type(root, names, log)) as world:
             world.copy_from(template)
+            world.oracle.hub = template.oracle.hub
             world.on_mail = functools.partial(actors.check_mail, world)
             world.copy_directory("hub.git", "hub.backup")
             yield world
@@ -239,9 +250,10 @@ def run_history(
 ) -> Outcome:
     """Run `history` and let the world settle, or stop as soon as the promise `until` breaks."""
     names = {operation.name for operation in history}
-    devices = "abc" if any(operation.device == "c" for operation in history) else "ab"
+    has_third = "star" in names or any(operation.device == "c" for operation in history)
+    devices = "abc" if has_third else "ab"
     broken: dict[str, tuple[str, int]] = {}
-    with open_world(devices, is_trusting="strangers" not in names, log=log) as world:
+    with open_world(devices, connect=_select_connection(names), log=log) as world:
         oracle = world.oracle
         oracle.has_trust_changed = not names.isdisjoint(TRUST_OPERATIONS)
         world.has_live_sync = "live" in names
@@ -257,6 +269,14 @@ def run_history(
             if until in broken or "no-crash" in broken:
                 break
         return Outcome(broken, oracle.situations, read_log_ends(world))
+
+
+def _select_connection(names: Collection[str]) -> Connect | None:
+    if "strangers" in names:
+        return None
+    if "star" in names:
+        return faults.connect_through_hub
+    return faults.trust_everyone
 
 
 def read_log_ends(world: World) -> dict[str, object]:

@@ -6,14 +6,15 @@ The oracle never works out a winner. Each promise has a name, which is passed to
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
 from waggle import NotFoundError, Space
 
+from .acts import RULINGS, SIGNED, WORK, Act, Mark, find_approved_value, is_paused, is_rejected
 from .programs import passes_tests
-from .trust import list_trusted, list_trusted_operators
+from .trust import list_passed_on_operators, list_trusted, list_trusted_operators
 
 FINISHED = frozenset({"accepted", "landed", "answered", "done", "dropped", "removed"})
 FORGED_TEXT = "9"
@@ -22,27 +23,6 @@ PROMPT_END = "That is all."
 PADDING = "word word "
 LONG_PADDING = PADDING * 6000
 """Makes a prompt too long for an entry, so that it is attached as a file."""
-
-
-@dataclass
-class Mark:
-    """The end of a device's log at some moment."""
-
-    user: str
-    places: list[tuple[str, int]]
-    """The replica and the seq, followed by those of the copies that restored clones have made."""
-
-
-@dataclass
-class Act:
-    """A person's decision on a subject, which is a task's id or a step's prompt."""
-
-    kind: str
-    subject: str
-    mark: Mark
-    value: str | None = None
-    candidate: str = ""
-    task: str = ""
 
 
 @dataclass
@@ -98,6 +78,8 @@ class Oracle:
     """Remembers a history as its users saw it, and records the promises that it breaks."""
 
     def __init__(self, log: Callable[[str], None]) -> None:
+        self.replicas: dict[str, list[str]] = {}
+        """Every identity that each user's device has had."""
         self.broken: dict[str, str] = {}
         self.situations = Counter[str]()
         self.memories = defaultdict[str, Memory](Memory)
@@ -108,6 +90,8 @@ class Oracle:
         """The title of each change, which says what it writes."""
         self.subjects: dict[str, str] = {}
         """The subject that each effect's task depends on."""
+        self.step_tasks = defaultdict[str, set[str]](set)
+        """The tasks that any user was shown for each step."""
         self.acts: list[Act] = []
         self.marks: list[Mark] = []
         self.decided = defaultdict[str, list[Mark]](list)
@@ -124,9 +108,12 @@ class Oracle:
         self.rollbacks = 0
         self.needs_approval = False
         self.has_trust_changed = False
+        self.hub: str | None = None
+        """The one device that was connected with the others, if not each was with each."""
         self.doubted_users: set[str] = set()
         """Those whose signature may have stopped counting for what they decided earlier."""
         self._answers_at_start = defaultdict[str, dict[str, str | None]](dict)
+        self._expects_fetch = False
         self._log = log
 
     def require(self, promise: str, holds: object, text: str) -> None:
@@ -162,6 +149,34 @@ class Oracle:
     def record_act(self, user, space, kind, subject, **details) -> None:
         self.acts.append(Act(kind, subject, self.mark(user, space), **details))
 
+    def record_push(self, user: str) -> None:
+        """Note that the remote has all that `user` has written."""
+        if not self.has_trust_changed:  # otherwise a clone may have lost it, or refuse it
+            for mark in self.marks:
+                mark.is_pushed = mark.is_pushed or mark.user == user
+
+    def record_rollback(self) -> None:
+        self.rollbacks += 1
+        for mark in self.marks:
+            mark.is_pushed = False
+
+    @contextmanager
+    def expect_fetch(self, *, is_expected: bool = True) -> Iterator[None]:
+        """Within the block, hold a device to what the remote has, even if it has not fetched it."""
+        self._expects_fetch = is_expected
+        try:
+            yield
+        finally:
+            self._expects_fetch = False
+
+    def _has_act(self, space: Space, act: Act) -> bool:
+        return (self._expects_fetch and act.mark.is_pushed) or self.knows(space, act.mark)
+
+    def record_step_task(self, user: str, subject: str, task: str) -> None:
+        self.kinds[task] = "step"
+        self.step_tasks[subject].add(task)
+        self.memories[user].tasks[task] = subject
+
     def list_shown_rejections(self, space: Space) -> dict[str, str]:
         """Return the task of each rejection in `space`, by the rejected candidate or task."""
         undone = {(act.subject, act.value) for act in self.acts if act.kind == "approve"}
@@ -184,16 +199,35 @@ class Oracle:
 
     def _is_bound_by(self, space: Space, act: Act) -> bool:
         """Return whether `space` has the entry of `act`, and trusts the person who did it."""
-        user = act.mark.user
-        if user in self.doubted_users or not self.knows(space, act.mark):
+        if act.mark.user in self.doubted_users or not self._has_act(space, act):
             return False
-        if not self.has_trust_changed:
+        return self._is_heard(space, act)
+
+    def list_ignored_acts(self, space: Space) -> frozenset[Act]:
+        """Return the signed acts that need not count in `space`, because of who did them."""
+        signed = (act for act in self.acts if act.kind in SIGNED and self.knows(space, act.mark))
+        return frozenset(act for act in signed if not self._is_heard(space, act))
+
+    def _is_heard(self, space: Space, act: Act) -> bool:
+        """Return whether the person who did `act` is an operator in `space`, for such an act."""
+        if not (self.has_trust_changed or self.hub):
             return True
-        replicas = {mark.places[0][0] for mark in self.marks if mark.user == user}
         with space.stored() as local:
-            is_own = local.replica in replicas
-        trusted = list_trusted(space) & list_trusted_operators(space)
-        return is_own or not replicas.isdisjoint(trusted)
+            own = local.replica
+        replicas = self.replicas[act.mark.user]
+        if own in replicas:
+            return True
+        # An operator who is only passed on can rule on answers, and do nothing else.
+        if not self.has_trust_changed:
+            is_direct = act.mark.user == self.hub or own in self.replicas[self.hub]
+            return is_direct or self._is_answer_ruling(act)
+        operators = list_trusted_operators(space)
+        if self._is_answer_ruling(act):
+            operators |= list_passed_on_operators(space)
+        return not (list_trusted(space) & operators).isdisjoint(replicas)
+
+    def _is_answer_ruling(self, act: Act) -> bool:
+        return act.kind in RULINGS and self.kinds[act.task] != "change"
 
     def find_cut_off_end(self, space: Space) -> int | None:
         """Return how many entries this device has written, if it will accept no more of them."""
@@ -240,8 +274,8 @@ class Oracle:
             text = f"{user}: {subject[:24]} was {old}, and is silently {value}"
             self.require(f"stable-{kind}", then != now or report, text)
         self.require("authentic", value != FORGED_TEXT, f"{user}: {subject[:24]} is forged")
-        if value is not None and self._is_rejected(space, subject, value):
-            self.require(f"rejected-{kind}", holds=False, text=f"{user}: {subject[:24]} is {value}")
+        reason = self._explain_overruled(space, subject, value)
+        self.require(f"overruled-{kind}", not reason, f"{user}: {reason}")
 
     def check_chosen_answer(self, user: str, space: Space, task: str) -> None:
         """Check that no ruling for none has covered the answer that is chosen for `task`."""
@@ -251,17 +285,47 @@ class Oracle:
             is_fine = chosen is None or chosen.candidate not in ruled_out
             self.require("ruled-out", is_fine, f"{user}: {task[:8]} has such an answer")
 
-    def _is_rejected(self, space: Space, subject: str, value: str) -> bool:
+    def check_rulings(self, user: str, space: Space) -> None:
+        """Check that every rejection and correction which binds `user` counts there."""
+        ruled = {(act.subject, act.task) for act in self.acts if self._is_answer_ruling(act)}
+        for subject, task in sorted(ruled):
+            value, _ = read_answer(space, task)
+            if value is not None:  # a task has none once it is replaced
+                self.count("a ruling is checked after a sync")
+                reason = self._explain_overruled(space, subject, value)
+                self.require("ruling-counts", not reason, f"{user}: {reason}")
+            self.check_chosen_answer(user, space, task)
+
+    def _explain_overruled(self, space: Space, subject: str, value: str | None) -> str:
+        """Return how a person has ruled out that `subject` has `value` in `space`, or ""."""
         acts = [act for act in self.acts if act.subject == subject]
-        if any(act.kind == "edit" or (act.kind, act.value) == ("approve", value) for act in acts):
-            return False
-        return any(
-            (act.kind, act.value) == ("reject", value)
-            and self._is_bound_by(space, act)
-            # The documented limit: a rejection ends with the log that held its answer or task.
-            and (not self.has_trust_changed or find_task_of_candidate(space, act.candidate))
+        binding = [
+            act
             for act in acts
-        )
+            if act.kind in RULINGS and self._is_bound_by(space, act) and self._applies(space, act)
+        ]
+        if value is not None and is_rejected(value, binding, acts):
+            return f"{subject[:48]} is {value}, which was rejected"
+        # An approval also ends when the answers before its question change.
+        approved = None if self.parents.get(subject) else find_approved_value(binding, acts)
+        if approved not in {None, value}:
+            return f"{subject[:48]} is {value}, but {approved} was approved"
+        return ""
+
+    def _applies(self, space: Space, ruling: Act) -> bool:
+        """Return whether `space` has what `ruling` is about."""
+        if not self.has_trust_changed:
+            return True
+        # The documented limits: a step of an untrusted device is asked again, and a ruling ends
+        # with the log that held its answer or task.
+        if ruling.kind == "approve" and not self._trusts_everyone(space):
+            return False
+        return bool(find_task_of_candidate(space, ruling.candidate))
+
+    def _trusts_everyone(self, space: Space) -> bool:
+        with space.stored() as local:
+            trusted = list_trusted(space) | {local.replica}
+        return all(trusted.issuperset(replicas) for replicas in self.replicas.values())
 
     def look(self, user: str, space: Space) -> None:
         """Check what `user` sees of all questions."""
@@ -317,6 +381,11 @@ class Oracle:
             self.require("at-most-once", is_excused, f"{user} repeats {effect}")
         self.runs[effect].append((self.mark(user, space), self.rollbacks))
         self.require("understood", not self.is_blocked(space), f"{user} starts {effect}")
+
+    def check_not_paused(self, user: str, space: Space, effect: str) -> None:
+        acts = [act for act in self.acts if act.subject == WORK]
+        binding = [act for act in acts if self._is_bound_by(space, act)]
+        self.require("paused", not is_paused(binding, acts), f"{user} starts {effect} in a pause")
 
     def check_amount(self, user: str, key: str, amount: int, *, was_warned: bool) -> None:
         """Check that `user` is warned just when a payment that is done had another `amount`."""

@@ -10,6 +10,7 @@ import pytest
 
 from waggle import DecidedStep, Space
 
+from .faults import trust_everyone
 from .history import open_world
 from .world import World
 
@@ -21,7 +22,8 @@ def start_world():
     with ExitStack() as stack:
 
         def start(names="ab", *, is_trusting=True):
-            worlds.append(stack.enter_context(open_world(names, is_trusting=is_trusting)))
+            connect = trust_everyone if is_trusting else None
+            worlds.append(stack.enter_context(open_world(names, connect=connect)))
             return worlds[-1]
 
         yield start

@@ -11,9 +11,9 @@ from waggle.interfaces.commands.states.queue_state import is_queue_used
 
 from . import actors, attention, faults, live
 from .attention import WAITS_FOR_PERSON
-from .chains import STEPS, Chain, read_chain
+from .chains import STEPS, Chain
 from .promises import FINISHED, read_accepted, read_answer, read_shown_tasks
-from .trust import list_trusted, list_trusted_operators
+from .trust import list_trusted
 from .world import World
 
 PAUSE_S = 2400
@@ -33,6 +33,9 @@ def meet(world: World, *_) -> None:
         return  # the same entries may have arrived with their files here, and without them there
     differences = _list_differences(world)
     world.oracle.require("agree", not differences, "; ".join(differences))
+    for name in world.devices:
+        with world.use(name) as space, world.oracle.expect_fetch(is_expected=is_connected):
+            world.oracle.check_rulings(name, space)
     with world.use("a") as space:
         has_worker = any(device.worker for device in world.devices.values())
         attention.check_list(world, space, has_running_worker=has_worker)
@@ -47,10 +50,10 @@ def _list_differences(world: World, *, may_be_unknown: bool = False) -> list[str
             trusted = list_trusted(space) | {device.replicas[-1]}
             if not trusted.issuperset(device.replicas):
                 continue  # it trusts a part of its former log, as no other device does
-            operators = list_trusted_operators(space).union(device.replicas)
+            ignored = world.oracle.list_ignored_acts(space)
             # A target that is merely behind makes no difference, unlike one that was rewound.
             target = _read_target(space) if world.oracle.rollbacks else None
-            premises = (frozenset(read_accepted(space).items()), trusted, operators, target)
+            premises = (frozenset(read_accepted(space).items()), trusted, ignored, target)
             if premises in views:
                 world.oracle.count("two devices are compared")
             # This comes first, because reading an answer fetches a prompt that is missing.
@@ -89,6 +92,7 @@ def settle(world: World, *, has_workers: bool) -> None:
         world.kill_worker(device.name)
     if oracle.has_trust_changed:
         faults.restore_trust(world)
+    _end_pauses(world)
     meet(world)
     if oracle.unknown_entries:
         return  # only an upgrade lets the work go on
@@ -98,7 +102,7 @@ def settle(world: World, *, has_workers: bool) -> None:
         _finish_work(world)
     with world.use("a") as space:
         if has_workers:  # they may have changed which answers stand
-            read_chain(world, "a", space)
+            Chain(world, "a", space).read()
         oracle.look("a", space)
         _check_tasks(world, space, has_workers=has_workers)
         _check_sent_values(world, space)
@@ -107,6 +111,13 @@ def settle(world: World, *, has_workers: bool) -> None:
         _check_routine(world)
     attention.check_notifications(world)
     attention.check_actions(world)
+
+
+def _end_pauses(world: World) -> None:
+    if any(act.kind == "pause" for act in world.oracle.acts):
+        world.clock.advance(1)
+        with world.use("a") as space:
+            actors.resume_work(world, "a", space)
 
 
 def _finish_work(world: World) -> None:
@@ -154,7 +165,7 @@ def _unfinished(tasks: list) -> list:
 
 def _check_chain_finishes(world: World, space: Space) -> None:
     oracle = world.oracle
-    if "step" not in oracle.kinds.values():
+    if not oracle.step_tasks:
         return
     chain = Chain(world, "a", space, lambda _index: 3)
     chain.run()
@@ -164,7 +175,7 @@ def _check_chain_finishes(world: World, space: Space) -> None:
     values = chain.list_values()
     dropped = {act.task for act in oracle.acts if act.kind == "drop"}
     for task in space.task.list(all=True).tasks:
-        if task.assignee == "space.decide":
+        if task.assignee == "space.decide" and task.title.startswith("step "):
             value, _ = read_answer(space, task.id)
             is_closed = value or task.replaced or task.id in dropped
             is_fine = value == values.get(task.title) and is_closed
@@ -185,9 +196,8 @@ def _check_sent_values(world: World, space: Space) -> None:
     oracle = world.oracle
     for subject, sent in oracle.sent.items():
         is_overruled = any(act.subject in {subject, "*"} for act in oracle.acts)
-        is_first = oracle.parents.get(subject) is None and not subject.startswith(
-            ("step 1", "step 2")
-        )
+        is_later_step = subject in oracle.step_tasks and "step 0" not in subject
+        is_first = oracle.parents.get(subject) is None and not is_later_step
         now, _ = oracle.memories["a"].shown.get(subject, (None, None))
         texts = {text for text, mark in sent if oracle.knows(space, mark)}
         if texts and is_first and not is_overruled:

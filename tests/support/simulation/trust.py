@@ -22,6 +22,15 @@ def list_trusted_operators(space: Space) -> frozenset[str]:
     return frozenset(_find_standing(own, "member.hear"))
 
 
+def list_passed_on_operators(space: Space) -> frozenset[str]:
+    """Return the devices that only an operator of another device has trusted with `--operator`."""
+    with space.stored() as local:
+        statements = _read_statements(local)
+        own = local.config.operators
+    decided = {replica for _, replica, _, operator in statements if operator in own}
+    return frozenset(_find_standing(statements, "member.hear") - decided)
+
+
 def _read_statements(local) -> list[tuple[str, str, str, str]]:
     # In a tie, the distrust sorts last and wins.
     query = "SELECT kind, replica, detail, operator FROM decree ORDER BY made, kind DESC"

@@ -83,6 +83,7 @@ class World:
         self.clock = Clock(START_MS)
         self.devices = {name: Device(name) for name in names}
         self.oracle = Oracle(log)
+        self.oracle.replicas = {name: device.replicas for name, device in self.devices.items()}
         self.has_live_sync = False
         self.backups: dict[str, tuple[tuple[str, int], Memory]] = {}
         """For each clone with a backup, the end of its log then and what its user had seen."""
@@ -127,7 +128,7 @@ class World:
         self.clock.now_ms = template.clock.now_ms
         self._processes = template._processes.copy()
         for name, device in self.devices.items():
-            device.replicas = list(template.devices[name].replicas)
+            device.replicas.extend(template.devices[name].replicas)
             rebind_key_to_journal(str(self.root / name / ".git/waggle"))
 
     def offer_mail(self, name: str, *, needs_approval: bool) -> None:

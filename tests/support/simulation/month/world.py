@@ -16,6 +16,7 @@ from pathlib import Path
 from random import Random
 from unittest import mock
 
+from tests.support.simulation.faults import trust_everyone
 from tests.support.simulation.history import open_world
 from tests.support.simulation.runtime import Process
 from tests.support.simulation.world import SETTINGS, World
@@ -173,9 +174,10 @@ def open_month(
     names: str = "a", log: Callable[[str], None] = lambda _text: None, **options
 ) -> Iterator[MonthWorld]:
     """Yield a world with the devices `names`, whose workers have been started with `options`."""
+    connect = trust_everyone if len(names) > 1 else None
     try:
         with (
-            open_world(names, is_trusting=len(names) > 1, log=log, world_type=MonthWorld) as world,
+            open_world(names, connect=connect, log=log, world_type=MonthWorld) as world,
             mock.patch.dict(os.environ, TZ=ZONE.key),
         ):
             system_time.tzset()

@@ -1,0 +1,77 @@
+"""What a person has decided, and what follows from that alone. Nothing here asks waggle.
+
+Each function takes the acts in the order in which they were done. `binding` are those that a
+device must obey. `acts` are all of them, because one that it may have can undo a binding one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+RULINGS = frozenset({"approve", "reject", "reject_all"})
+SIGNED = RULINGS | {"pause", "resume", "permit", "retire"}
+"""The kinds of acts that only an operator's signature makes valid."""
+WORK = "the work"
+"""The subject of the acts that are about no task."""
+
+
+@dataclass
+class Mark:
+    """The end of a device's log at some moment."""
+
+    user: str
+    places: list[tuple[str, int]]
+    """The replica and the seq, followed by those of the copies that restored clones have made."""
+    is_pushed: bool = False
+    """Whether the remote has it, so that any fetch brings it."""
+
+
+@dataclass(eq=False)
+class Act:
+    """A person's decision on a subject, which is a task's id or the description of a step."""
+
+    kind: str
+    subject: str
+    mark: Mark
+    value: str | None = None
+    candidate: str = ""
+    task: str = ""
+
+
+def is_rejected(value: str, binding: Sequence[Act], acts: Sequence[Act]) -> bool:
+    """Return whether a rejection of `value` stands. All acts are about one subject."""
+    if any(act.kind == "edit" for act in acts):
+        return False
+    approvals = [act for act in acts if (act.kind, act.value) == ("approve", value)]
+    for rejection in binding:
+        if (rejection.kind, rejection.value) != ("reject", value):
+            continue
+        earlier = acts[: acts.index(rejection)]
+        # A rejection spares an approved answer with the same conclusion, unless it names that one.
+        if all(act in earlier and act.candidate == rejection.candidate for act in approvals):
+            return True
+    return False
+
+
+def find_approved_value(binding: Sequence[Act], acts: Sequence[Act]) -> str | None:
+    """Return the value that must be chosen, if there is one. All acts are about one subject."""
+    approvals = [act for act in binding if act.kind == "approve"]
+    # The documented limits: an approval ends with the wording and the task that it was given for.
+    if not approvals or any(act.kind in {"edit", "drop"} for act in acts):
+        return None
+    approval = approvals[-1]
+    for later in acts[acts.index(approval) + 1 :]:
+        if later.kind != "reject" or later.candidate == approval.candidate:
+            return None
+    return approval.value
+
+
+def is_paused(binding: Sequence[Act], acts: Sequence[Act]) -> bool:
+    """Return whether a binding pause is later than every resumption."""
+    for act in reversed(acts):
+        if act.kind == "resume":
+            return False
+        if act.kind == "pause" and act in binding:
+            return True
+    return False
