@@ -136,7 +136,7 @@ def drop_step(world: World, user: str, space: Space, rng: Random) -> None:
         subject = world.oracle.memories[user].tasks[task]
         world.log(f"    {task[:8]} ({subject})")
         space.task.edit(task, state="dropped")
-        _record_act(world, user, "drop", "*", task=task)
+        _record_act(world, user, "drop", subject, task=task)
 
 
 def pause_work(world: World, user: str, space: Space, _rng: Random) -> None:
