@@ -9,6 +9,7 @@ promises  what users were shown and did, and the promises that follow from it
 chains    the program that calls `decide`
 actors    what programs, agents and people do
 faults    what happens to devices, their network and their trust
+ledgers   a remote that moves, and the advice of the ledger's errors
 live      what daemons send each other directly
 attention the promises about what needs a person
 settling  the promises that hold once the faults have stopped

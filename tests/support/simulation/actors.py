@@ -6,13 +6,14 @@ import warnings
 from contextlib import suppress
 from random import Random
 
-from waggle import DamagedError, Space, WaggleError
+from waggle import Space, WaggleError
 from waggle.core.ledger import locks
 from waggle.core.ledger.factory import open_ledger
 
 from . import programs
 from .acts import WORK
 from .chains import Chain
+from .ledgers import follow_ledger_advice
 from .programs import Mood, is_goal_met
 from .promises import FORGED_TEXT, LONG_PADDING, PROMPT_END, read_answer
 from .world import ROUNDS_MAX, SETTINGS, World
@@ -293,14 +294,7 @@ def pay_once(world: World, user: str, space: Space, rng: Random) -> None:
 
     with suppress(ConnectionError), warnings.catch_warnings(record=True) as warned:
         warnings.simplefilter("always")
-        try:
-            space.once(key, pay, amount)
-        except DamagedError as error:
-            if "ledger.restore" not in error.next_step:
-                raise
-            world.oracle.count("the ledger is restored")
-            space.ledger.restore()
-            space.once(key, pay, amount)
+        follow_ledger_advice(world, user, space, lambda: space.once(key, pay, amount))
         was_warned = any("other arguments" in str(item.message) for item in warned)
         world.oracle.check_amount(user, key, amount, was_warned=was_warned)
 

@@ -20,7 +20,7 @@ from random import Random
 from typing import NamedTuple
 from unittest import mock
 
-from . import actors, chains, faults, live, settling
+from . import actors, chains, faults, ledgers, live, settling
 from .promises import read_accepted
 from .world import World, build_environ
 
@@ -69,6 +69,8 @@ EVENTS = {
     "clone": faults.replace_clone,
     "backup_hub": faults.back_up_remote,
     "restore_hub": faults.restore_remote,
+    "move": ledgers.move_remote,
+    "mirror": ledgers.pay_on_mirror,
     "star": lambda *_: None,  # a history with this has three devices, connected through one
     "strangers": lambda *_: None,  # the devices of a history with this start without trust
 }
@@ -100,6 +102,7 @@ FEATURES = (
     (0.25, "backup restore"),
     (0.08, "clone"),
     (0.25, "backup_hub restore_hub"),
+    (0.08, "move mirror once"),
     (0.2, "star"),
     (0.12, "strangers trust"),
     (0.15, "distrust distrust trust"),

@@ -9,12 +9,12 @@ from waggle.core.state.task_lists import add_all_dependents
 from waggle.interfaces.commands.states.question_state import read_question_states
 from waggle.interfaces.commands.states.queue_state import is_queue_used
 
-from . import actors, attention, faults, live
+from . import actors, attention, faults, ledgers, live
 from .attention import WAITS_FOR_PERSON
 from .chains import STEPS, Chain
 from .promises import FINISHED, read_accepted, read_answer, read_shown_tasks
 from .trust import list_trusted
-from .world import World
+from .world import FIRST_ADDRESS, World
 
 PAUSE_S = 2400
 """Longer than the claims and locks of a killed process last."""
@@ -92,7 +92,7 @@ def settle(world: World, *, has_workers: bool) -> None:
         world.kill_worker(device.name)
     if oracle.has_trust_changed:
         faults.restore_trust(world)
-    _end_pauses(world)
+    _end_pauses_and_moves(world)
     meet(world)
     if oracle.unknown_entries:
         return  # only an upgrade lets the work go on
@@ -113,11 +113,14 @@ def settle(world: World, *, has_workers: bool) -> None:
     attention.check_actions(world)
 
 
-def _end_pauses(world: World) -> None:
+def _end_pauses_and_moves(world: World) -> None:
     if any(act.kind == "pause" for act in world.oracle.acts):
         world.clock.advance(1)
         with world.use("a") as space:
             actors.resume_work(world, "a", space)
+    if world.address != FIRST_ADDRESS:
+        for name in world.devices:
+            ledgers.accept_address(world, name)
 
 
 def _finish_work(world: World) -> None:

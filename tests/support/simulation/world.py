@@ -27,6 +27,8 @@ from .runtime import Clock, Killed, Process, SteppedCall
 START_MS = int(datetime(2026, 3, 26, 12, tzinfo=UTC).timestamp() * 1000)
 """Three days before the clocks change in the time zone of the routine."""
 SETTINGS = f'tests = ["{programs.TESTS}"]\n'
+FIRST_ADDRESS = "../hub"
+"""git finds `hub.git` by this name, but the ledger does not bind itself to an absolute path."""
 ROUND_S = 0.001
 """Without any duration, a round could never get past a deadline that is a rounding error away."""
 PATIENCE_S = 6.0
@@ -85,6 +87,8 @@ class World:
         self.oracle = Oracle(log)
         self.oracle.replicas = {name: device.replicas for name, device in self.devices.items()}
         self.has_live_sync = False
+        self.address = FIRST_ADDRESS
+        """The remote's present address, which all clones use."""
         self.backups: dict[str, tuple[tuple[str, int], Memory]] = {}
         """For each clone with a backup, the end of its log then and what its user had seen."""
         self.mood = Mood()
@@ -117,8 +121,7 @@ class World:
 
     def create_store(self, directory: str) -> None:
         self.git("clone", "--template=", "--no-hardlinks", "hub.git", directory)
-        # git finds `hub.git` by this name, but the ledger does not bind itself to an absolute path.
-        self.git("-C", directory, "remote", "set-url", "origin", "../hub")
+        self.git("-C", directory, "remote", "set-url", "origin", self.address)
         runtime = self.start_process(directory).runtime
         initialize_store(find_repository(str(self.root / directory), {}), runtime)
 
@@ -142,6 +145,17 @@ class World:
         return subprocess.run(
             command, cwd=self.root, check=True, capture_output=True, text=True
         ).stdout
+
+    def move_remote(self) -> None:
+        """Give the remote another address. The former ones still lead there, as on a forge."""
+        self.address += "-moved"
+        (self.root / f"{Path(self.address).name}.git").symlink_to("hub.git")
+        for name in self.devices:
+            self.set_address(name, self.address)
+
+    def set_address(self, name: str, address: str) -> None:
+        self.git("-C", name, "remote", "set-url", "origin", address)
+        self._close_space(self.devices[name])
 
     def push_settings(self, text: str) -> None:
         self.push_files({".waggle.toml": text})
