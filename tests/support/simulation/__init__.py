@@ -7,6 +7,7 @@ trust     whom each user has said that they trust
 acts      what a person has decided, and what follows from that alone
 promises  what users were shown and did, and the promises that follow from it
 chains    the program that calls `decide`
+invoices  the program that decides several items, asks a person and pays
 actors    what programs, agents and people do
 faults    what happens to devices, their network and their trust
 ledgers   a remote that moves, and the advice of the ledger's errors

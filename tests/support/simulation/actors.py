@@ -13,6 +13,7 @@ from waggle.core.ledger.factory import open_ledger
 from . import programs
 from .acts import WORK
 from .chains import Chain
+from .invoices import Invoice
 from .ledgers import follow_ledger_advice
 from .programs import Mood, is_goal_met
 from .promises import FORGED_TEXT, LONG_PADDING, PROMPT_END, read_answer
@@ -270,12 +271,21 @@ def check_mail(world: World, user: str, key: str, text: str, files: dict[str, st
         oracle.require("goal-holds", is_met, f"{user} acts on a goal that is not met")
     if kind in {"step", "question"}:
         if kind == "step":
-            current = (Chain(world, user, space).read() or {}).get(subject)
+            current = _read_step(world, user, space, subject)
         else:
             current, _ = read_answer(space, parent)
         oracle.require(f"current-{kind}", text == current, f"{user} sends {text}, not {current}")
         oracle.require("authentic", text != FORGED_TEXT, f"{user} sends a forged text")
         oracle.sent[subject].append((text, oracle.mark(user, space)))
+
+
+def _read_step(world: World, user: str, space: Space, subject: str) -> str | None:
+    """Return the value that the program which has the step `subject` now gets for it."""
+    program = Chain(world, user, space)
+    if subject in world.oracle.invoice_steps:
+        item, _ = world.oracle.invoice_steps[subject]
+        program = Invoice(world, user, space, item)
+    return (program.read() or {}).get(subject)
 
 
 def pay_once(world: World, user: str, space: Space, rng: Random) -> None:

@@ -144,6 +144,7 @@ class Chain:
         oracle.require("last-word", step.value != TAKEN_BACK, f"{subject} has a withdrawn answer")
         oracle.observe(user, space, subject, str(step.value), step.conflict)
         oracle.check_chosen_answer(user, space, step.task)
+        oracle.check_approvals_of(user, subject, step.candidate)
         if self._calls:
             oracle.decided[subject].append(oracle.mark(user, space))
         if step.conflict:

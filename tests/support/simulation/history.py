@@ -20,12 +20,15 @@ from random import Random
 from typing import NamedTuple
 from unittest import mock
 
-from . import actors, chains, faults, ledgers, live, settling
+from . import actors, chains, faults, invoices, ledgers, live, settling
 from .promises import read_accepted
 from .world import World, build_environ
 
 COMMANDS = {
     "chain": chains.decide_chain,
+    "invoice": invoices.decide_invoice,
+    "correct": invoices.correct_step,
+    "pay": invoices.pay_invoice,
     "ask": actors.ask_question,
     "answer": actors.answer_question,
     "edit": actors.edit_question,
@@ -76,6 +79,7 @@ EVENTS = {
 }
 FEATURES = (
     (0.4, "chain chain chain"),
+    (0.35, "invoice invoice pay pay pay pay correct correct"),
     (0.3, "ask answer answer answer"),
     (0.15, "once once once resolve"),
     (0.12, "once once resolve meet restore_hub"),
@@ -116,16 +120,16 @@ FEATURES = (
 
 Short histories with a few features reach more situations in a second than long ones with all.
 """
-WORKLOADS = frozenset({"chain", "ask", "once", "change", "goal", "routine"})
-OPENINGS = ("star", "ask", "chain", "chain", "change", "goal", "routine")
+WORKLOADS = frozenset({"chain", "invoice", "ask", "once", "change", "goal", "routine"})
+OPENINGS = ("star", "ask", "chain", "chain", "invoice", "invoice", "change", "goal", "routine")
 """Without these first, most operations would find nothing to act on."""
 WORKER_OPERATIONS = frozenset({"work", "step", "routine"})
 TRUST_OPERATIONS = frozenset({"strangers", "restore", "clone", "trust", "distrust", "cut_off"})
 KILLABLE = frozenset({"chain", "answer", "once", "sync"})
 """In a history with `kill`, these commands die too."""
-WRITING = frozenset({"chain", "ask", "answer", "once", "fact", "change", "send"})
+WRITING = frozenset({"chain", "invoice", "ask", "answer", "once", "pay", "fact", "change", "send"})
 UNSEEN = frozenset(
-    {"partition", "backup", "backup_hub", "restore_hub", "once", "chain", "lock", "star"}
+    {"partition", "backup", "backup_hub", "restore_hub", "once", "chain", "invoice", "lock", "star"}
 )
 """The operations after which the user has nothing new to look at."""
 LENGTH = 24

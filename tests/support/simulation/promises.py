@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
-from waggle import NotFoundError, Space
+from waggle import DecidedStep, NotFoundError, Space
 
 from .acts import RULINGS, SIGNED, WORK, Act, Mark, find_approved_value, is_paused, is_rejected
 from .programs import passes_tests
@@ -33,6 +33,8 @@ class Memory:
     """The last value of each subject, and the circumstances then."""
     tasks: dict[str, str] = field(default_factory=dict)
     """The subject of each task that the user can refer to."""
+    held: dict[int, dict[str, DecidedStep]] = field(default_factory=dict)
+    """The steps of each invoice that the program has decided and may pay, by subject."""
     accepted: dict[str, int] = field(default_factory=dict)
     losses: int = 0
     """How often a distrust decision has taken entries away."""
@@ -90,8 +92,12 @@ class Oracle:
         """The title of each change, which says what it writes."""
         self.subjects: dict[str, str] = {}
         """The subject that each effect's task depends on."""
+        self.invoice_steps: dict[str, tuple[int, int]] = {}
+        """The invoice and the position of each step that belongs to one, by subject."""
         self.step_tasks = defaultdict[str, set[str]](set)
         """The tasks that any user was shown for each step."""
+        self.tried_keys = defaultdict[int, dict[str, bool]](dict)
+        """The keys under which each invoice was to be paid, and whether they name a saga."""
         self.acts: list[Act] = []
         self.marks: list[Mark] = []
         self.decided = defaultdict[str, list[Mark]](list)
@@ -296,6 +302,13 @@ class Oracle:
                 self.require("ruling-counts", not reason, f"{user}: {reason}")
             self.check_chosen_answer(user, space, task)
 
+    def check_approvals_of(self, user: str, subject: str, candidate: str) -> None:
+        """Check that whoever approved the answer `candidate` was shown `subject`."""
+        for act in self.acts:
+            if (act.kind, act.candidate) == ("approve", candidate):
+                text = f"{user}: {subject} has the approval of {act.subject}"
+                self.require("own-approval", act.subject == subject, text)
+
     def _explain_overruled(self, space: Space, subject: str, value: str | None) -> str:
         """Return how a person has ruled out that `subject` has `value` in `space`, or ""."""
         acts = [act for act in self.acts if act.subject == subject]
@@ -381,6 +394,35 @@ class Oracle:
             self.require("at-most-once", is_excused, f"{user} repeats {effect}")
         self.runs[effect].append((self.mark(user, space), self.rollbacks))
         self.require("understood", not self.is_blocked(space), f"{user} starts {effect}")
+
+    def check_payment(
+        self, user: str, space: Space, key: str, steps: Mapping[str, DecidedStep]
+    ) -> None:
+        """Check a payment that is happening now, which acts on `steps`."""
+        self.count("an invoice is paid")
+        self.check_effect(user, space, key)
+        with self.expect_fetch():
+            self.check_not_paused(user, space, key)
+            for subject, step in steps.items():
+                reason = self._explain_overruled(space, subject, str(step.value))
+                reason = reason or self._explain_withdrawn(space, subject, step)
+                self.require("not-overruled", not reason, f"{user} pays {key}: {reason}")
+                self.sent[subject].append((str(step.value), self.mark(user, space)))
+
+    def _explain_withdrawn(self, space: Space, subject: str, step: DecidedStep) -> str:
+        """Return how a person has taken `step` back without naming its answer, or ""."""
+        drops = [act for act in self.acts if act.kind == "drop" and self._is_bound_by(space, act)]
+        # A step stands as long as one of its tasks does.
+        tasks = {task for task in self.step_tasks[subject] if has_task(space, task)}
+        if tasks <= {act.task for act in drops}:
+            return f"{subject} was dropped"
+        # If it was decided again, it may have got the same value.
+        is_ruled_out = any(
+            act.candidate == step.candidate for act in self._list_rulings_for_none(space)
+        )
+        if is_ruled_out and len(self.decided[subject]) == 1:
+            return f"all answers of {subject} were rejected"
+        return ""
 
     def check_not_paused(self, user: str, space: Space, effect: str) -> None:
         acts = [act for act in self.acts if act.subject == WORK]

@@ -9,7 +9,7 @@ from waggle.core.state.task_lists import add_all_dependents
 from waggle.interfaces.commands.states.question_state import read_question_states
 from waggle.interfaces.commands.states.queue_state import is_queue_used
 
-from . import actors, attention, faults, ledgers, live
+from . import actors, attention, faults, invoices, ledgers, live
 from .attention import WAITS_FOR_PERSON
 from .chains import STEPS, Chain
 from .promises import FINISHED, read_accepted, read_answer, read_shown_tasks
@@ -98,11 +98,17 @@ def settle(world: World, *, has_workers: bool) -> None:
         return  # only an upgrade lets the work go on
     with world.use("a") as space:
         _check_chain_finishes(world, space)
+    if oracle.tried_keys:
+        with world.use("b") as space:
+            invoices.check_invoices_get_paid(world, "b", space)
+        faults.sync_everyone(world)
     if has_workers:
         _finish_work(world)
     with world.use("a") as space:
         if has_workers:  # they may have changed which answers stand
             Chain(world, "a", space).read()
+        for item in oracle.tried_keys:
+            invoices.Invoice(world, "a", space, item).read()
         oracle.look("a", space)
         _check_tasks(world, space, has_workers=has_workers)
         _check_sent_values(world, space)
@@ -168,7 +174,7 @@ def _unfinished(tasks: list) -> list:
 
 def _check_chain_finishes(world: World, space: Space) -> None:
     oracle = world.oracle
-    if not oracle.step_tasks:
+    if oracle.step_tasks.keys() <= oracle.invoice_steps.keys():
         return
     chain = Chain(world, "a", space, lambda _index: 3)
     chain.run()
