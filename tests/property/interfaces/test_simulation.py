@@ -34,15 +34,72 @@ def test_a_history_without_workers_keeps_every_promise(seed, request):
     check_history(history.generate_history(seed, excluded={"work"}), request)
 
 
+def replay_history(text):
+    """Check that the history `text` keeps every promise, and return what happened in it."""
+    lines = []
+    outcome = history.run_history(history.parse_history(text), log=lines.append)
+    assert not outcome.broken
+    return "\n".join(lines)
+
+
 @pytest.mark.slow
 def test_a_kill_during_a_shared_write_keeps_every_promise():
-    lines = []
-    operations = history.parse_history("ask b 74, chain b 18, chain b 6, kill b 42")
+    log = replay_history("ask b 74, chain b 18, chain b 6, kill b 42")
 
-    outcome = history.run_history(operations, log=lines.append)
+    assert "b: killed in a callback" in log
 
-    assert "    b: killed in a callback" in lines
-    assert not outcome.broken
+
+@pytest.mark.slow
+def test_a_chain_does_not_finish_on_a_step_that_was_dropped_in_mid_run():
+    log = replay_history(
+        "chain a 81, chain b 43, drop a 71, sync a 83, sync b 65, chain b 67, drop b 0, drop b 7, "
+        "chain b 42, chain a 97"
+    )
+
+    assert "chain a 97\n    a: failed:" in log
+
+
+@pytest.mark.slow
+def test_an_approval_applies_only_to_the_invoice_that_was_shown():
+    log = replay_history("invoice a 40, invoice a 62")
+
+    # Both invoices have the same total, and the person is asked about each.
+    assert "(invoice 0 step 2 after ['10', 'valid'])" in log
+    assert "(invoice 1 step 2 after ['10', 'valid'])" in log
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "objection",
+    [
+        pytest.param("reject a 95", id="rejected"),
+        pytest.param("meet a 0, invoice b 29, correct b 4, sync b 0", id="corrected elsewhere"),
+        pytest.param("drop a 1", id="dropped"),
+        pytest.param("pause b 0, sync b 0", id="paused"),
+    ],
+)
+def test_an_invoice_is_paid_only_once_no_objection_stands(objection):
+    log = replay_history(f"invoice a 29, {objection}, pay a 12")
+
+    before, after = log.split("\nsettle\n")
+    assert "pay a 12\n    a: not_run:" in before
+    assert "b pays invoice-0-2" in after
+
+
+@pytest.mark.slow
+def test_a_rejection_counts_on_a_device_that_is_connected_through_another():
+    log = replay_history(
+        "star a 0, invoice b 29, meet a 0, invoice c 29, reject c 95, meet a 0, pay b 12"
+    )
+
+    assert "pay b 12\n    b: not_run:" in log
+
+
+@pytest.mark.slow
+def test_a_device_that_has_accepted_a_new_address_still_refuses_a_mirror():
+    log = replay_history("move a 1, once a 1, mirror a 0")
+
+    assert "a: pay-0 is paid\nmirror a 0\n    a: environment:" in log
 
 
 @pytest.mark.slow
