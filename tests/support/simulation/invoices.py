@@ -11,6 +11,7 @@ from random import Random
 
 from waggle import OpenQuestionError, Space
 
+from .acts import RULINGS
 from .chains import STEPS, Chain, Question
 from .ledgers import follow_ledger_advice
 from .world import World
@@ -140,5 +141,19 @@ def check_invoices_get_paid(world: World, user: str, space: Space) -> None:
         if len(invoice.steps) == STEPS:
             oracle.count("a refused payment is made")
             oracle.memories[user].held[item] = invoice.steps
-            _pay(world, user, space, item, key, is_saga=keys[key])
+            _end_disputes(world, user, space, invoice)
+            with world.use(user):  # a refusal must not skip the check below
+                _pay(world, user, space, item, key, is_saga=keys[key])
         oracle.require("paid-in-the-end", oracle.runs[key], f"{user} cannot pay {key}")
+
+
+def _end_disputes(world: World, user: str, space: Space, invoice: Invoice) -> None:
+    """Approve each answer again that people may have decided differently before they synced."""
+    oracle = world.oracle
+    for subject, step in invoice.steps.items():
+        rulings = [act for act in oracle.acts if act.subject == subject and act.kind in RULINGS]
+        if step.conflict and len(rulings) > 1:
+            world.log(f"    {user} approves {step.value} again ({subject})")
+            space.approve(step.candidate)
+            details = {"value": step.value, "candidate": step.candidate, "task": step.task}
+            oracle.record_act(user, space, "approve", subject, **details)
