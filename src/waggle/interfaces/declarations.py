@@ -16,7 +16,7 @@ FOLDS = (
         ),
         "core.votes.projection:RANKING_FOLD",
     ),
-    ("answer_uses", 3, "e4125cb2", "answers.used", "core.state.answers:ANSWER_USE_FOLD"),
+    ("answer_uses", 4, "d131b058", "answers.used", "core.state.answers:ANSWER_USE_FOLD"),
     ("claims", 5, "49141a4a", "task.claim task.release task.renew", "core.state.claims:CLAIM_FOLD"),
     ("device_names", 1, "0c8de366", "device.name", "core.state.device_names:DEVICE_NAME_FOLD"),
     (

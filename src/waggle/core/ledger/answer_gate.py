@@ -7,19 +7,20 @@ from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import NotRunError, WaggleError
 from waggle.core.ledger.held_rulings import find_device_with_held_decision
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.answers import AnswersUsed, list_effect_uses
+from waggle.core.state.answers import AnswersUsed, list_answers_of_effect, list_effect_uses
 from waggle.core.state.ignored_decisions import describe_ignored_decisions
+from waggle.core.state.pauses import PAUSE_SUBJECT
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.core.sync.catch_up import fetch_logs
 from waggle.core.votes import candidates
 from waggle.core.votes.candidate_entries import split_candidates
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.core.winners.premises import check_answer
+from waggle.core.winners.premises import check_answer, has_answer
 
 FETCH_LIMIT_S = 120.0
 ALWAYS_RECORDED_ANSWERS = 32
@@ -32,7 +33,7 @@ class GatePassage(Struct, frozen=True):
     uses: list[AnswersUsed]
     """The entries that make its answers stand, with all before them."""
     ignored_decisions: tuple[str, ...]
-    """Those on the same questions that do not count on this device."""
+    """The pauses and the decisions on those questions that do not count on this device."""
 
 
 def require_open_gate(space: LocalSpace, key: str, answers: Iterable[tuple[Task, str]]) -> None:
@@ -63,15 +64,47 @@ def fetch_and_pass_gate(space: LocalSpace, key: str, names: Sequence[str]) -> Ga
         raise WaggleError("not_run", message, "`waggle sync` shows why. Then try again.")
     answers = [_find_answer(space, key, name) for name in names]
     require_open_gate(space, key, answers)
+    return build_passage(space, key, names)
+
+
+def build_passage(space: LocalSpace, key: str, names: Sequence[str]) -> GatePassage:
+    """Return what follows if the effect `key` starts on the answers `names`, chosen or not."""
     reader = AnswerReader(space)
     uses: list[AnswersUsed] = []
-    questions: set[str] = set()
-    for question, answer in answers:
-        earlier = _list_reliance(space, reader, question)
-        questions.update(earlier)
+    subjects = {PAUSE_SUBJECT}
+    for name in names:
+        question, answer = _find_answer(space, key, name)
+        earlier = {}
+        if has_answer(question, reader.read_decision(question), answer):
+            earlier = _list_reliance(space, reader, question)
+        subjects.update(earlier)
         batches = split_candidates(sorted({answer, *earlier.values()}))
         uses += [AnswersUsed(task=question.id, candidates=batch, effect=key) for batch in batches]
-    return GatePassage(uses, describe_ignored_decisions(space, sorted(questions)))
+    return GatePassage(uses, describe_ignored_decisions(space, sorted(subjects)))
+
+
+def describe_other_answers(space: LocalSpace, key: str, names: Sequence[str]) -> str:
+    """Say so if the effect `key`, which is done, has acted on other answers than `names`."""
+    used = list_answers_of_effect(space.read_snapshot(), key)
+    if not used:  # a plain `once` has run it, or that device's log has not arrived
+        return ""
+    reader = AnswerReader(space)
+    for name in names:
+        if any(answer.startswith(name) for answer in used):
+            continue
+        try:
+            question, given = _find_answer(space, key, name)
+        except NotRunError:  # a key that is done gives its result, whatever this device has
+            continue
+        decision = reader.read_decision(question)
+        # Devices that work apart give equal answers different ids.
+        has_used_chosen = any(has_answer(question, decision, answer) for answer in used)
+        if not (has_used_chosen and has_answer(question, decision, given)):
+            return (
+                f"{key} is already done, but after other answers. It is not repeated, and a "
+                "correction of the present answers does not reach it. Check that it is still right"
+            )
+    return ""
 
 
 def _find_answer(space: LocalSpace, key: str, name: str) -> tuple[Task, str]:

@@ -34,11 +34,12 @@ class AnswerUseFold:
     """The fold of the uses of answers. See view/folds.py for the contract of a fold."""
 
     name = "answer_uses"
-    version = 3
+    version = 4
     kinds: tuple[type[Body], ...] = (AnswersUsed,)
     schema = """
 CREATE TABLE answer_use(candidate TEXT, task TEXT, text_hash TEXT, replica TEXT, at INTEGER,
   effect TEXT, PRIMARY KEY(candidate, task, text_hash, replica, at)) WITHOUT ROWID;
+CREATE INDEX answer_use_effect ON answer_use(effect) WHERE effect IS NOT NULL;
 """
     digest_queries_by_table: Mapping[str, str] = {
         "answer_use": "SELECT * FROM answer_use ORDER BY 1, 2, 3, 4, 5"
@@ -107,6 +108,13 @@ def list_effect_uses(view: ViewSnapshot, answers: Iterable[str]) -> list[EffectU
         if view.trusts(replica, at) and not any(map(view.trusts, finders)):
             uses.append(EffectUse(answer, task, key, at))
     return uses
+
+
+def list_answers_of_effect(view: ViewSnapshot, key: str) -> set[str]:
+    """Return the answers with which the attempts at the effect `key` may have acted."""
+    rows = view.db.execute("SELECT DISTINCT candidate FROM answer_use WHERE effect = ?", (key,))
+    uses = list_effect_uses(view, [answer for (answer,) in rows])
+    return {use.answer for use in uses if use.key == key}
 
 
 def list_answers_used_by(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:

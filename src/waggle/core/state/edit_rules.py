@@ -45,6 +45,14 @@ def select_superseded_writes(
     return tuple(superseded)[:SUPERSEDED_MAX]
 
 
+def format_rewire_hint(task: str) -> str:
+    """Return the ways out for an effect that has lost a dependency. It must not run without one."""
+    edit = f"waggle task edit {shorten_id(task)}"
+    return (
+        f"`{edit} --depends TASK` changes what it needs, and `{edit} --state dropped` gives it up"
+    )
+
+
 def format_depends_command(task: str, depends: Iterable[str]) -> str:
     """Return the command that gives `task` exactly the dependencies `depends`."""
     options = " ".join(f"--depends {shorten_id(other)}" for other in depends)

@@ -13,6 +13,9 @@ from waggle.core.log.format.entry import Body, Entry
 from waggle.core.log.format.statements import Gist, SignedStatement
 from waggle.core.log.view.view import Tables, build_upsert_sql
 
+PAUSE_SUBJECT = ""
+"""A pause concerns no single task or device."""
+
 
 class WorkPause(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     """Stop starting tasks on all devices, or resume."""
@@ -33,8 +36,8 @@ class WorkPause(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     def describe(self) -> Gist:
         """Return what this decides."""
         if self.over:
-            return Gist("", "pause", "", "resumed the work")
-        return Gist("", "pause", "paused", "paused the work")
+            return Gist(PAUSE_SUBJECT, "pause", "", "resumed the work")
+        return Gist(PAUSE_SUBJECT, "pause", "paused", "paused the work")
 
 
 SCHEMA = """

@@ -77,7 +77,7 @@ class AnswerDecision(Struct, frozen=True):
     correction: str = ""
     """Identifies `chosen` if that person has changed only fields that its digest leaves out."""
     is_disputed: bool = False
-    """Whether that person has contradicted a decision that had not reached their device."""
+    """Whether a person has decided against `chosen`, and none has knowingly overruled that."""
     overruled_uses: str = ""
     """A hash of the effects that have started with another answer, or "" if none has."""
     electorate: tuple[str, ...] = ()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from hashlib import blake2b
 
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.answers import EffectUse, list_effect_uses
@@ -80,9 +81,7 @@ def find_unseen_dissent(
         answer = by_id.get(decision.candidate)
         if answer is None:
             continue
-        # The digest of an untrusted answer is its id.
-        has_same_text = identify_wording(answer) == identify_wording(chosen)
-        agrees = has_same_text or is_same_answer(task, answer, chosen)
+        agrees = _agrees(task, answer, chosen)
         if decision.rejects and agrees:
             return decision
         if not (decision.rejects or agrees) and answer.rejected is None:
@@ -90,20 +89,77 @@ def find_unseen_dissent(
     return None
 
 
-def describe_dissent(task: Task, chosen: BallotCandidate, dissent: PastDecision) -> str:
-    """Say that `dissent` contradicts the approval of `chosen`, and what ends that."""
-    verb = "rejected" if dissent.rejects else "approved"
-    other = f"{verb} {shorten_id(dissent.candidate)}" if dissent.candidate else "rejected them all"
+def find_lapsed_correction(
+    task: Task,
+    answers: Sequence[BallotCandidate],
+    chosen: BallotCandidate,
+    decisions: Sequence[PastDecision],
+) -> str | None:
+    """Return the answer that a person last preferred to `chosen`, if that is back without them.
+
+    Rejecting or dropping a correction does not say that the corrected answer was right.
+    """
+    approvals = [item for item in decisions if item.candidate and not item.rejects]
+    if not approvals:
+        return None
+    latest = max(approvals, key=lambda item: item.made)
+    preferred = next((item for item in answers if item.id == latest.candidate), None)
+    if preferred is None or _agrees(task, preferred, chosen):
+        return None
+    known = (item for item in answers if timestamp_to_millis(item.at) <= latest.made)
+    if any(_agrees(task, item, chosen) for item in known):
+        return preferred.id
+    return None
+
+
+def _agrees(task: Task, answer: BallotCandidate, chosen: BallotCandidate) -> bool:
+    # The digest of an untrusted answer is its id.
+    has_same_text = identify_wording(answer) == identify_wording(chosen)
+    return has_same_text or is_same_answer(task, answer, chosen)
+
+
+def describe_dispute(
+    view: ViewSnapshot,
+    task: Task,
+    answers: Sequence[BallotCandidate],
+    decision: AnswerDecision,
+    past: Sequence[PastDecision],
+) -> str:
+    """Say why `decision` may be against the will of a person and what ends that, or return ""."""
+    chosen = decision.chosen
+    if chosen is None:
+        return ""
+    name = shorten_id(chosen.id)
+    if preferred := find_lapsed_correction(task, answers, chosen, past):
+        cause = (
+            f"a person had overruled answer {name} with {shorten_id(preferred)}, and it is chosen "
+            "again only because that was rejected or dropped"
+        )
+    elif decision.approved_ms and (dissent := find_unseen_dissent(task, answers, chosen, past)):
+        other = _describe_decision(dissent)
+        cause = f"a person approved answer {name} without knowing that one had {other}"
+    else:
+        return ""
+    consequence = "so no effect starts on it"
+    agreeing = (answer.id for answer in answers if _agrees(task, answer, chosen))
+    if uses := list_effect_uses(view, agreeing):
+        consequence = f"and the effect {_name_effects(uses)} has already started with it"
     return (
-        f"a person approved answer {shorten_id(chosen.id)} without knowing that one had {other}, "
-        f"so no effect starts on it; `waggle show {shorten_id(task.id)}` lists the answers, and "
+        f"{cause}, {consequence}; `waggle show {shorten_id(task.id)}` lists the answers, and "
         "`waggle approve ANSWER` decides"
     )
 
 
+def _describe_decision(decision: PastDecision) -> str:
+    if decision.candidate is None:
+        return "rejected them all"
+    verb = "rejected" if decision.rejects else "approved"
+    return f"{verb} {shorten_id(decision.candidate)}"
+
+
 def describe_overruled_uses(decision: AnswerDecision, uses: Sequence[EffectUse]) -> str:
     """Say that `uses` have acted on an answer that `decision` no longer has, and what to do."""
-    names = format_truncated_list(list(dict.fromkeys(map(_name_effect, uses))), EFFECTS_SHOWN_MAX)
+    names = _name_effects(uses)
     text = (
         f"the effect {names} has already started with answer {shorten_id(uses[0].answer)}, which "
         "is no longer chosen. waggle neither undoes nor repeats an effect, so put it right yourself"
@@ -111,6 +167,10 @@ def describe_overruled_uses(decision: AnswerDecision, uses: Sequence[EffectUse])
     if decision.chosen:
         return f"{text}; `waggle approve {shorten_id(decision.chosen.id)}` then ends this notice"
     return f"{text}; `waggle approve {shorten_id(decision.task)} --text ANSWER` gives the answer"
+
+
+def _name_effects(uses: Iterable[EffectUse]) -> str:
+    return format_truncated_list(list(dict.fromkeys(map(_name_effect, uses))), EFFECTS_SHOWN_MAX)
 
 
 def _name_effect(use: EffectUse) -> str:

@@ -32,19 +32,20 @@ def check_answer(
     known = reader.read_digest(question)
     if known.withdrawn:
         return describe_withdrawn_premise(db, known.withdrawn)
-    if not _has_answer(question, reader.read_decision(question), answer):
+    if not has_answer(question, reader.read_decision(question), answer):
         return describe_changed_premise(db, reader, question)
     if known.disputed:
         name = _name_task(find_task(db, known.disputed))
         return LostPremise(
-            f"people have decided task {name} differently, without knowing of each other",
-            f"`waggle show {shorten_id(known.disputed)}` lists its answers. Decide with "
+            f"a person has decided against the chosen answer to task {name}",
+            f"`waggle show {shorten_id(known.disputed)}` says how. Decide with "
             "`waggle approve ANSWER`, and try again.",
         )
     return None
 
 
-def _has_answer(question: Task, decision: AnswerDecision, answer: str) -> bool:
+def has_answer(question: Task, decision: AnswerDecision, answer: str) -> bool:
+    """Return whether `decision` has chosen `answer`, or one that says the same."""
     given = next((item for item in decision.answers if item.id == answer), None)
     if given is None or decision.chosen is None:
         return False
@@ -59,7 +60,7 @@ def is_corrected_since(reader: AnswerReader, question: Task, answer: str) -> boo
     if not question.body.vote_on:
         return False
     decision = reader.read_decision(question)
-    return bool(decision.approved_ms) and not _has_answer(question, decision, answer)
+    return bool(decision.approved_ms) and not has_answer(question, decision, answer)
 
 
 def describe_withdrawn_premise(db: sqlite3.Connection, question: str) -> LostPremise:

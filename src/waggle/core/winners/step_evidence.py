@@ -46,13 +46,18 @@ class AnswerSources(Struct, frozen=True, kw_only=True):
 
     def find_outdated_candidates(self) -> dict[str, str]:
         """Return the candidates of all its tasks that do not count, each with its text's hash."""
+        outdated = self.find_candidates_for_other_texts()
+        if self.defers_to_twins:
+            outdated |= self._find_withdrawn_candidates()
+        return outdated
+
+    def find_candidates_for_other_texts(self) -> dict[str, str]:
+        """Do as `find_outdated_candidates`, but leave out those that are merely withdrawn."""
         version = self.version
         db = version.space.view.db
         if not self.has_premises:
             return candidates.read_text_hashes(db, version.task.id)
         outdated = version.find_outdated_candidates()
-        if self.defers_to_twins:
-            outdated |= self._find_withdrawn_candidates()
         for twin in (*self.twins, *self.withdrawn):
             orders = steps.list_premise_orders(db, twin, self.premises)
             first, *others = (

@@ -10,7 +10,11 @@ from msgspec.structs import replace
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.base.utils.text import format_epoch_ms, format_truncated_list, shorten_id
 from waggle.core.log.format.device_labels import format_device, label_writer
-from waggle.core.state.edit_rules import format_depends_command, format_failure_hint
+from waggle.core.state.edit_rules import (
+    format_depends_command,
+    format_failure_hint,
+    format_rewire_hint,
+)
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.votes.finding_text import format_choices, list_choices
 from waggle.workqueue.attention.facts import AttentionFacts, OpenRace, StuckTask
@@ -154,6 +158,8 @@ def _build_stuck_item(stuck: StuckTask) -> AttentionItem:
     gone = sorted(dependency.id for dependency in stuck.gone)
     remaining = [other for other in task.body.depends if other not in gone]
     action = f"`{format_depends_command(task.id, remaining)}` lets it start without that"
+    if task.body.assignee:  # it may be an effect
+        action = format_rewire_hint(task.id)
     cause = f"needs {shorten_id(first.id)}, {state}"
     item = build_item("dependency", task.id, task.body.title, cause, action, gone)
     return replace(item, task=task.id)

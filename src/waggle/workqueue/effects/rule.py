@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.core.ledger.effects import Effect, format_resolve_commands
+from waggle.core.state.edit_rules import format_rewire_hint
 from waggle.core.state.effects import TaskEffectState
 from waggle.core.state.start_gate import StartBlock
 
@@ -18,7 +19,7 @@ DependencyState = Literal[
     "goal_unmet",
 ]  # fmt: skip
 _DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
-    "gone": ("on hold", "task {other}, which it needs, was dropped or removed. {rewire}"),
+    "gone": ("on hold", "task {other}, which it needs, was dropped, removed or replaced. {rewire}"),
     "removed": ("on hold", "the change of task {other} landed, but {onto} lacks it. {rewire}"),
     "reverted": (
         "on hold",
@@ -205,10 +206,7 @@ def explain_unmet_dependency(
     task: str, dependencies: Sequence[Dependency], onto: str
 ) -> EffectDecision | None:
     """Return how `dependencies` keep the effect of `task` from running on `onto`, if they do."""
-    edit = f"waggle task edit {shorten_id(task)}"
-    rewire = (
-        f"`{edit} --depends TASK` changes what it needs, and `{edit} --state dropped` gives it up"
-    )
+    rewire = format_rewire_hint(task)
     for dependency_state, (state, template) in _DEPENDENCY_RULES.items():
         for dependency in dependencies:
             if dependency.state == dependency_state:

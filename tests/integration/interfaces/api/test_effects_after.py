@@ -170,7 +170,8 @@ def test_a_key_that_another_device_has_done_gives_its_result(clerks):
     laptop.space.approve(overruled.task, text="10")
     laptop.space.after(laptop.decide("Total?", 100)).once("pay-A", lambda: laptop.pay(10))
     laptop.space.sync()
-    assert server.space.after(overruled).once("pay-A", lambda: server.pay(100)) == 10
+    with pytest.warns(UserWarning, match="after other answers"):
+        assert server.space.after(overruled).once("pay-A", lambda: server.pay(100)) == 10
     server.space.sync()
     assert (server.paid, list_notices(server.space)) == ([], [])
 
@@ -240,7 +241,7 @@ def test_a_decision_that_loses_unseen_holds_the_effect(clerks, first, position):
     server.space.approve(step.candidate)
     [conflict] = list_sync_conflicts(server)
     assert list_notices(server.space) == [conflict]
-    with pytest.raises(waggle.NotRunError, match=f"decided task {step.task[:8]}.* differently"):
+    with pytest.raises(waggle.NotRunError, match=f"against .* task {step.task[:8]}"):
         server.space.after(steps[2]).once("pay-A", server.pay, 100)
     server.space.approve(step.candidate)
     assert server.space.after(steps[2]).once("pay-A", server.pay, 100) == 100
@@ -315,3 +316,75 @@ def test_a_ruling_from_the_future_holds_the_effect_whatever_its_device(clerks, w
         space.sync()
     with pytest.raises(waggle.NotRunError, match="ahead of this device's clock"):
         server.space.after(total).once("pay-B", server.pay, 100)
+
+
+@pytest.mark.parametrize("obstacle", ["rejection", "drop"])
+def test_an_overruled_answer_that_returns_is_not_paid_on_its_old_approval(clerk, obstacle):
+    total, *_ = clerk.check_invoice("A")
+    clerk.space.approve(total.task, text="7")
+    OBSTACLES[obstacle](clerk.space, clerk.check_invoice("A", verdict=False)[0])
+    total, _, approval = clerk.check_invoice("A")
+    assert total.value == 100
+    assert "had overruled" in total.conflict
+    with pytest.raises(waggle.NotRunError, match=r"against the chosen answer .*Total of A"):
+        clerk.space.after(approval).once("pay-A", clerk.pay, 100)
+    clerk.space.approve(total.candidate)
+    assert clerk.space.after(approval).once("pay-A", clerk.pay, 100) == 100
+
+
+def test_a_dispute_names_the_effect_that_has_started(clerks):
+    server, laptop = clerks
+    total = server.decide("Total?", 100)
+    sync_all(server, laptop)
+    laptop.space.approve(total.task, text="10")
+    server.space.approve(total.candidate)
+    server.space.after(total).once("pay-A", server.pay, 100)
+    sync_all(server, laptop)
+    [notice] = list_notices(laptop.space)
+    assert "the effect pay-A has already started with it" in notice
+
+
+def test_a_key_that_was_done_before_a_rewording_warns(clerk):
+    clerk.space.after(clerk.decide("Total?", 100)).once("pay-A", clerk.pay, 100)
+    with pytest.warns(UserWarning, match="after other answers"):
+        clerk.space.after(clerk.decide("Sum?", 100)).once("pay-A", clerk.pay, 100)
+    assert clerk.paid == [100]
+
+
+def test_a_key_that_was_done_after_an_equal_twin_does_not_warn(clerks):
+    server, laptop = clerks
+    totals = [clerk.decide("Total?", 100) for clerk in clerks]
+    server.space.after(totals[0]).once("pay-A", server.pay, 100)
+    sync_all(server, laptop)
+    assert laptop.space.after(totals[1]).once("pay-A", laptop.pay, 100) == 100
+
+
+def test_a_resumed_saga_warns_of_other_answers_and_records_them(clerk):
+    def run(total, *, is_interrupted=False):
+        saga = clerk.space.after(total).saga("order")
+        with saga as steps:
+            steps.step("reserve", lambda: clerk.pay(total.value))
+            if is_interrupted:
+                raise KeyboardInterrupt
+            steps.step("pay", lambda: clerk.pay(total.value))
+
+    total = clerk.decide("Total?", 100)
+    with pytest.raises(KeyboardInterrupt):
+        run(total, is_interrupted=True)
+    clerk.space.approve(total.task, text="10")
+    with pytest.warns(UserWarning, match="order/reserve is already done, but after other"):
+        run(clerk.decide("Total?", 100))
+    clerk.space.approve(total.task, text="5")
+    [notice] = list_notices(clerk.space)
+    assert "order/reserve, order/pay" in notice
+
+
+def test_an_effect_task_is_never_advised_to_run_without_its_answer(workspace):
+    with waggle.open(workspace.repo_root, init=True) as space:
+        total, _, approval = Clerk(space).check_invoice("A")
+        mail = space.task.add("Mail it", depends=[approval.task], assignee="mail").task.id
+        space.approve(total.task, text="10")
+    for command in (["status"], ["task", "list"], ["task", "show", mail]):
+        text = " ".join(workspace.waggle(*command).out.split())
+        assert "--depends TASK" in text
+        assert "--no-depends" not in text

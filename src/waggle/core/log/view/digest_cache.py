@@ -47,7 +47,7 @@ class CachedDigest(Struct, frozen=True, gc=False):
     withdrawn: str = ""
     """A question that somebody has dropped or removed: this one, or one that it builds on."""
     disputed: str = ""
-    """Likewise a question that people have decided differently without knowing it."""
+    """Likewise a question whose answer is disputed."""
     correction: str = ""
     """Identifies the answer if a person has changed only fields that `digest` does not cover."""
     corrected_ms: int = 0

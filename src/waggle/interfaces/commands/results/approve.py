@@ -58,7 +58,7 @@ if TYPE_CHECKING:
 
 TITLE_BYTES_MAX = 120
 DEPENDENT_TITLE_BYTES_MAX = 60
-SYNC_HINT = "other devices obey this only once it is sent: `waggle sync` does that now"
+SYNC_HINT = "other devices do not know of this until it is sent: `waggle sync` does that now"
 
 
 class Decision(Model, frozen=True, kw_only=True):

@@ -26,6 +26,7 @@ from waggle.core.state.claim_rules import (
 )
 from waggle.core.state.claims import Claim, TaskRelease
 from waggle.core.state.duplicate_titles import Similar
+from waggle.core.state.edit_rules import format_rewire_hint
 from waggle.core.state.effect_tasks import is_effect_writer
 from waggle.core.state.fields import (
     Fields,
@@ -381,7 +382,9 @@ def format_unblock_hints(
                 f"waiting for {name}, which was {dependency.state}: reopen it with "
                 f"`{reopen_command}`"
             )
-    if stuck:
+    if stuck and task.body.assignee:  # it may be an effect
+        yield format_rewire_hint(task.id)
+    elif stuck:
         remaining = set(task.body.depends) - {dependency.id for dependency in stuck}
         options = (
             "".join(f" --depends {shorten_id(dependency)}" for dependency in sorted(remaining))
