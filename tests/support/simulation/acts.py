@@ -37,6 +37,8 @@ class Act:
     value: str | None = None
     candidate: str = ""
     task: str = ""
+    seen: Sequence[Act] = ()
+    """The earlier acts on its subject that its device had."""
 
 
 def is_rejected(value: str, binding: Sequence[Act], acts: Sequence[Act]) -> bool:
@@ -65,6 +67,16 @@ def find_approved_value(binding: Sequence[Act], acts: Sequence[Act]) -> str | No
         if later.kind != "reject" or later.candidate == approval.candidate:
             return None
     return approval.value
+
+
+def find_unanswered_approval(value: str, binding: Sequence[Act], acts: Sequence[Act]) -> Act | None:
+    """Return an approval of another value than `value` that nobody has knowingly overruled."""
+    if any(act.kind != "approve" for act in acts):  # it may have been taken back in another way
+        return None
+    for approval in binding:
+        if approval.value != value and not any(approval in act.seen for act in acts):
+            return approval
+    return None
 
 
 def is_paused(binding: Sequence[Act], acts: Sequence[Act]) -> bool:

@@ -7,6 +7,7 @@ nothing but its premises tells one invoice's "Pay it?" from another's.
 from __future__ import annotations
 
 import itertools
+import warnings
 from random import Random
 
 from waggle import OpenQuestionError, Space
@@ -122,7 +123,10 @@ def _pay(world: World, user: str, space: Space, item: int, key: str, *, is_saga:
 
     oracle.count("a payment is tried")
     oracle.tried_keys[item][key] = is_saga
-    follow_ledger_advice(world, user, space, call)
+    with warnings.catch_warnings():
+        # These report a correction that came too late, and a decision that the manual ignores.
+        warnings.filterwarnings("ignore", ".*(after other answers|which is ignored)")
+        follow_ledger_advice(world, user, space, call)
 
 
 def check_invoices_get_paid(world: World, user: str, space: Space) -> None:
@@ -148,11 +152,11 @@ def check_invoices_get_paid(world: World, user: str, space: Space) -> None:
 
 
 def _end_disputes(world: World, user: str, space: Space, invoice: Invoice) -> None:
-    """Approve each answer again that people may have decided differently before they synced."""
+    """Approve each answer again that a person may have decided against."""
     oracle = world.oracle
     for subject, step in invoice.steps.items():
         rulings = [act for act in oracle.acts if act.subject == subject and act.kind in RULINGS]
-        if step.conflict and len(rulings) > 1:
+        if step.conflict and rulings:
             world.log(f"    {user} approves {step.value} again ({subject})")
             space.approve(step.candidate)
             details = {"value": step.value, "candidate": step.candidate, "task": step.task}

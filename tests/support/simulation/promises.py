@@ -12,7 +12,17 @@ from dataclasses import dataclass, field
 
 from waggle import DecidedStep, NotFoundError, Space
 
-from .acts import RULINGS, SIGNED, WORK, Act, Mark, find_approved_value, is_paused, is_rejected
+from .acts import (
+    RULINGS,
+    SIGNED,
+    WORK,
+    Act,
+    Mark,
+    find_approved_value,
+    find_unanswered_approval,
+    is_paused,
+    is_rejected,
+)
 from .programs import passes_tests
 from .trust import list_passed_on_operators, list_trusted, list_trusted_operators
 
@@ -153,7 +163,8 @@ class Oracle:
                 mark.places.append(copy)
 
     def record_act(self, user, space, kind, subject, **details) -> None:
-        self.acts.append(Act(kind, subject, self.mark(user, space), **details))
+        seen = [act for act in self.acts if act.subject == subject and self.knows(space, act.mark)]
+        self.acts.append(Act(kind, subject, self.mark(user, space), seen=seen, **details))
 
     def record_push(self, user: str) -> None:
         """Note that the remote has all that `user` has written."""
@@ -406,8 +417,19 @@ class Oracle:
             for subject, step in steps.items():
                 reason = self._explain_overruled(space, subject, str(step.value))
                 reason = reason or self._explain_withdrawn(space, subject, step)
+                reason = reason or self._explain_dispute(space, subject, str(step.value))
                 self.require("not-overruled", not reason, f"{user} pays {key}: {reason}")
                 self.sent[subject].append((str(step.value), self.mark(user, space)))
+
+    def _explain_dispute(self, space: Space, subject: str, value: str) -> str:
+        """Return which approval has lost to `value` only by the clock, or ""."""
+        acts = [act for act in self.acts if act.subject == subject]
+        binding = [
+            act for act in acts if self._is_bound_by(space, act) and self._applies(space, act)
+        ]
+        if approval := find_unanswered_approval(value, binding, acts):
+            return f"{subject} is {value}, but nobody knew that {approval.value} was approved"
+        return ""
 
     def _explain_withdrawn(self, space: Space, subject: str, step: DecidedStep) -> str:
         """Return how a person has taken `step` back without naming its answer, or ""."""
