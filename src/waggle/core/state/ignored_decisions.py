@@ -84,9 +84,16 @@ def _summarize_ruling(ruling: SignedRuling) -> str:
 def _group_by_operator(
     space: LocalSpace, decisions: Iterable[IgnoredDecision]
 ) -> list[IgnoredOperator]:
-    newest_first = sorted(decisions, key=lambda item: (item.made, item.summary), reverse=True)
+    # Nobody must be advised to trust a device again that was distrusted on purpose.
+    wanted = [item for item in decisions if not _is_distrusted(space, item.replica)]
+    newest_first = sorted(wanted, key=lambda item: (item.made, item.summary), reverse=True)
     groups = group_by(newest_first, lambda item: item.operator).values()
     return [_describe_operator(space, group) for group in groups]
+
+
+def _is_distrusted(space: LocalSpace, replica: str) -> bool:
+    decision = trust.load_device_decisions(space.view.db).effective.get(replica)
+    return decision is not None and decision.limit < trust.UNLIMITED_SEQ
 
 
 def _describe_operator(space: LocalSpace, decisions: Sequence[IgnoredDecision]) -> IgnoredOperator:

@@ -77,7 +77,9 @@ class AnswerDecision(Struct, frozen=True):
     correction: str = ""
     """Identifies `chosen` if that person has changed only fields that its digest leaves out."""
     is_disputed: bool = False
-    """Whether a person has decided against `chosen`, and none has knowingly overruled that."""
+    """Whether `chosen` may be against the will of a person; see winners/corrections.py."""
+    lapsed_ms: int = 0
+    """When a person last overruled or dropped `chosen`, which has returned since, or 0."""
     overruled_uses: str = ""
     """A hash of the effects that have started with another answer, or "" if none has."""
     electorate: tuple[str, ...] = ()

@@ -77,7 +77,7 @@ def _hash_edited_questions(db: sqlite3.Connection) -> str:
 def _get_inherited(known: CachedDigest) -> tuple[object, ...]:
     """Return the part of `known` that the rows of later questions follow from."""
     correction = known.correction, known.corrected_ms
-    obstacles = known.is_replaced, known.withdrawn, known.disputed
+    obstacles = known.is_replaced, known.withdrawn, known.disputed, known.lapsed_ms
     return known.digest, known.depends, obstacles, correction
 
 

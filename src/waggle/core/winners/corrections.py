@@ -112,6 +112,22 @@ def find_lapsed_correction(
     return None
 
 
+def find_last_objection_ms(
+    task: Task,
+    answers: Sequence[BallotCandidate],
+    chosen: BallotCandidate,
+    decisions: Sequence[PastDecision],
+) -> int:
+    """Return when a person last decided against `chosen`, or 0 if none has."""
+    by_id = {answer.id: answer for answer in answers}
+    times = [0]
+    for decision in decisions:
+        answer = by_id.get(decision.candidate or "")
+        if answer and _agrees(task, answer, chosen) == bool(decision.rejects):
+            times.append(decision.made)
+    return max(times)
+
+
 def _agrees(task: Task, answer: BallotCandidate, chosen: BallotCandidate) -> bool:
     # The digest of an untrusted answer is its id.
     has_same_text = identify_wording(answer) == identify_wording(chosen)
@@ -124,8 +140,12 @@ def describe_dispute(
     answers: Sequence[BallotCandidate],
     decision: AnswerDecision,
     past: Sequence[PastDecision],
+    premises_lapsed_ms: int,
 ) -> str:
-    """Say why `decision` may be against the will of a person and what ends that, or return ""."""
+    """Say why `decision` may be against the will of a person and what ends that, or return "".
+
+    `premises_lapsed_ms` is when an answer before it was last overruled or dropped.
+    """
     chosen = decision.chosen
     if chosen is None:
         return ""
@@ -138,12 +158,17 @@ def describe_dispute(
     elif decision.approved_ms and (dissent := find_unseen_dissent(task, answers, chosen, past)):
         other = _describe_decision(dissent)
         cause = f"a person approved answer {name} without knowing that one had {other}"
+    elif 0 < decision.approved_ms < premises_lapsed_ms:
+        cause = (
+            f"since a person approved answer {name}, an answer before it was overruled or dropped "
+            "and has returned"
+        )
     else:
         return ""
     consequence = "so no effect starts on it"
     agreeing = (answer.id for answer in answers if _agrees(task, answer, chosen))
     if uses := list_effect_uses(view, agreeing):
-        consequence = f"and the effect {_name_effects(uses)} has already started with it"
+        consequence = f"and the effect {format_effects(uses)} has already started with it"
     return (
         f"{cause}, {consequence}; `waggle show {shorten_id(task.id)}` lists the answers, and "
         "`waggle approve ANSWER` decides"
@@ -159,7 +184,7 @@ def _describe_decision(decision: PastDecision) -> str:
 
 def describe_overruled_uses(decision: AnswerDecision, uses: Sequence[EffectUse]) -> str:
     """Say that `uses` have acted on an answer that `decision` no longer has, and what to do."""
-    names = _name_effects(uses)
+    names = format_effects(uses)
     text = (
         f"the effect {names} has already started with answer {shorten_id(uses[0].answer)}, which "
         "is no longer chosen. waggle neither undoes nor repeats an effect, so put it right yourself"
@@ -169,7 +194,8 @@ def describe_overruled_uses(decision: AnswerDecision, uses: Sequence[EffectUse])
     return f"{text}; `waggle approve {shorten_id(decision.task)} --text ANSWER` gives the answer"
 
 
-def _name_effects(uses: Iterable[EffectUse]) -> str:
+def format_effects(uses: Iterable[EffectUse]) -> str:
+    """Return the names of the first few effects among `uses`."""
     return format_truncated_list(list(dict.fromkeys(map(_name_effect, uses))), EFFECTS_SHOWN_MAX)
 
 

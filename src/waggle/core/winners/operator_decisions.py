@@ -100,6 +100,28 @@ def require_not_withdrawn(space: LocalSpace, candidate: str, refusal: str) -> No
         )
 
 
+def require_premises_of_step(space: LocalSpace, task: str, refusal: str) -> None:
+    """Raise `invalid` if `task` is a step that lacks the answers with which it was asked."""
+    question = find_task(space.refresh_view(), task)
+    if not question.body.step:
+        return
+    decision = AnswerReader(space).read_decision(question)
+    name = shorten_id(task)
+    if decision.replacement:
+        raise WaggleError(
+            "invalid",
+            f"{refusal}: step {name} was replaced, because its text or an earlier answer changed",
+            "Run its program again, which asks it anew. `waggle status` then shows that question.",
+        )
+    if not decision.has_premises:
+        raise WaggleError(
+            "invalid",
+            f"{refusal}: a step before {name} has no chosen answer on this device",
+            "Run `waggle sync`, and check in `waggle members` that the device which runs its "
+            f"program is trusted here. `waggle task show {name}` names the earlier steps.",
+        )
+
+
 def find_other_landed_candidate(space: LocalSpace, task: str, candidate: str | None) -> str | None:
     """Return the candidate of `task` that has landed, unless that is `candidate`."""
     landed = find_landed_candidate(space, task)

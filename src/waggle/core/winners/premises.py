@@ -37,8 +37,8 @@ def check_answer(
     if known.disputed:
         name = _name_task(find_task(db, known.disputed))
         return LostPremise(
-            f"a person has decided against the chosen answer to task {name}",
-            f"`waggle show {shorten_id(known.disputed)}` says how. Decide with "
+            f"the answer to task {name} is disputed",
+            f"`waggle show {shorten_id(known.disputed)}` says why. Decide with "
             "`waggle approve ANSWER`, and try again.",
         )
     return None

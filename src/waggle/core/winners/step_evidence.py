@@ -7,11 +7,12 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.view.digest_cache import CachedDigest
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import prompts, steps
-from waggle.core.state.tasks import Task, read_added_body
+from waggle.core.state.tasks import Task, read_added_body, read_task_fields
 from waggle.core.votes import candidates
 from waggle.core.votes.ballot import Ballot, BallotCandidate, read_ballot
 from waggle.core.votes.rulings import RulingInForce, get_rejections
@@ -113,6 +114,19 @@ class AnswerSources(Struct, frozen=True, kw_only=True):
             key=lambda item: (item.made, item.operator, item.candidate or ""), reverse=True
         )
         return replace(own, candidates=tuple(pooled), rulings=tuple(rulings))
+
+    def find_restart_ms(self) -> int:
+        """Return when the step was asked again after it had been withdrawn, or 0."""
+        db = self.version.space.view.db
+        withdrawn = list(self.withdrawn)
+        if self.defers_to_twins:
+            withdrawn.append(self.version.task)
+        # A removal records no time, but it is later than the task's last state.
+        states = [read_task_fields(db, task.id, "state")["state"] for task in withdrawn]
+        asked_at = min(task.at for task in self.tasks)
+        if states and all(state.latest_head.at < asked_at for state in states):
+            return timestamp_to_millis(asked_at)
+        return 0
 
     def list_withdrawn_answers(self, view: ViewSnapshot) -> list[BallotCandidate]:
         """Return the answers of its withdrawn twins, which an effect may have used before."""

@@ -11,9 +11,8 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import find_task
 from waggle.core.votes import candidates
 from waggle.core.votes.findings import RankingFinding
-from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.leaderboard import load_ballot, rank_among, rank_candidates
-from waggle.core.winners.operator_decisions import require_not_withdrawn
+from waggle.core.winners.operator_decisions import require_not_withdrawn, require_premises_of_step
 from waggle.core.winners.text_versions import OUTDATED_REASON
 from waggle.workqueue.records.forge import read_revision_runs
 
@@ -21,14 +20,7 @@ from waggle.workqueue.records.forge import read_revision_runs
 def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: str) -> None:
     """Raise `invalid` if `candidate` is out of date. `refusal` says what did not happen."""
     require_not_withdrawn(space, candidate, refusal)
-    question = find_task(space.refresh_view(), task)
-    if question.body.step and AnswerReader(space).read_decision(question).replacement:
-        raise WaggleError(
-            "invalid",
-            f"{refusal}: step {shorten_id(task)} was replaced, because an answer before it or its "
-            "text has changed",
-            "Run its program again, which asks it anew. `waggle status` then shows that question.",
-        )
+    require_premises_of_step(space, task, refusal)
     ballot = load_ballot(space, task, with_track_records=False)
     if any(item.id == candidate and item.is_outdated for item in ballot.candidates):
         raise WaggleError(

@@ -241,7 +241,7 @@ def test_a_decision_that_loses_unseen_holds_the_effect(clerks, first, position):
     server.space.approve(step.candidate)
     [conflict] = list_sync_conflicts(server)
     assert list_notices(server.space) == [conflict]
-    with pytest.raises(waggle.NotRunError, match=f"against .* task {step.task[:8]}"):
+    with pytest.raises(waggle.NotRunError, match=f"task {step.task[:8]}.* is disputed"):
         server.space.after(steps[2]).once("pay-A", server.pay, 100)
     server.space.approve(step.candidate)
     assert server.space.after(steps[2]).once("pay-A", server.pay, 100) == 100
@@ -326,7 +326,7 @@ def test_an_overruled_answer_that_returns_is_not_paid_on_its_old_approval(clerk,
     total, _, approval = clerk.check_invoice("A")
     assert total.value == 100
     assert "had overruled" in total.conflict
-    with pytest.raises(waggle.NotRunError, match=r"against the chosen answer .*Total of A"):
+    with pytest.raises(waggle.NotRunError, match=r"Total of A.* is disputed"):
         clerk.space.after(approval).once("pay-A", clerk.pay, 100)
     clerk.space.approve(total.candidate)
     assert clerk.space.after(approval).once("pay-A", clerk.pay, 100) == 100
@@ -388,3 +388,38 @@ def test_an_effect_task_is_never_advised_to_run_without_its_answer(workspace):
         text = " ".join(workspace.waggle(*command).out.split())
         assert "--depends TASK" in text
         assert "--no-depends" not in text
+
+
+@pytest.mark.parametrize("obstacle", OBSTACLES)
+def test_an_approval_lapses_if_an_earlier_answer_leaves_and_returns(clerk, obstacle):
+    def run():
+        risk = clerk.decide("Risk?", "high")
+        return risk, clerk.decide("Grant it?", "yes", clerk.decide("Role?", "admin", risk))
+
+    risk, approval = run()
+    clerk.space.approve(approval.candidate)
+    OBSTACLES[obstacle](clerk.space, risk)
+    if obstacle in {"correction", "rejection"}:
+        clerk.space.approve(risk.candidate)
+    _, approval = run()
+    with pytest.raises(waggle.NotRunError, match=r"Grant it.* is disputed"):
+        clerk.space.after(approval).once("grant", clerk.pay, 1)
+    assert list_notices(clerk.space) == [approval.conflict]
+    clerk.space.approve(approval.candidate)
+    assert clerk.space.after(approval).once("grant", clerk.pay, 1) == 1
+
+
+def test_commands_say_what_they_do_not_change_for_a_program(workspace):
+    with waggle.open(workspace.repo_root, init=True) as space:
+        clerk = Clerk(space)
+        total, payee, approval = clerk.check_invoice("A")
+        space.after(approval).once("pay-A", clerk.pay, 100)
+
+    def run(*command):
+        outcome = workspace.waggle(*command)
+        return " ".join((outcome.out + outcome.err).split())
+
+    assert "does not see the edit" in run("task", "edit", payee.task, "--title", "Who else?")
+    assert "undo the effect pay-A" in run("task", "edit", approval.task, "--state", "dropped")
+    run("approve", total.task, "--text", "10")
+    assert "to undo this" not in run("reject", total.candidate, "--reason", "wrong")

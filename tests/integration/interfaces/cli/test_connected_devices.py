@@ -92,6 +92,18 @@ def test_rulings_on_answers_count_on_all_devices(workspace: Workspace, links: li
     assert (corrected.value, warned) == (10, [])
 
 
+def test_distrusting_the_middle_device_names_those_that_it_connected(workspace: Workspace) -> None:
+    devices = Devices(workspace, STAR)
+    laptop, desktop = devices.ids["laptop"], devices.ids["desktop"]
+    members = devices.json("server", "members")["members"]
+    (last,) = (str(member["entries"]) for member in members if member["id"] == laptop)
+    text = devices.read(
+        "server", "members", "distrust", laptop, "--after", last, "--reason", "lost"
+    )
+    assert f"`waggle members trust {desktop} --operator`" in text
+    assert f"trust {laptop}" not in devices.read("server", "members")
+
+
 def test_connecting_devices_as_the_manual_says_leaves_nothing_ignored(workspace: Workspace) -> None:
     devices = Devices(workspace, STAR)
     for name in devices.ids:

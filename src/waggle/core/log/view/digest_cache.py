@@ -18,12 +18,13 @@ from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor
 SCHEMA = """
 CREATE TABLE chosen_digest(task TEXT PRIMARY KEY, digest TEXT NOT NULL,
   flags INTEGER NOT NULL, depends TEXT NOT NULL, withdrawn TEXT NOT NULL, disputed TEXT NOT NULL,
-  correction TEXT NOT NULL, corrected_ms INTEGER NOT NULL) WITHOUT ROWID;
+  lapsed_ms INTEGER NOT NULL, correction TEXT NOT NULL, corrected_ms INTEGER NOT NULL)
+  WITHOUT ROWID;
 CREATE INDEX chosen_digest_flagged ON chosen_digest(task) WHERE flags;
 CREATE TABLE chosen_digest_state(premises TEXT NOT NULL, batch INTEGER NOT NULL,
   token INTEGER NOT NULL);
 """
-_COLUMNS = "digest, flags, depends, withdrawn, disputed, correction, corrected_ms"
+_COLUMNS = "digest, flags, depends, withdrawn, disputed, lapsed_ms, correction, corrected_ms"
 _VOLATILE = 1
 _MISRECORDED = 2
 _REPLACED = 4
@@ -48,6 +49,8 @@ class CachedDigest(Struct, frozen=True, gc=False):
     """A question that somebody has dropped or removed: this one, or one that it builds on."""
     disputed: str = ""
     """Likewise a question whose answer is disputed."""
+    lapsed_ms: int = 0
+    """When this answer or one before it was last overruled or dropped, before it returned."""
     correction: str = ""
     """Identifies the answer if a person has changed only fields that `digest` does not cover."""
     corrected_ms: int = 0
@@ -88,7 +91,7 @@ def find_digest(db: sqlite3.Connection, task: str) -> CachedDigest | None:
 
 
 def _build_digest(row: Sequence[Any]) -> CachedDigest:
-    digest, flags, depends, withdrawn, disputed, correction, corrected_ms = row
+    digest, flags, depends, withdrawn, disputed, lapsed_ms, correction, corrected_ms = row
     return CachedDigest(
         digest,
         is_volatile=bool(flags & _VOLATILE),
@@ -98,6 +101,7 @@ def _build_digest(row: Sequence[Any]) -> CachedDigest:
         has_conflict=bool(flags & _CONFLICT),
         withdrawn=withdrawn,
         disputed=disputed,
+        lapsed_ms=lapsed_ms,
         correction=correction,
         corrected_ms=corrected_ms,
     )
@@ -105,7 +109,8 @@ def _build_digest(row: Sequence[Any]) -> CachedDigest:
 
 def _build_row(item: CachedDigest) -> tuple[str | int, ...]:
     correction = item.correction, item.corrected_ms
-    return item.digest, item.flags, item.depends, item.withdrawn, item.disputed, *correction
+    obstacles = item.withdrawn, item.disputed, item.lapsed_ms
+    return item.digest, item.flags, item.depends, *obstacles, *correction
 
 
 def read_flags(db: sqlite3.Connection) -> dict[str, int]:
@@ -142,7 +147,7 @@ def save_digests(
     else:
         db.executemany("DELETE FROM chosen_digest WHERE task = ?", [(task,) for task in outdated])
     rows = [(task, *_build_row(item)) for task, item in digests.items()]
-    db.executemany("INSERT OR REPLACE INTO chosen_digest VALUES(?,?,?,?,?,?,?,?)", rows)
+    db.executemany("INSERT OR REPLACE INTO chosen_digest VALUES(?,?,?,?,?,?,?,?,?)", rows)
     db.execute("DELETE FROM chosen_digest_state")
     db.execute("INSERT INTO chosen_digest_state VALUES(?,?,?)", (after.premises, *after.cursor))
     return True

@@ -22,6 +22,7 @@ from waggle.base.utils.text import (
 )
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.view import pools, trust
+from waggle.core.log.view.delegation import read_delegations
 from waggle.core.log.view.trust import (
     Admit,
     AdoptOperator,
@@ -335,6 +336,14 @@ class TrustDecisionRecorded(Model, frozen=True, kw_only=True):
 Decreed = TrustDecisionRecorded  # the released name
 
 
+def _list_connected_devices(context: Context) -> set[str]:
+    """Return the other devices whose operators can rule on answers here."""
+    space = context.space
+    delegations = read_delegations(space.refresh_view(), frozenset(space.config.operators))
+    passed_on = (device for device, grant in delegations.passed_on.items() if grant.is_active)
+    return {*delegations.active, *passed_on}
+
+
 def _record_trust_decision(
     context: Context,
     kind: type[TrustDecision],
@@ -356,12 +365,18 @@ def _record_trust_decision(
     )
     outcomes = reopened.read_outcomes(space)
     rejections = reopened.read_rejections(space)
+    connected = _list_connected_devices(context)
     written, body = context.append(body, *extra_bodies)
     space.commit_journal()
     known = {item.replica: item for item in list_replicas(space)}
     further = [extra for extra in extra_bodies if extra.replica != body.replica]
     decisions = [body, *(extra for extra in further if isinstance(extra, kind))]
     notes = list_consequences(space, decisions, known)
+    for device in sorted(connected - _list_connected_devices(context) - set(replicas)):
+        notes.append(
+            f"device {format_device(device)} was connected through it, so its rulings no longer "
+            f"count here. If it is yours, run `{format_trust_command(device, space.name)}` now"
+        )
     is_pending = include_operator and not are_operators_known(space, replicas)
     if is_pending:
         notes.append(_NO_OPERATOR_ENTRIES_NOTE)

@@ -324,7 +324,12 @@ def _format_rejections(result: Rejected) -> Iterator[str]:
     yield from (sanitize_line(line, len(line)) for line in result.deployed)
     if result.needs_sync:
         yield SYNC_HINT
-    yield f"to undo this: `waggle approve {shorten_id(result.results[0])}`"
+    approve = f"`waggle approve {shorten_id(result.results[0])}`"
+    answer = next((item.answer for item in result.rejected), None)
+    if answer and answer.chosen:  # that may have been the chosen one before, too
+        yield f"to choose the rejected answer instead: {approve}"
+    else:
+        yield f"to undo this: {approve}"
 
 
 def _format_task_after_rejection(decision: Decision, instead: Mapping[str, str | None]) -> str:

@@ -10,6 +10,7 @@ term_edits       the options of `task edit` that change those terms
 listing          lists and shows tasks
 goal_edits       the edits through which a person corrects or closes a goal
 text_edits       refreshes the queue after a new text
+question_edits   warns of what an edit of a question does not change
 given_answers    the answers of a task's dependencies
 output           their result types and text output
 answer_checks    runs a question's check outside a race or a worker

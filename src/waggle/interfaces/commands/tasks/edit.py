@@ -58,6 +58,7 @@ from waggle.interfaces.commands.tasks.add import (
     WorkOpt,
     validate_agent_name,
 )
+from waggle.interfaces.commands.tasks.question_edits import warn_about_question_edit
 
 if TYPE_CHECKING:
     from waggle.workqueue.integration.goal_chains import Goal
@@ -229,6 +230,7 @@ def _write_task_edit(
         extra_bodies += (_build_goal_closing(context, body),)
     written, body = context.append(body, *filter(None, extra_bodies), content=content)
     update_fences(context.space, [body.task])
+    warn_about_question_edit(context, body)
     kinds = {item.KIND for item in (body, *extra_bodies) if item}
     changes_queue = not kinds.isdisjoint({"target.move", TaskRemove.KIND})
     if changes_queue and not is_race_agent(context.environ):

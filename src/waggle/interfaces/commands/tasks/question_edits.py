@@ -1,0 +1,37 @@
+"""Warn of what an edit of a question does not change for its program or its effects."""
+
+from __future__ import annotations
+
+from waggle.core.log.format.entry import Body
+from waggle.core.state.task_entries import TaskEdit, TaskRemove
+from waggle.core.state.tasks import Task
+from waggle.interfaces.commands.context import Context
+
+
+def warn_about_question_edit(context: Context, body: Body) -> None:
+    """Warn if `body`, which was just written, does less than its author may expect."""
+    if context.in_race or not isinstance(body, TaskEdit | TaskRemove):
+        return
+    task = context.resolve_task(body.task)
+    if not task.body.wants_answer:
+        return
+    if isinstance(body, TaskRemove) or body.state == "dropped":
+        _warn_about_started_effects(context, task)
+    elif task.body.step and (body.title or body.prompt is not None):
+        context.emit(
+            "warning",
+            "the program that asked this step does not see the edit, and will act on the answer as "
+            "one to its own question. To change what it does, correct an earlier answer",
+        )
+
+
+def _warn_about_started_effects(context: Context, question: Task) -> None:
+    # These are slow to load, and most edits do not need them.
+    from waggle.core.state.answers import list_effect_uses
+    from waggle.core.winners.chosen_answers import AnswerReader
+    from waggle.core.winners.corrections import format_effects
+
+    answers = AnswerReader(context.space).read_decision(question).answers
+    if uses := list_effect_uses(context.space.read_snapshot(), (item.id for item in answers)):
+        effects = format_effects(uses)
+        context.emit("warning", f"this does not undo the effect {effects}, which has started")
