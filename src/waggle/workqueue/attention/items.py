@@ -21,8 +21,8 @@ AttentionKind = Literal[
     "paused", "blocked", "worker", "agent", "sync", "goal", "routine", "question", "tie-break",
     "tie", "failed", "stopped", "review", "answer", "on hold", "answer conflict", "dependency",
     "effect", "in doubt", "landing", "objection", "winner", "file conflict", "task conflict",
-    "fact conflict", "unresponsive", "fork", "invalid log", "untrusted", "secret", "unpushed",
-    "upgrade", "ignored decision",
+    "fact conflict", "unresponsive", "fork", "invalid log", "untrusted", "ignored decision",
+    "secret", "unpushed", "upgrade",
 ]  # fmt: skip
 
 
