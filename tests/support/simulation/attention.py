@@ -100,7 +100,9 @@ def check_actions(world: World) -> None:
         command = _find_command(item.action) if item else None
         if command is None:
             continue
-        if "ANSWER" in command:  # the person keeps the answer that is chosen
+        if command[-2:] == ["--text", "ANSWER"]:
+            command[-1] = "10"
+        elif "ANSWER" in command:  # the person keeps the answer that is chosen
             chosen = world.get_space("a").show(item.task).answers.chosen
             command[command.index("ANSWER")] = chosen.candidate
         world.oracle.count(f"the action of {item.kind} is followed")
