@@ -36,4 +36,4 @@ def test_every_public_type_is_serializable() -> None:
 def test_to_dict_matches_cli_json(space: waggle.Space) -> None:
     task = space.task.add("name the bees").task
     choice = space.choose(task.id)
-    assert json.loads(json.dumps(choice.to_dict())) == msgspec.to_builtins(choice)
+    assert json.loads(json.dumps(choice.to_dict())) == json.loads(msgspec.json.encode(choice))

@@ -156,6 +156,9 @@ def test_status_reports_conflicting_choices_until_one_is_confirmed(team):
     append(team, AnswersUsed(task=deployment, candidates=(dissenting,)))
     assert read(team, "status").startswith("conflict task")
     assert '"Deploy" has already started its effect' in read(team, "approve", leading)
+    (notice,) = team.read_notices().values()
+    assert f"`waggle approve {leading[:8]}` then ends this notice" in notice
+    team.json("approve", leading)
     assert team.read_notices() == {}
 
 
