@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from waggle.workqueue.goals.answers import build_next_steps
@@ -42,6 +42,7 @@ def test_a_plan_gives_no_command_assignee_or_attempts(title, description):
 
 
 @given(st.lists(TEXTS.map(lambda text: text.replace("\n", " ") + "x"), max_size=3))
+@example(["[answer] Does [check:sh x] belong here?", "[answer] Or [explain] here?"])
 def test_each_follow_up_becomes_one_task_without_them_either(follow_ups):
     items = [step.item for step in build_next_steps(follow_ups)]
     assert len(items) == len(follow_ups)

@@ -45,5 +45,9 @@ def read_answer(space: LocalSpace, question: Task) -> tuple[str | None, GoalAnsw
 def build_next_steps(follow_ups: Sequence[str]) -> list[ImportStep]:
     """Return the tasks that `follow_ups` become, within the limits of a plan."""
     lines = parse_follow_ups(follow_ups)
+    if not lines:
+        return []
     # With a checkbox, a title such as "Done: the page" is not taken for a finished task.
-    return read_set_steps(format_plan(lines, bullet="- [ ] ")) if lines else []
+    text = format_plan(lines, bullet="- [ ] ")
+    # Nobody can correct a follow-up, so a tag within its title is only text.
+    return read_set_steps(text, refuses_notes=False)

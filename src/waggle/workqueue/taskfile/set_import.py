@@ -26,8 +26,11 @@ _LIST_NAME = "tasks.md"
 _NEXT_STEP = "Correct the list."
 
 
-def read_set_steps(text: str) -> list[ImportStep]:
-    """Return the tasks in the list `text`, each after its dependencies. Raise `invalid`."""
+def read_set_steps(text: str, *, refuses_notes: bool = True) -> list[ImportStep]:
+    """Return the tasks in the list `text`, each after its dependencies. Raise `invalid`.
+
+    A note is about something that is read, but perhaps not as its author meant it.
+    """
     lines = [
         _mark_task_line(number, line)
         for number, line in enumerate(textwrap.dedent(text).split("\n"), 1)
@@ -46,8 +49,8 @@ def read_set_steps(text: str) -> list[ImportStep]:
             raise _refuse(f"line {step.item.line}: it is marked as {step.item.status}")
         if step.item.agent:
             validate_name("agent name", step.item.agent)
-    for note in plan.outcome.notes:
-        raise _refuse(note)
+    if refuses_notes and plan.outcome.notes:
+        raise _refuse(plan.outcome.notes[0])
     if not plan.steps:
         raise _refuse("it has no task")
     return plan.steps
