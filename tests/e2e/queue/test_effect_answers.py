@@ -155,3 +155,20 @@ def test_an_agent_is_told_how_its_answer_gets_sent(team):
     assert team.waggle("work", "--agent", f"writer=sh -c {shlex.quote(script)}").status == 0
     text = output.read_text()
     assert text.count("depends on yours") == text.count("Only a person can order") == 2, text
+
+
+@pytest.mark.usefixtures("without_remote")
+def test_a_disputed_answer_is_sent_only_after_another_approval(team):
+    offer_mail(team, settings="approve = false")
+    question = team.add_task("Draft it", "--answer")
+    team.waggle("work", "--agent", "echo At seven")
+    correction = team.json("approve", question, "--text", "At eight")["candidate"]
+    team.json("reject", correction, "--reason", "a slip")
+    add_effect(team, question)
+    (row,) = serve(team)
+    assert (row["state"], "is disputed" in row["why"]) == ("on hold", True)
+    assert "had preferred" in team.waggle("status").out
+    assert list_sent(team) == []
+    team.json("approve", question, "--text", "At seven")
+    assert serve(team) == []
+    assert list_sent(team)[0][2] == {f"{question}.md": "At seven\n"}

@@ -28,6 +28,7 @@ from waggle.core.state.task_entries import Field
 from waggle.core.state.tasks import Task, find_task, read_task_fields
 from waggle.core.votes.candidates import get_origin, get_task_id, list_tasks_of
 from waggle.core.votes.rulings import list_tasks_rejected_since
+from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.isolation.worktree.commits import get_tree_id, open_common_git
 from waggle.workqueue.effects.answers import (
@@ -236,11 +237,17 @@ class FactReader:
             expected = last_question.answer if last_question else ""
         if expected not in {given.candidate, ""}:
             return replace(dependency, state="answer_changed")
-        if given.text is None:
-            return replace(dependency, state="answer_missing")
-        if not given.text.strip():
-            return replace(dependency, state="answer_empty")
-        return dependency
+        return replace(dependency, state=self._classify_answer(given))
+
+    def _classify_answer(self, answer: EffectAnswer) -> DependencyState:
+        if answer.text is None:
+            return "answer_missing"
+        if not answer.text.strip():
+            return "answer_empty"
+        question = find_task(self._db, answer.question)
+        if question.body.wants_answer and AnswerReader(self._space).read_digest(question).disputed:
+            return "answer_disputed"
+        return "met"
 
     def _read_completion(
         self, task: Task, registers: fields.Fields, results: Collection[str]

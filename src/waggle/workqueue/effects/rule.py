@@ -16,7 +16,7 @@ from waggle.core.state.start_gate import StartBlock
 DependencyState = Literal[
     "met", "unfinished", "gone", "unlanded", "removed", "reverted", "foreign_state",
     "foreign_depends", "outdated", "answer_changed", "answer_missing", "answer_empty",
-    "goal_unmet",
+    "answer_disputed", "goal_unmet",
 ]  # fmt: skip
 _DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
     "gone": ("on hold", "task {other}, which it needs, was dropped, removed or replaced. {rewire}"),
@@ -44,6 +44,13 @@ _DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
         (
             "the change of task {other} was made for an answer that is no longer chosen. "
             "`waggle reject {other} --reason outdated` has it made again. {rewire}"
+        ),
+    ),
+    "answer_disputed": (
+        "on hold",
+        (
+            "the answer to task {other}, or one before it, is disputed. `waggle status` says why, "
+            "and `waggle approve ANSWER` decides"
         ),
     ),
     "answer_empty": (
