@@ -37,6 +37,8 @@ class Act:
     value: str | None = None
     candidate: str = ""
     task: str = ""
+    overruled: str | None = None
+    """The other value that an approval has replaced, if its person was shown one."""
     seen: Sequence[Act] = ()
     """The earlier acts on its subject that its device had."""
 
@@ -77,6 +79,15 @@ def find_unanswered_approval(value: str, binding: Sequence[Act], acts: Sequence[
         if approval.value != value and not any(approval in act.seen for act in acts):
             return approval
     return None
+
+
+def is_still_overruled(value: str, binding: Sequence[Act], acts: Sequence[Act]) -> bool:
+    """Return whether the last approval has overruled `value`, even if it was then taken back."""
+    approvals = [act for act in acts if act.kind == "approve"]
+    if not approvals or any(act.kind == "edit" for act in acts):
+        return False
+    last = approvals[-1]
+    return last in binding and last.overruled == value != last.value
 
 
 def is_paused(binding: Sequence[Act], acts: Sequence[Act]) -> bool:

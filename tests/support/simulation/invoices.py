@@ -15,6 +15,7 @@ from waggle import OpenQuestionError, Space
 from .acts import RULINGS
 from .chains import STEPS, Chain, Question
 from .ledgers import follow_ledger_advice
+from .promises import read_answer
 from .world import World
 
 ITEMS = 2
@@ -89,8 +90,10 @@ def _write_answer(world: World, user: str, space: Space, task: str, rng: Random)
     _, index = oracle.invoice_steps[subject]
     text = rng.choice(CORRECTIONS[index])
     world.log(f"    {user} writes {text} for {task[:8]} ({subject})")
+    overruled, _ = read_answer(space, task)
     candidate = space.approve(task, text=text).candidate
-    oracle.record_act(user, space, "approve", subject, value=text, candidate=candidate, task=task)
+    details = {"value": text, "overruled": overruled, "candidate": candidate, "task": task}
+    oracle.record_act(user, space, "approve", subject, **details)
 
 
 def pay_invoice(world: World, user: str, space: Space, rng: Random) -> None:

@@ -22,6 +22,7 @@ from .acts import (
     find_unanswered_approval,
     is_paused,
     is_rejected,
+    is_still_overruled,
 )
 from .programs import passes_tests
 from .trust import list_passed_on_operators, list_trusted, list_trusted_operators
@@ -422,13 +423,15 @@ class Oracle:
                 self.sent[subject].append((str(step.value), self.mark(user, space)))
 
     def _explain_dispute(self, space: Space, subject: str, value: str) -> str:
-        """Return which approval has lost to `value` only by the clock, or ""."""
+        """Return how `value` has won against an approval without a person, or ""."""
         acts = [act for act in self.acts if act.subject == subject]
         binding = [
             act for act in acts if self._is_bound_by(space, act) and self._applies(space, act)
         ]
         if approval := find_unanswered_approval(value, binding, acts):
             return f"{subject} is {value}, but nobody knew that {approval.value} was approved"
+        if is_still_overruled(value, binding, acts):
+            return f"{subject} is {value} again, although a person has overruled that"
         return ""
 
     def _explain_withdrawn(self, space: Space, subject: str, step: DecidedStep) -> str:

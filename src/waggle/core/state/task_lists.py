@@ -230,6 +230,22 @@ def list_dependent_questions(db: sqlite3.Connection, tasks: Iterable[str]) -> se
     return {task for (task,) in rows}
 
 
+def list_steps_asked_between(
+    db: sqlite3.Connection, premises: Iterable[str], start: int, end: int
+) -> set[str]:
+    """Return the steps that were added directly after one of `premises` between two timestamps.
+
+    A dropped step may be later than `end`, because a replaced one is marked so whatever its clock.
+    """
+    rows = db.execute(
+        f"""SELECT task.id FROM json_each(?) j CROSS JOIN task_dep ON needs = j.value
+        CROSS JOIN task ON task.id = task_dep.task
+        WHERE at >= ? AND (at < ? OR state = 'dropped') AND {IS_STEP}""",
+        (encode_json_array(premises), start, end),
+    )
+    return {task for (task,) in rows}
+
+
 def list_dependencies(db: sqlite3.Connection, task: str) -> list[TaskDependency]:
     """Return the tasks that `task` depends on, ordered by id."""
     rows = db.execute(

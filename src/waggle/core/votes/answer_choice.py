@@ -79,7 +79,7 @@ class AnswerDecision(Struct, frozen=True):
     is_disputed: bool = False
     """Whether `chosen` may be against the will of a person; see winners/corrections.py."""
     lapsed_ms: int = 0
-    """When a person last overruled or dropped `chosen`, which has returned since, or 0."""
+    """Approvals of later steps before this time have lapsed, although `chosen` has returned."""
     overruled_uses: str = ""
     """A hash of the effects that have started with another answer, or "" if none has."""
     electorate: tuple[str, ...] = ()

@@ -112,20 +112,20 @@ def find_lapsed_correction(
     return None
 
 
-def find_last_objection_ms(
+def list_objection_times(
     task: Task,
     answers: Sequence[BallotCandidate],
     chosen: BallotCandidate,
     decisions: Sequence[PastDecision],
-) -> int:
-    """Return when a person last decided against `chosen`, or 0 if none has."""
+) -> list[int]:
+    """Return each time in milliseconds at which a person has decided against `chosen`."""
     by_id = {answer.id: answer for answer in answers}
-    times = [0]
+    times = []
     for decision in decisions:
         answer = by_id.get(decision.candidate or "")
         if answer and _agrees(task, answer, chosen) == bool(decision.rejects):
             times.append(decision.made)
-    return max(times)
+    return times
 
 
 def _agrees(task: Task, answer: BallotCandidate, chosen: BallotCandidate) -> bool:
@@ -144,7 +144,7 @@ def describe_dispute(
 ) -> str:
     """Say why `decision` may be against the will of a person and what ends that, or return "".
 
-    `premises_lapsed_ms` is when an answer before it was last overruled or dropped.
+    `premises_lapsed_ms` is the latest `lapsed_ms` of the answers before it.
     """
     chosen = decision.chosen
     if chosen is None:
@@ -152,16 +152,16 @@ def describe_dispute(
     name = shorten_id(chosen.id)
     if preferred := find_lapsed_correction(task, answers, chosen, past):
         cause = (
-            f"a person had overruled answer {name} with {shorten_id(preferred)}, and it is chosen "
-            "again only because that was rejected or dropped"
+            f"a person had preferred answer {shorten_id(preferred)}, and {name} is chosen only "
+            "because that was rejected or dropped"
         )
     elif decision.approved_ms and (dissent := find_unseen_dissent(task, answers, chosen, past)):
         other = _describe_decision(dissent)
         cause = f"a person approved answer {name} without knowing that one had {other}"
     elif 0 < decision.approved_ms < premises_lapsed_ms:
         cause = (
-            f"since a person approved answer {name}, an answer before it was overruled or dropped "
-            "and has returned"
+            f"a person approved answer {name}, but has since dropped or removed a step before it, "
+            "or overruled one and decided a step that followed"
         )
     else:
         return ""

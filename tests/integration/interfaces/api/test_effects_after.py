@@ -325,7 +325,7 @@ def test_an_overruled_answer_that_returns_is_not_paid_on_its_old_approval(clerk,
     OBSTACLES[obstacle](clerk.space, clerk.check_invoice("A", verdict=False)[0])
     total, _, approval = clerk.check_invoice("A")
     assert total.value == 100
-    assert "had overruled" in total.conflict
+    assert "had preferred" in total.conflict
     with pytest.raises(waggle.NotRunError, match=r"Total of A.* is disputed"):
         clerk.space.after(approval).once("pay-A", clerk.pay, 100)
     clerk.space.approve(total.candidate)
@@ -390,23 +390,70 @@ def test_an_effect_task_is_never_advised_to_run_without_its_answer(workspace):
         assert "--no-depends" not in text
 
 
-@pytest.mark.parametrize("obstacle", OBSTACLES)
-def test_an_approval_lapses_if_an_earlier_answer_leaves_and_returns(clerk, obstacle):
-    def run():
-        risk = clerk.decide("Risk?", "high")
-        return risk, clerk.decide("Grant it?", "yes", clerk.decide("Role?", "admin", risk))
+def decide_access(clerk):
+    risk = clerk.decide("Risk?", "high")
+    return risk, clerk.decide("Grant it?", "yes", clerk.decide("Role?", "admin", risk))
 
-    risk, approval = run()
-    clerk.space.approve(approval.candidate)
-    OBSTACLES[obstacle](clerk.space, risk)
-    if obstacle in {"correction", "rejection"}:
-        clerk.space.approve(risk.candidate)
-    _, approval = run()
+
+def require_another_approval(clerk):
+    _, approval = decide_access(clerk)
     with pytest.raises(waggle.NotRunError, match=r"Grant it.* is disputed"):
         clerk.space.after(approval).once("grant", clerk.pay, 1)
     assert list_notices(clerk.space) == [approval.conflict]
     clerk.space.approve(approval.candidate)
     assert clerk.space.after(approval).once("grant", clerk.pay, 1) == 1
+
+
+@pytest.mark.parametrize("obstacle", ["drop", "removal"])
+def test_an_approval_lapses_if_an_earlier_step_is_withdrawn_and_asked_again(clerk, obstacle):
+    risk, approval = decide_access(clerk)
+    clerk.space.approve(approval.candidate)
+    OBSTACLES[obstacle](clerk.space, risk)
+    require_another_approval(clerk)
+
+
+DENIALS = {
+    "correction": lambda space, step: space.approve(step.task, text="no"),
+    "rejection": OBSTACLES["rejection"],
+}
+
+
+@pytest.mark.parametrize("denial", DENIALS)
+def test_an_approval_does_not_return_over_a_later_denial(clerk, denial):
+    risk, approval = decide_access(clerk)
+    clerk.space.approve(approval.candidate)
+    clerk.space.approve(risk.task, text="low")
+    DENIALS[denial](clerk.space, decide_access(clerk)[1])
+    clerk.space.approve(risk.candidate)
+    require_another_approval(clerk)
+
+
+def test_a_denial_that_arrives_after_the_approval_has_returned_holds_the_effect(clerks):
+    server, laptop = clerks
+    risk, approval = decide_access(server)
+    server.space.approve(approval.candidate)
+    server.space.approve(risk.task, text="low")
+    _, other = decide_access(server)
+    sync_all(server, laptop)
+    server.space.approve(risk.candidate)
+    assert not decide_access(server)[1].conflict
+    laptop.space.approve(other.task, text="no")
+    sync_all(server, laptop)
+    require_another_approval(server)
+
+
+@pytest.mark.parametrize("obstacle", ["correction", "rejection"])
+def test_an_approval_stands_if_an_objection_before_it_is_only_taken_back(clerk, obstacle):
+    risk, approval = decide_access(clerk)
+    clerk.space.approve(approval.candidate)
+    OBSTACLES[obstacle](clerk.space, risk)
+    if obstacle == "correction":
+        decide_access(clerk)
+    clerk.space.approve(risk.candidate)
+    clerk.space.approve(clerk.decide("Notify the owner?", "yes", risk).candidate)
+    _, approval = decide_access(clerk)
+    assert clerk.space.after(approval).once("grant", clerk.pay, 1) == 1
+    assert not list_notices(clerk.space)
 
 
 def test_commands_say_what_they_do_not_change_for_a_program(workspace):

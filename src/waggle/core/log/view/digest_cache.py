@@ -50,7 +50,7 @@ class CachedDigest(Struct, frozen=True, gc=False):
     disputed: str = ""
     """Likewise a question whose answer is disputed."""
     lapsed_ms: int = 0
-    """When this answer or one before it was last overruled or dropped, before it returned."""
+    """The latest `AnswerDecision.lapsed_ms` of this question and those before it."""
     correction: str = ""
     """Identifies the answer if a person has changed only fields that `digest` does not cover."""
     corrected_ms: int = 0
