@@ -75,6 +75,7 @@ def test_an_approval_applies_only_to_the_invoice_that_was_shown():
         pytest.param("reject a 95", id="rejected"),
         pytest.param("meet a 0, invoice b 29, correct b 4, sync b 0", id="corrected elsewhere"),
         pytest.param("meet a 0, invoice b 29, correct b 4, correct a 3, sync b 0", id="disputed"),
+        pytest.param("correct a 1, reject a 2", id="correction rejected"),
         pytest.param("drop a 1", id="dropped"),
         pytest.param("pause b 0, sync b 0", id="paused"),
     ],
