@@ -14,7 +14,7 @@ from bench.decide.tables import format_goal_cells, format_table
 from bench.decide.workload import EARLY_STEP
 from bench.speed.timing import format_quantity, report_progress
 
-CPU_RATIO_MAX = 1.2
+CPU_RATIO_MAX = 1.1
 MEMORY_RATIO_MAX = 2
 MIB = 1024 * 1024
 

@@ -21,6 +21,7 @@ REQUIREMENTS = (
     "SQLAlchemy==2.1.10",
 )
 SYSTEMS = ("waggle", "DBOS", "LangGraph")
+RATIO_MAX_BY_PEER = {"DBOS": 0.8, "LangGraph": 1}
 
 
 def install_peers(directory: Path, requirements: Sequence[str]) -> str:
@@ -63,9 +64,10 @@ def measure_peers(work_dir: Path, install_dir: Path, steps: int, repeats: int) -
         for system in SYSTEMS
     ]
     goal_rows = []
-    for peer in SYSTEMS[1:]:
+    for peer, ratio_max in RATIO_MAX_BY_PEER.items():
         ratio = divide_rounds(costs["waggle"], costs[peer])
-        goal_rows.append((f"waggle to {peer}", ratio, "under 1", _format_verdict(ratio)))
+        verdict = _format_verdict(ratio, ratio_max)
+        goal_rows.append((f"waggle to {peer}", ratio, f"at most {ratio_max}", verdict))
     _, samples = workload.compute_expected_outcome(1 + steps)
     parts = [
         (
@@ -78,7 +80,7 @@ def measure_peers(work_dir: Path, install_dir: Path, steps: int, repeats: int) -
     return "\n\n".join(parts)
 
 
-def _format_verdict(ratio: Samples) -> str:
+def _format_verdict(ratio: Samples, ratio_max: float) -> str:
     if ratio.median <= 0:
         return "unknown: too few steps"
-    return "yes" if ratio.median < 1 else "no"
+    return "yes" if ratio.median <= ratio_max else "no"
