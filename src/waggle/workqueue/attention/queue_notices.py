@@ -41,7 +41,7 @@ class QueueNotice(Model, frozen=True, kw_only=True):
     why: str
     """The reason, and the commands that resolve it."""
     done: bool = False
-    """Whether it has an answer, so that `why` reports a conflict and not a hold."""
+    """Whether it has an answer or an effect has used one, so that `why` is no hold."""
     cycle: tuple[str, ...] = ()
     """The tasks that wait for each other, starting with this one, if that is the reason."""
     answer: str | None = None
@@ -62,7 +62,7 @@ def build_notices(space: LocalSpace, reasons: Mapping[str, str]) -> tuple[QueueN
 
 def _build_notice(task: Task, why: str, decision: AnswerDecision) -> QueueNotice:
     notice = QueueNotice(task=task.id, title=task.body.title, why=why)
-    if decision.chosen:
+    if decision.chosen or decision.conflict:
         return replace(notice, done=True)
     if decision.answers:
         return replace(notice, answer=(decision.in_review or decision.answers[0]).id)

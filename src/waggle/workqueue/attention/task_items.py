@@ -63,6 +63,8 @@ def iter_task_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
 
 def is_left_to_worker(notice: QueueNotice, facts: AttentionFacts) -> bool:
     """Return whether a worker will get the task of `notice` further, or has yet to say so."""
+    if notice.done:  # another answer does not undo an effect
+        return False
     task = notice.task
     if _is_planned_by_worker(task, facts):
         return True

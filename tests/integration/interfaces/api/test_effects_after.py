@@ -277,6 +277,17 @@ def test_a_device_that_did_not_know_of_the_effect_is_told(clerks, decision):
     assert conflict in [item.summary for item in laptop.space.status().attention]
 
 
+def test_an_overruled_effect_is_listed_while_a_worker_looks_for_another_answer(clerk):
+    space = clerk.space
+    total = clerk.decide("Total?", 100)
+    space.after(total).once("pay-A", clerk.pay, 100)
+    space.reject(total.candidate, reason="wrong")
+    space.publish(total.task, text="10", by="ann")
+    space.task.take(total.task, by="worker-1")
+    [notice] = list_notices(space)
+    assert "pay-A" in notice
+
+
 @pytest.mark.parametrize("error", [waggle.NothingHappenedError("declined"), TimeoutError()])
 def test_an_attempt_without_an_effect_is_not_reported(clerk, error):
     total = clerk.decide("Total?", 100)
