@@ -454,6 +454,12 @@ class Oracle:
         binding = [act for act in acts if self._is_bound_by(space, act)]
         self.require("paused", not is_paused(binding, acts), f"{user} starts {effect} in a pause")
 
+    def may_be_paused(self, space: Space) -> bool:
+        """Return whether `space` has a pause, and no later resumption that it must obey."""
+        known = [act for act in self.acts if act.subject == WORK and self.knows(space, act.mark)]
+        acts = [act for act in known if act.kind == "pause" or self._is_bound_by(space, act)]
+        return is_paused(acts, acts)
+
     def check_amount(self, user: str, key: str, amount: int, *, was_warned: bool) -> None:
         """Check that `user` is warned just when a payment that is done had another `amount`."""
         if not self.rollbacks:  # only the ledger knows the arguments

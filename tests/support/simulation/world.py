@@ -286,7 +286,9 @@ class World:
             for _ in range(rounds):
                 worker.rounds += 1
                 if worker.rounds > ROUNDS_MAX:
-                    self.oracle.require("worker-ends", holds=False, text=f"{name}'s does not")
+                    # The manual says that it waits for the end of a pause.
+                    may_wait = self.oracle.may_be_paused(space)
+                    self.oracle.require("worker-ends", may_wait, f"{name}'s does not")
                     worker.process.is_dead = True
                 worker.call.step()
                 if worker.call.has_ended:
