@@ -89,6 +89,13 @@ def test_an_invoice_is_paid_only_once_no_objection_stands(objection):
 
 
 @pytest.mark.slow
+def test_a_step_whose_premise_is_asked_again_is_left_to_its_program():
+    log = replay_history("invoice b 31, work a 71, pay b 50, approve b 86, drop b 78")
+
+    assert "b pays invoice-0-2" in log
+
+
+@pytest.mark.slow
 def test_a_rejection_counts_on_a_device_that_is_connected_through_another():
     log = replay_history(
         "star a 0, invoice b 29, meet a 0, invoice c 29, reject c 95, meet a 0, pay b 12"

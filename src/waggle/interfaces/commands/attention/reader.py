@@ -28,7 +28,7 @@ from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.ignored_decisions import list_passed_on_operators
 from waggle.core.state.replicas import list_replicas
 from waggle.core.state.start_gate import find_start_block
-from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.sync.last_sync import is_removed_remote
 from waggle.core.sync.replication_status import RemoteStatus, load_remote_statuses
 from waggle.core.votes import candidates
@@ -187,14 +187,17 @@ def _add_progress(
     for task, goal_task in _iter_goal_dependents(space, facts.goals):
         if task in unfinished:  # the question that it depends on may be done, with a no
             unfinished[task] += (goal_task,)
-    assignees = {task.id: task.body.assignee for task in task_lists.list_open_assigned_tasks(db)}
+    # A question that has lost its answer may still be recorded as done.
+    open_questions = list_tasks_by_id(db, unfinished.keys() & questions.keys())
+    open_tasks = [*task_lists.list_open_assigned_tasks(db), *open_questions]
+    assignees = {task.id: task.body.assignee for task in open_tasks if task.body.assignee}
     working = claims.read_working_claims(db, facts.now_ms)
     return replace(
         facts,
         unfinished=unfinished,
         holders={task: claim.by for task, claim in working.items() if task in unfinished},
         assignees=assignees,
-        shared_steps=_read_shared_steps(space, unfinished.keys() & questions.keys()),
+        shared_steps=_read_shared_steps(space, open_questions),
         offered_effects=_list_offered_effects(space) if assignees else (),
         start_times_ms={task: item.ready_ms for task, item in queued.items() if item.ready_ms},
         running=list_running_agents(space),
@@ -205,12 +208,12 @@ def _add_progress(
     )
 
 
-def _read_shared_steps(space: LocalSpace, questions: Iterable[str]) -> dict[str, str]:
+def _read_shared_steps(space: LocalSpace, questions: Iterable[Task]) -> dict[str, str]:
     """Return the titles of the steps among `questions` that a trusted program has shared."""
     view = space.read_snapshot()
     return {
         task.id: task.body.title
-        for task in list_tasks_by_id(view.db, questions)
+        for task in questions
         if steps.may_have_twins(view, task) and not task.body.assignee
     }
 
