@@ -166,7 +166,8 @@ def test_a_disputed_answer_is_sent_only_after_another_approval(team):
     team.json("reject", correction, "--reason", "a slip")
     add_effect(team, question)
     (row,) = serve(team)
-    assert (row["state"], "is disputed" in row["why"]) == ("on hold", True)
+    assert row["state"] == "on hold"
+    assert f"task {question[:8]} is disputed" in row["why"]
     assert "had preferred" in team.waggle("status").out
     assert list_sent(team) == []
     team.json("approve", question, "--text", "At seven")

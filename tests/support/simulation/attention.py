@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import re
 import shlex
 from unittest import mock
 
@@ -103,7 +104,9 @@ def check_actions(world: World) -> None:
         if command[-2:] == ["--text", "ANSWER"]:
             command[-1] = "10"
         elif "ANSWER" in command:  # the person keeps the answer that is chosen
-            chosen = world.get_space("a").show(item.task).answers.chosen
+            named = re.search(r"`waggle show (\w+)`", item.action)
+            question = named[1] if named else item.task
+            chosen = world.get_space("a").show(question).answers.chosen
             command[command.index("ANSWER")] = chosen.candidate
         world.oracle.count(f"the action of {item.kind} is followed")
         device = _find_reporting_device(world, item) if "do that on device" in item.action else "a"

@@ -25,7 +25,7 @@ from waggle.core.state.effects import (
 )
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.task_entries import Field
-from waggle.core.state.tasks import Task, find_task, read_task_fields
+from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.votes.candidates import get_origin, get_task_id, list_tasks_of
 from waggle.core.votes.rulings import list_tasks_rejected_since
 from waggle.core.winners.chosen_answers import AnswerReader
@@ -152,6 +152,7 @@ class FactReader:
         answers = read_effect_answers(self._space, task)
         dependencies = tuple(self._check_answer(item, task, answers) for item in dependencies)
         terms = self._compute_terms(key, dependencies, records)
+        dependencies += self._list_disputes(answers)
         history = self._list_requests(key)
         was_refused = any(requests.is_approved(self._space, item.id) is False for item in history)
         needs_approval = offer.approve or task.body.review or was_refused
@@ -237,17 +238,18 @@ class FactReader:
             expected = last_question.answer if last_question else ""
         if expected not in {given.candidate, ""}:
             return replace(dependency, state="answer_changed")
-        return replace(dependency, state=self._classify_answer(given))
+        if given.text is None:
+            return replace(dependency, state="answer_missing")
+        if not given.text.strip():
+            return replace(dependency, state="answer_empty")
+        return dependency
 
-    def _classify_answer(self, answer: EffectAnswer) -> DependencyState:
-        if answer.text is None:
-            return "answer_missing"
-        if not answer.text.strip():
-            return "answer_empty"
-        question = find_task(self._db, answer.question)
-        if question.body.wants_answer and AnswerReader(self._space).read_digest(question).disputed:
-            return "answer_disputed"
-        return "met"
+    def _list_disputes(self, answers: Sequence[EffectAnswer]) -> tuple[Dependency, ...]:
+        """Return the disputed questions among those of `answers` and before them."""
+        reader = AnswerReader(self._space)
+        tasks = list_tasks_by_id(self._db, [answer.question for answer in answers])
+        disputed = {reader.read_digest(task).disputed for task in tasks if task.body.wants_answer}
+        return tuple(Dependency(task, "answer_disputed") for task in sorted(disputed - {""}))
 
     def _read_completion(
         self, task: Task, registers: fields.Fields, results: Collection[str]

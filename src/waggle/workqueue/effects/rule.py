@@ -49,8 +49,8 @@ _DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
     "answer_disputed": (
         "on hold",
         (
-            "the answer to task {other}, or one before it, is disputed. `waggle status` says why, "
-            "and `waggle approve ANSWER` decides"
+            "the answer to task {other} is disputed. `waggle show {other}` says why, and "
+            "`waggle approve ANSWER` decides"
         ),
     ),
     "answer_empty": (
