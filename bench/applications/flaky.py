@@ -15,7 +15,7 @@ from waggle.testrunner.runs.results import build_results
 from waggle.testrunner.suites.flaky import confirm_failures
 from waggle.testrunner.suites.intended_failures import IntendedFailures
 from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
-from waggle.testrunner.verdicts.gate import plan_reruns
+from waggle.testrunner.verdicts.tree_runs import plan_reruns
 from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, decide_verdict
 
 Change = Literal[

@@ -80,3 +80,18 @@ def test_a_change_that_passed_with_old_code_does_not_land(workspace):
     landed = workspace.waggle("land")
     assert "fails on the branch" in landed.err, landed
     assert workspace.git("rev-parse", "main") == base
+
+
+@pytest.mark.parametrize(
+    ("setup", "runs"),
+    [(f"test -f client_pb.py || {GENERATE}", "clean clean"), ("true", "user user")],
+    ids=["setup is enough", "setup needs the checkout"],
+)
+def test_each_tree_is_tested_in_one_environment(workspace, setup, runs):
+    log = workspace.marks / "runs"
+    record = f"print(getattr(client_pb, 'owner', 'clean'), file=open({str(log)!r}, 'a'))\n"
+    commit_schema(workspace, setup, READS_SCHEMA.replace("assertTrue", "assertIsNotNone") + record)
+    (workspace.repo_root / "client_pb.py").write_text("email=1\nowner='user'\n")
+    output = run_queue(workspace, EXTEND)
+    assert "phone" in workspace.git("show", "main:schema.def"), output
+    assert log.read_text().split() == runs.split()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 from tests.support.queue.gate_project import APP, TEST, Project, project, write_test
 
@@ -66,3 +68,41 @@ def test_a_restarted_worker_repeats_runs_only_in_another_environment(
     assert count_runs_after_restart() == 11
     monkeypatch.setenv("SHOP_MODE", "strict")
     assert count_runs_after_restart() == 16
+
+
+def test_a_checker_runs_once_for_a_change_and_a_build_before_every_test(project: Project) -> None:
+    # The tests import a copy of the code, which an ignored directory holds.
+    build = "mkdir -p out && cp app.py out/built.py"
+    check = "grep -q total app.py"
+    uses_build = write_test("self.assertEqual(out.built.total([-1]), 1)", "sign", "out.built")
+    project.commit({".gitignore": "out\n"})
+    project.change({"app.py": ABSOLUTE, "tests/test_2.py": uses_build})
+    project.run_queue("--test", TEST, "--test", check, test=build)
+    assert project.list_kinds() == ["verified"]
+    assert not project.list_verdicts()[0].get("proves_only_build")
+
+    def count_commands(purpose: str) -> int:
+        return len(list((project.repo_root / ".git").rglob(f"{purpose}-*/run-test-*.log")))
+
+    assert [count_commands(name) for name in ("selected", "probe", "mutated")] == [3, 2, 2]
+
+
+def test_a_command_that_rejects_the_placeholders_proves_nothing(project: Project) -> None:
+    idle = write_test("self.assertTrue(app.double)", "double")
+    project.change({"app.py": f"{APP}def double(x):\n    return x\n", "tests/test_2.py": idle})
+    project.run_queue(test=f"! grep kwargs app.py && {TEST}")
+    (verdict,) = project.list_verdicts()
+    assert verdict["kind"] == "unverified"
+    assert "placeholders" in verdict["reason"]
+
+
+def test_a_hidden_suite_still_runs_with_the_old_tests(project: Project) -> None:
+    project.commit({"tests/test_2.py": f"{write_test('pass')}LIMIT = 1\n"})
+    hidden = (
+        f"{sys.executable} -B -c 'import app, tests.test_2 as t; assert app.total([1]) == t.LIMIT'"
+    )
+    changed = f"{write_test('pass')}LIMIT = 2\n"
+    source = "def total(items):\n    return max(sum(items), 2)\n"
+    project.change({"app.py": source, "tests/test_2.py": changed})
+    project.run_queue("--test", hidden)
+    assert project.list_kinds() == ["needs_review"]

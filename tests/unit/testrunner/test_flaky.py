@@ -186,3 +186,14 @@ def test_excused_failure_does_not_explain_a_missing_end() -> None:
     assert confirm(first, [first], excused) == (first, ["all"])
     result, _ = confirm(first, [make_run("-a +b")], excused)
     assert (result.has_flaky_exit, result.results.incomplete) == (True, "")
+
+
+@pytest.mark.parametrize(
+    ("failing", "known_flaky", "reruns"), [("-a", (), 3), ("-a -b", (), 2), ("-a -b", ("c",), 5)]
+)
+def test_a_change_fails_sooner_while_no_test_has_been_flaky(
+    failing: str, known_flaky: tuple[str, ...], reruns: int
+) -> None:
+    expectation = Expectation(known_flaky=frozenset(known_flaky), judges_change=True)
+    result, requests = confirm(make_run(f"{failing} +c"), [make_run(failing)] * 9, expectation)
+    assert (result.exit, len(requests)) == (1, reruns)

@@ -15,10 +15,10 @@ from waggle.testrunner.ecosystems.reporter_env import (
     ReportedTest,
     ReporterEnv,
 )
-from waggle.testrunner.runs import reporting, runner
+from waggle.testrunner.runs import reporting
+from waggle.testrunner.runs.command_results import OUTPUT_LINES_MAX, _parse_output_summary
 from waggle.testrunner.runs.reporting import junit
 from waggle.testrunner.runs.results import TestResults
-from waggle.testrunner.runs.runner import _parse_output_summary
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.suite_run import CommandResult, build_suite_run, find_new_failures
 
@@ -93,7 +93,7 @@ def test_known_failure_at_the_end_of_cut_output_excuses_nothing(tmp_path: Path) 
     log = tmp_path / "log"
     log.write_text("")
     runs = []
-    for output in (summary, "\n" * runner.OUTPUT_LINES_MAX + summary):
+    for output in (summary, "\n" * OUTPUT_LINES_MAX + summary):
         results = _parse_output_summary(str(log), output)
         assert results is not None
         runs.append(build_suite_run({"t": CommandResult(exit=1, results=results)}))

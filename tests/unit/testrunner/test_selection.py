@@ -13,7 +13,9 @@ from waggle.testrunner.runs.results import build_results
 from waggle.testrunner.suites.selection import (
     build_file_matcher,
     derive_suite_run,
+    explain_full_runs,
     find_affected_test_files,
+    list_reported_files,
 )
 from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
 
@@ -57,9 +59,33 @@ def make_suite(tests: str) -> SuiteRun:
 def test_only_test_files_that_no_helper_names_are_selected(
     changed: str, affected: set[str]
 ) -> None:
-    assert (
-        find_affected_test_files(make_tree(FILES), make_tree({**FILES, changed: "x"})) == affected
-    )
+    tree = make_tree({**FILES, changed: "x"})
+    test_files = {path for path in tree.paths if "/test_" in path}
+    assert find_affected_test_files(make_tree(FILES), tree, test_files) == affected
+
+
+def test_test_files_are_those_under_which_tests_were_reported() -> None:
+    files = {
+        "src/cart.ts": "",
+        "test/cart.ts": "import '../src/cart.js'",
+        "test/order.ts": "import '../src/cart.js'",
+        "test/shared.ts": "import '../src/cart.js'",
+        "test/sum.ts": "import './cart.js'",
+        "shop/tests.py": "",
+        "blog/tests.py": "",
+    }
+    names = ["test/cart.ts::a", "test/order.ts::b", "test/sum.ts::c", "shop.tests.Case.test_d"]
+    results = build_results([(name, "passed") for name in names], canaries_ok=True)
+    checker = CommandResult(exit=0)
+    run = build_suite_run({"test": CommandResult(exit=0, results=results), "djade": checker})
+    reported = list_reported_files(run, files.keys())
+    assert reported == {"test/cart.ts", "test/order.ts", "test/sum.ts", "shop/tests.py"}
+    changed = make_tree({**files, "test/cart.ts": "x"})
+    affected = find_affected_test_files(make_tree(files), changed, reported)
+    assert affected == {"test/cart.ts", "test/sum.ts"}
+    assert explain_full_runs(run, files.keys()) == ""
+    assert "which file each test of `test`" in explain_full_runs(run, {"src/cart.ts"})
+    assert "by name" in explain_full_runs(build_suite_run({"djade": checker}), files.keys())
 
 
 def test_a_test_belongs_to_a_file_by_its_path_or_module() -> None:
@@ -98,6 +124,8 @@ def test_test_files_are_searched_in_batches() -> None:
 
     old = {f"tests/test_{number}.py": TreeEntry("100644", str(number)) for number in range(1200)}
     new = old | {"tests/test_new.py": TreeEntry("100644", "new")}
-    affected = find_affected_test_files(FileTree(old, read_blobs), FileTree(new, read_blobs))
+    affected = find_affected_test_files(
+        FileTree(old, read_blobs), FileTree(new, read_blobs), new.keys()
+    )
     assert affected == {"tests/test_new.py", "tests/test_7.py"}
     assert len(requests) <= 6

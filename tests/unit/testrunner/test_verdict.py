@@ -266,7 +266,8 @@ def test_a_rebase_may_not_add_fewer_tests_than_the_original() -> None:
         ("a_test.go", ("TestTagged",), "+pkg.TestA", "go vet", True),
         ("a_test.go", ("TestMain", "TestA"), "+pkg.TestA", "go vet", False),
         ("tests/read.txt", None, "+other", "mypy", False),
-        ("tests/read.txt", None, "+other", "make lint test", True),
+        ("tests/read.txt", None, "+other", "make lint test", False),
+        ("tests/unread.txt", None, "+other", "make lint test", True),
         ("tests/unread.txt", None, "+other", "mypy", True),
     ],
 )
@@ -480,3 +481,27 @@ def test_package_may_skip_itself_unless_it_ran_on_the_base() -> None:
     assert run_gate(Evidence(change=CODE), base="+cart::a", own=own)[0].kind == "unverified"
     verdict, _ = run_gate(Evidence(change=CODE), base="+cart::a +db::a", own=own)
     assert verdict.reason == "the package db exited with 0 before its first test"
+
+
+@pytest.mark.parametrize("checker", ["npm run build", "djade", "ruff check ."])
+def test_a_command_without_tests_proves_nothing_beside_one_with_tests(checker: str) -> None:
+    def add_checker(tests: str, status: int) -> SuiteRun:
+        return build_suite_run({**make_suite(tests).commands, checker: CommandResult(exit=status)})
+
+    base, own, probe = add_checker("+a", 0), add_checker("+a +n", 0), add_checker("+a", 1)
+    evidence = Evidence(change=CODE_AND_NEW_TEST)
+    assert run_gate(evidence, base=base, own=own, old=base, probe=probe)[0].kind == "unverified"
+
+
+@pytest.mark.parametrize(
+    ("count", "read", "kind"),
+    [(2, "a.py", "verified"), (1, "a.py", "needs_review"), (2, "b.py", "needs_review")],
+)
+def test_a_file_ran_if_a_runner_without_names_read_it_and_counted_more(
+    count: int, read: str, kind: str
+) -> None:
+    reads = (FileReads(tracked=frozenset({read})),)
+    result = replace(make_summary_suite(count).commands["test"], reads=reads)
+    base, own = make_summary_suite(1), build_suite_run({"test": result})
+    runs = {"base": base, "own": own, "old": base, "probe": make_summary_suite(2, "Half#test")}
+    assert run_gate(Evidence(change=CODE_AND_EDIT), **runs)[0].kind == kind

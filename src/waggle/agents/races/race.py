@@ -55,13 +55,13 @@ from waggle.isolation.worktree import change_monitor, legacy_layout, run_dirs
 from waggle.testrunner.comparison import differential
 from waggle.testrunner.comparison.cross_tests import DistinguishingTest
 from waggle.testrunner.runs import runner
-from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment, clean_up_killed_runs
 from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.testrunner.suites import baselines
 from waggle.testrunner.suites.baseline_check import check_baseline
 from waggle.testrunner.suites.suite_run import SuiteRun, find_race_excuses
-from waggle.testrunner.suites.suite_runner import SuiteRunner, clean_up_killed_runs
+from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.testrunner.suites.untested import describe_untested_parts
 
 Listener = Callable[[Event], None]

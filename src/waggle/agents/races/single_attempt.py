@@ -19,7 +19,7 @@ from waggle.core.events import Event
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.testrunner.comparison.differential import rerun_answered_questions
-from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
+from waggle.testrunner.runs.runner import clean_up_killed_runs
 
 
 async def execute_with_lock(attempt: AttemptRunner) -> None:

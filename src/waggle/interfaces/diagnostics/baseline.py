@@ -48,6 +48,10 @@ def report_baseline(tests: QueueTests, problem: WaggleError | None) -> Diagnoses
     baselines = [runner.latest_baseline for runner in tests.runners]
     if any(tested and tested.suite.failing for tested in baselines):
         yield from _suggest_sandbox_causes(tests.test_env.sandbox)
+    if cost := tests.describe_full_runs():
+        yield make_note(
+            CODE, cost, "Only Python and JavaScript test files can be run on their own."
+        )
     if problem is not None:
         yield make_error(CODE, problem.message, problem.next_step)
     elif tests.start_error:

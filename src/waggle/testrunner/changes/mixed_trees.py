@@ -61,6 +61,14 @@ class TreeMixer:
         fails there because it uses the change, and not because its file does not load.
         """
         tests = self._get_change(base, commit).build_new_tests_overlay()
+        return self._write_over_base(base, self._build_placeholders(base, commit) | tests)
+
+    def build_placeholders_commit(self, base: str, commit: str) -> str:
+        """Return `base` with only those placeholders, which is `base` itself if there are none."""
+        return self._write_over_base(base, self._build_placeholders(base, commit))
+
+    def _build_placeholders(self, base: str, commit: str) -> dict[str, Content]:
+        tests = self._get_change(base, commit).build_new_tests_overlay()
         before, after = self.get_tree(base), self.get_tree(commit)
         test_text = "\n".join(map(after.read_text, after.prefetch(tests)))
         sources = {
@@ -70,8 +78,10 @@ class TreeMixer:
             and after.is_regular_file(path)
             and (path not in before.paths or before.is_regular_file(path))
         }
-        files = {path: text for path, text in sources.items() if text is not None} | tests
-        for path in checkout.find_conflicting_new_files(before.files, files):
+        return {path: text for path, text in sources.items() if text is not None}
+
+    def _write_over_base(self, base: str, files: dict[str, Content]) -> str:
+        for path in checkout.find_conflicting_new_files(self.get_tree(base).files, files):
             del files[path]
         return self._write_commit(base, files)
 

@@ -20,10 +20,10 @@ from waggle.isolation.merge.tree_merge import MergeCache, MergeConflict, NewComm
 from waggle.isolation.worktree.commits import get_tree_id
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.comparison.contenders import Contender
-from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.runs import output_parser, runner
 from waggle.testrunner.runs.run_cache import Reuse
 from waggle.testrunner.suites import selection
+from waggle.testrunner.suites.command_order import add_earlier_builds, list_test_commands
 from waggle.testrunner.suites.flaky import Expectation
 from waggle.testrunner.suites.intended_failures import (
     IntendedFailures,
@@ -110,7 +110,7 @@ class CrossTester:
         self._suite = suite
         self._task_text = task_text
         self._repository = suite.space.repository
-        self._commands = [command for command in suite.commands if not is_static_check(command)]
+        self._commands: list[str] = []
         environ = suite.environments.base_env.environ
         self._mixer = TreeMixer(self._repository, suite.commands, work_paths, environ)
         self._tested: dict[tuple[str, ...], TestedTree] = {}
@@ -119,7 +119,7 @@ class CrossTester:
         """Return the files of tests, helpers and fixtures that `commit` adds or changes."""
         change = self._mixer.summarize_change(base, commit)
         changed = {*change.test_files, *change.opened_tests} & self._mixer.get_tree(commit).paths
-        return sorted(changed) if self._commands else []
+        return sorted(changed)
 
     def agree_outside(self, first: Contender, second: Contender, sources: Iterable[str]) -> bool:
         """Return whether both change the data and settings besides `sources` in the same way."""
@@ -139,6 +139,10 @@ class CrossTester:
         if not changed:
             return CrossResult()
         base = (await self._suite.test_commit(rival.base, "base")).suite
+        testing = list_test_commands(base)
+        if not (testing or base.setup_error):
+            return CrossResult()
+        self._commands = add_earlier_builds(testing, [base])
         files = selection.select_test_files(base, changed)
         names = await asyncio.to_thread(self._find_new_names, commit, rival, changed)
         mixed = await asyncio.to_thread(self._mixer.replace_tests, rival.commit, commit)
@@ -155,6 +159,7 @@ class CrossTester:
         outdated = {*rival.verdict.changed_expectations} - {*author.verdict.changed_expectations}
         counted = own.passing - own.flaky - outdated - {*author.verdict.flaky_tests}
         counted -= {*author.verdict.already_failing}
+        counted -= set(map(format_command_as_test_name, own.commands.keys() - testing))
         before, after = map(self._mixer.get_tree, (rival.base, commit))
         intended = IntendedFailures(
             edited_tests=await asyncio.to_thread(list_edited_tests, before, after),

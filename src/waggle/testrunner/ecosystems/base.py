@@ -328,8 +328,8 @@ class Ecosystem:
 
     expected_value_finder: ExpectedValueFinder | None = None
     test_script_format: TestScriptFormat | None = None
-    standalone_test_pattern: str = ""
-    """Matches test files that fail independently. A compile error would fail all the others too."""
+    has_independent_test_files: bool = False
+    """Whether a test file runs and fails alone. A compile error would fail all the others too."""
     probe_language: Language | None = None
 
 

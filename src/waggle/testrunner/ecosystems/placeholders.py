@@ -13,11 +13,12 @@ from collections.abc import Iterator, Sequence
 
 from waggle.testrunner.ecosystems.inspection.comments import parse_python
 
-_FAILURE = "does not exist without the change"
-_PYTHON_FUNCTION = f"def {{0}}(*args, **kwargs):\n    raise NotImplementedError('{{0}} {_FAILURE}')"
+FAILURE = "does not exist without the change"
+"""What a placeholder raises when a test uses it."""
+_PYTHON_FUNCTION = f"def {{0}}(*args, **kwargs):\n    raise NotImplementedError('{{0}} {FAILURE}')"
 _PYTHON_CLASS = (
     "class {0}:\n    def __init__(self, *args, **kwargs):\n"
-    f"        raise NotImplementedError('{{0}} {_FAILURE}')"
+    f"        raise NotImplementedError('{{0}} {FAILURE}')"
 )
 _SCRIPT_SUFFIX = re.compile(r"\.[cm]?[jt]sx?")
 _EXPORT = re.compile(
@@ -78,7 +79,7 @@ def _define_exports(old: str, new: str, words: set[str]) -> list[str]:
     """Define the new exports of an ES module. A missing CommonJS export does not fail to load."""
     added = (_list_exports(new) - _list_exports(old)) & (words | {"default"})
     return [
-        f"function missing_{name}() {{ throw new Error('{name} {_FAILURE}'); }}\n"
+        f"function missing_{name}() {{ throw new Error('{name} {FAILURE}'); }}\n"
         f"export {{ missing_{name} as {name} }};"
         for name in sorted(added)
     ]

@@ -3,6 +3,7 @@
 settings             the commands, limits and excuses that decide how a tree is tested
 runner               runs test commands in a sandboxed checkout
 results              test case outcomes, and their comparison with the baseline
+command_results      reads those outcomes from a command's reports or output
 reporting/           makes test runners report each test case, and adds canary tests
 output_parser        parses what a test command printed
 environment_errors   explains why the tests cannot run on this machine

@@ -15,7 +15,7 @@ import os
 import tempfile
 from collections.abc import Container, Iterable, Iterator
 
-from waggle.base.utils.files import read_file
+from waggle.base.utils.files import list_dir_if_present, read_file
 from waggle.isolation.sandbox import mounts
 from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.isolation.worktree.run_refs import read_target_refs
@@ -34,6 +34,9 @@ UNREAD_TIME_NS = 10**18
 """The access time of an unread file. With `relatime`, a read replaces any time this old."""
 MOUNT_FILES_MAX = 200
 """This many files of a mounted directory show which kinds of output it holds."""
+_CACHE_DIRS = frozenset({".git", ".cache", "_logs", "node-compile-cache", *mounts.EXCLUDED_CACHES})
+_CACHE_SUFFIXES = (".tsbuildinfo", ".eslintcache", ".log", "_update-notifier-last-checked")
+"""Tools keep caches and logs under these names. Any other file that they leave may be a build."""
 
 
 class ReadObserver:
@@ -51,6 +54,8 @@ class ReadObserver:
         untracked = self._iter_files(omitted=self._tracked)
         self._initial_mtimes = {path: status.st_mtime_ns for path, status in untracked}
         self._watched_ignored: frozenset[str] = frozenset()
+        self._shared_files: set[tuple[str, int, int]] | None = None
+        self._report_dir = ""
 
     @functools.cached_property
     def _source_stems(self) -> set[str]:
@@ -63,6 +68,31 @@ class ReadObserver:
             with contextlib.suppress(OSError):  # it then counts as read, which proves nothing
                 times = (UNREAD_TIME_NS, status.st_mtime_ns)
                 os.utime(f"{root}/{path}", ns=times, follow_symlinks=False)
+
+    def watch_for_build(self, report_dir: str | None) -> None:
+        """Observe whether the next command leaves files outside `report_dir`; not if it is None."""
+        self._report_dir = report_dir or ""
+        self._shared_files = set(self._iter_shared_files()) if report_dir else None
+
+    def _has_left_files(self) -> bool:
+        before = self._shared_files
+        return before is None or not all(file in before for file in self._iter_shared_files())
+
+    def _iter_shared_files(self) -> Iterator[tuple[str, int, int]]:
+        """Yield the path, time and size of each file that outlasts a command of this run."""
+        tree = self._tree
+        names = list_dir_if_present(tree.overlay_dir)
+        layers = [mounts.get_overlay_upper_dir(tree, name) for name in names]
+        for root in (tree.tree, tree.home, tree.tmp, *layers):
+            for parent, subdirs, files in os.walk(root):
+                if os.path.basename(parent) in _CACHE_DIRS or parent == self._report_dir:
+                    subdirs.clear()
+                    continue
+                for name in files:
+                    if not name.endswith(_CACHE_SUFFIXES):
+                        with contextlib.suppress(OSError):  # a test took the directory's rights
+                            status = os.lstat(f"{parent}/{name}")
+                            yield f"{parent}/{name}", status.st_mtime_ns, status.st_size
 
     def watch_ignored_files(self) -> None:
         """Forget the reads of the single files that were copied in, such as `.env`."""
@@ -127,6 +157,7 @@ class ReadObserver:
                 commit for path, commit in self._target_refs.items() if path not in unread
             ),
             is_assumed=not self._records_reads,
+            may_have_built=self._has_left_files(),
         )
 
     def _is_unread(self, path: str, status: os.stat_result) -> bool:

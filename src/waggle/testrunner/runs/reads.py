@@ -52,6 +52,8 @@ class FileReads(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The target's commit, if it read one of the target's refs."""
     is_assumed: bool = False
     """Whether reads were not recorded. Then `tracked` is empty, and all else counts as read."""
+    may_have_built: bool = True
+    """Whether it left files that a later command could use, or that was not observed."""
 
 
 class IgnoredFileUse(Struct, frozen=True, kw_only=True):

@@ -20,7 +20,7 @@ from msgspec import Struct
 from waggle.base.git.locate import Repository
 from waggle.base.utils.files import remove_if_present
 from waggle.base.utils.parsing import InputLimitError
-from waggle.base.utils.process import TAIL_BYTES_PER_LINE, read_last_lines
+from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.user_dirs import get_home_dir
 from waggle.core.state.tasks import WorkPaths
 from waggle.isolation.sandbox import ignored_files, mounts, process, scrubbing
@@ -42,19 +42,18 @@ from waggle.testrunner.changes.checkout import TestCommit
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.project_files import Project
-from waggle.testrunner.ecosystems.reporter_env import ReporterEnv, TestOutcome, read_report_file
+from waggle.testrunner.ecosystems.reporter_env import TestOutcome, read_report_file
 from waggle.testrunner.runs import command_paths, reporting, shared_ports
 from waggle.testrunner.runs.build_cache import BuildCache
+from waggle.testrunner.runs.command_results import OUTPUT_LINES_MAX, read_results
 from waggle.testrunner.runs.environment_errors import find_blocker
-from waggle.testrunner.runs.output_parser import TestOutput, parse_summary
+from waggle.testrunner.runs.output_parser import TestOutput
 from waggle.testrunner.runs.read_observer import ReadObserver
 from waggle.testrunner.runs.reads import FileReads, IgnoredFileUse
 from waggle.testrunner.runs.reporting import ReportingMode
 from waggle.testrunner.runs.reporting.junit import write_start_marker
 from waggle.testrunner.runs.results import TestResults
 
-OUTPUT_LINES_MAX = 20_000
-"""Maximum number of output lines that are parsed for test results."""
 RUN_ID_BYTES = 6
 INVALID_RUN_STATUS = 125
 """The exit status of a run that exited with 0 although its reports do not support that."""
@@ -303,6 +302,9 @@ async def _run_test_command(
         _SAVE_NETWORK_COUNTERS,
         env.sandbox.to_sandbox_path(tree, counters),
     )
+    has_successor = test != plan.tests[-1]
+    report_dir = reporter_env.report_dir if has_successor else None
+    await asyncio.to_thread(observer.watch_for_build, report_dir)
     await asyncio.to_thread(observer.start_command)
     write_start_marker(reporter_env)  # again, or a report that the observer touched would look new
     process_end = await run_in_sandbox(
@@ -316,7 +318,7 @@ async def _run_test_command(
         wrapper=save_counters if is_private else (),
     )
     reads = await asyncio.to_thread(observer.collect_reads)
-    reported = await asyncio.to_thread(_read_results, reporter_env, log, process_end.exit)
+    reported = await asyncio.to_thread(read_results, reporter_env, log, process_end.exit)
     exited_with_zero = process_end.exit == 0
     if exited_with_zero and reported and (reported.refusal or reported.incomplete):
         process_end = msgspec.structs.replace(process_end, exit=INVALID_RUN_STATUS)
@@ -345,33 +347,6 @@ async def _run_test_command(
     return test_run
 
 
-def _read_results(reporter_env: ReporterEnv, log: str, status: int) -> TestResults | None:
-    """Return what the reports of a command that exited with `status` say, or else its `log`."""
-    output = read_last_lines(log, OUTPUT_LINES_MAX)
-    reported = reporting.read_results(reporter_env)
-    if reported and reported.incomplete and status and not reported.outcomes:
-        reported = _treat_as_start_error(reported, output)
-    if reported is None:
-        reported = _parse_output_summary(log, output)
-    is_refused = reported is not None and reported.refusal
-    if not is_refused and reporting.complains_about_canaries(reporter_env, output):
-        return msgspec.structs.replace(reported or TestResults(), canaries_ok=False)
-    return reported
-
-
-def _treat_as_start_error(reported: TestResults, output: str) -> TestResults | None:
-    """Return the results of a runner that failed before it had reported a test.
-
-    That is a build or load error. It says more than the missing end, and is never excused, unless
-    a summary in `output` names failures.
-    """
-    if parse_summary(output):
-        return reported
-    if reported.canaries_ok is None:
-        return None
-    return msgspec.structs.replace(reported, incomplete="")
-
-
 def _count_failed_connections(counters_path: str) -> int:
     with contextlib.suppress(InputLimitError):  # a test replaced the file
         if counts := _ATTEMPT_FAILS.findall(read_report_file(counters_path)):
@@ -393,21 +368,6 @@ async def prepare_test_command(env: TestEnvironment, tree: Worktree, command: st
     """Return `command` such that it tests `tree` and not the original. Raise `environment`."""
     command = command_paths.expand_home_in_command(command, env.home)
     return await asyncio.to_thread(env.sandbox.prepare_test_command, tree, command)
-
-
-def _parse_output_summary(log: str, output: str) -> TestResults | None:
-    """Parse `output`, the end of `log`. Its failures are only named if nothing came before it.
-
-    Otherwise known failures at the end would excuse new ones that were not read.
-    """
-    summary = parse_summary(output)
-    is_complete = (
-        output.count("\n") + 1 < OUTPUT_LINES_MAX
-        and os.path.getsize(log) <= OUTPUT_LINES_MAX * TAIL_BYTES_PER_LINE
-    )
-    if summary is None or is_complete:
-        return summary
-    return msgspec.structs.replace(summary, failing=())
 
 
 async def check_out_commit(
@@ -592,6 +552,17 @@ def _may_have_only_canary_failures(test_run: TestRun) -> bool:
     ):
         return False
     return reported.canaries_ok is True and bool(reported.outcomes) and not reported.fails
+
+
+def clean_up_killed_runs(directory: str) -> None:
+    """Stop the tests that a killed worker or race left in `directory`, and remove their trees."""
+    names = os.listdir(directory) if os.path.isdir(directory) else []
+    for name in names:
+        if name.endswith(".process"):
+            process.kill_orphans(os.path.join(directory, name))
+    for name in names:
+        if name.startswith("test-"):
+            run_dirs.remove_run_dir(os.path.join(directory, name))
 
 
 def append_log_message(test_run: TestRun, message: str) -> None:

@@ -42,6 +42,7 @@ from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.ecosystems.base import Blocker, format_first_path_and_count
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.build_cache import BuildCache
+from waggle.testrunner.runs.command_results import OUTPUT_LINES_MAX
 from waggle.testrunner.runs.run_cache import RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.setup_plans import SetupPlan, SetupPlanner
@@ -101,7 +102,7 @@ class SetupError(FailedError):
         next_step = (
             f"Read its output in {log}, then fix the dependencies or pass another --setup CMD."
         )
-        text = read_last_lines(log, runner.OUTPUT_LINES_MAX)
+        text = read_last_lines(log, OUTPUT_LINES_MAX)
         signs = (sign for key, sign in _MACHINE_SIGNS.items() if re.search(f"(?i){key}", text))
         self.blocker = next(signs, None)
         if denied_hosts:
@@ -282,7 +283,7 @@ class EnvironmentCache:
         """Yield the commit's environment, with the shared checkout if it has the target's setup."""
         env = await self.prepare(commit)
         target = self.target
-        plan = await asyncio.to_thread(self._planner.plan_setup, target or commit)
+        plan = await asyncio.to_thread(self._plan_setup, target or commit)
         if target is None or plan.key != self.compute_key(commit):
             yield env
             return

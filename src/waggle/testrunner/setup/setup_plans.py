@@ -19,6 +19,7 @@ from waggle.base.git.subprocess_git import Git
 from waggle.base.shared_types import POLICY_FILE
 from waggle.base.utils.files import read_file
 from waggle.testrunner.changes.commit_files import CommitFiles, read_blobs
+from waggle.testrunner.changes.path_classifier import is_test_path
 from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.packages.formats import (
     FILE_BYTES_MAX,
@@ -131,9 +132,8 @@ class SetupPlanner:
             return None
         if not inputs.only_downloads:
             # The install script of a dependency can read a schema that no command names.
-            schemas = {path for path in files.entries if not path.endswith(_NO_SCHEMA_SUFFIXES)}
-            whole_tree = inputs.whole_tree or bool(ignored.own)
-            inputs = replace(inputs, paths=inputs.paths | schemas, whole_tree=whole_tree)
+            schemas = {path for path in files.entries if _may_be_schema(path, ignored)}
+            inputs = replace(inputs, paths=inputs.paths | schemas)
         plan = _make_plan(command, files, inputs, {*ignored.own, *installed})
         usual = self.plan_setup(commit)
         return replace(usual, key=plan.key, command=command, withheld=plan.withheld)
@@ -248,6 +248,16 @@ class SetupPlanner:
             return read_file(full_path)
         except OSError:  # unreadable, so use the committed version
             return None
+
+
+def _may_be_schema(path: str, ignored: IgnoredCode) -> bool:
+    """Return whether an install may generate code from `path`, in a checkout with `ignored`."""
+    if path == POLICY_FILE:
+        return False
+    if not path.endswith(_NO_SCHEMA_SUFFIXES):
+        return True
+    # Leaving out the tests lets a candidate share its setup with its mixed trees.
+    return bool(ignored.own) and not is_test_path(path)
 
 
 def _is_lock_file(path: str) -> bool:

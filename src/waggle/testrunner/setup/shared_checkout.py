@@ -22,12 +22,21 @@ from waggle.isolation.worktree.commits import open_common_git
 from waggle.isolation.worktree.run_dirs import Worktree, remove_run_dir
 from waggle.testrunner.changes.checkout import read_tree_entries
 from waggle.testrunner.runs import runner
-from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.runner import TestEnvironment, TestPlan
 
 FILES_MIN = 3000
 """With fewer files, a checkout of its own costs a run little."""
 DRIFT_RATIO_MAX = 0.1
 """The checkout is replaced when the target differs from it in this share of the files."""
+
+
+def may_layer(plan: TestPlan, purpose: str) -> bool:
+    """Return whether a run can do without a checkout of its own, as its reads are no evidence."""
+    if len(plan.tests) > 1 or plan.hidden_mounts:  # cleaning between commands ignores lower layers
+        return False
+    if purpose == "rerun":
+        return bool(plan.only_tests)  # a full rerun may replace the first run
+    return purpose in {"probe", "mutated", "rival"}
 
 
 class SharedCheckout:

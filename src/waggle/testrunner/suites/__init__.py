@@ -2,7 +2,7 @@
 
 suite_run            the result of all test commands on one tree
 suite_runner         produces and caches that result
-command_order        which commands depend on earlier ones, and which runs can be reused
+command_order        which commands test, which build for later ones, and which can be skipped
 baselines            runs the tests on the base, and compares later runs with that
 note_cache           how long the logs and results of a tree are kept
 baseline_check       decides whether the baseline can judge a change on this machine

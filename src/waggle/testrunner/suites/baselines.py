@@ -18,12 +18,12 @@ from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_count, format_test_names
 from waggle.core.log.space import LocalSpace
 from waggle.testrunner.runs import reporting, results
+from waggle.testrunner.runs.command_results import OUTPUT_LINES_MAX
 from waggle.testrunner.runs.reads import FileReads
 from waggle.testrunner.runs.reporting import ReportingMode
 from waggle.testrunner.runs.results import TestComparison, TestResults
 from waggle.testrunner.runs.runner import (
     INVALID_RUN_STATUS,
-    OUTPUT_LINES_MAX,
     TestEnvironment,
     TestPlan,
     TestRun,

@@ -1,7 +1,8 @@
 """Decide whether a tree is tested with its setup alone, without the user's ignored code.
 
-Code that the user generated earlier would hide a breaking change to its schema. A clean run costs a
-setup, so it is kept for the trees that land and for the verdicts that such code puts in doubt.
+Code that the user generated earlier would hide a breaking change to its schema. So the queue tests
+every tree without it, if the target shows that the setup is enough. A race, and a queue that could
+not start that way, do so only for trees that land and for verdicts that such code puts in doubt.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import weakref
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_test_names
 from waggle.testrunner.setup.environments import SetupError
-from waggle.testrunner.suites.suite_run import find_broken_or_missing_tests
+from waggle.testrunner.suites.suite_run import SuiteRun, find_broken_or_missing_tests
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 
 RETRY_DELAY_MS = 3_600_000
@@ -22,31 +23,78 @@ _RETRY_TIMES_MS = weakref.WeakKeyDictionary[SuiteRunner, int]()
 
 
 async def wants_clean_run(runner: SuiteRunner, commit: str) -> bool:
-    """Return whether a setup of `commit` may replace ignored code. This runs nothing."""
+    """Return whether `runner` uses ignored code that a setup of `commit` may replace.
+
+    This runs nothing.
+    """
     environments = runner.environments
-    if not runner.commands or environments.base_env.now_ms() < _RETRY_TIMES_MS.get(runner, 0):
+    if runner.is_clean or not runner.commands:
+        return False
+    if environments.base_env.now_ms() < _RETRY_TIMES_MS.get(runner, 0):
         return False
     return await asyncio.to_thread(environments.can_replace_ignored_code, commit)
 
 
+async def choose_environment(runner: SuiteRunner, target: str, previous: SuiteRun | None) -> None:
+    """Let `runner` do without ignored code if `target` allows that. Raises SetupError.
+
+    `previous` is the result on the last target, or None if this is the first.
+    """
+    if previous is None:
+        if runner.runs_once or not await wants_clean_run(runner, target):
+            return
+    elif not runner.is_clean:
+        return  # runs with ignored code may be under way, and must not pass for clean ones
+    elif await _has_no_new_gap(runner, target, previous):
+        return
+    runner.is_clean = False
+    await runner.require_working_services(target)
+    if obstacle := await _find_obstacle(runner, target, target):
+        await runner.environments.prepare(target)  # the setup may fail with ignored code too
+        _warn_of_ignored_code(runner, obstacle)
+    else:
+        runner.adopt_clean_runner()
+
+
 async def find_clean_runner(runner: SuiteRunner, target: str, commit: str) -> SuiteRunner | None:
-    """Return the runner that tests `commit` without ignored code, or None if `runner` has to do.
+    """Return the runner that tests `commit` without ignored code, or None if `runner` has to do."""
+    if not (await wants_clean_run(runner, target) and await wants_clean_run(runner, commit)):
+        return None
+    if obstacle := await _find_obstacle(runner, target, commit):
+        _warn_of_ignored_code(runner, obstacle)
+        return None
+    runner.prefers_clean_results = True
+    return runner.get_clean_runner()
+
+
+async def _has_no_new_gap(runner: SuiteRunner, target: str, previous: SuiteRun) -> bool:
+    try:
+        tested = await runner.run_baseline(target)
+    except SetupError:
+        return False
+    return _list_gaps(tested.suite) <= _list_gaps(previous)
+
+
+async def _find_obstacle(runner: SuiteRunner, target: str, commit: str) -> str:
+    """Return why `commit` cannot be tested with its setup alone, or "" if it can.
 
     That requires `target` to do as well with the setup alone as it does with `runner`.
     """
-    if not (await wants_clean_run(runner, target) and await wants_clean_run(runner, commit)):
-        return None
     clean = runner.get_clean_runner()
     try:
         obstacle = await _compare_on_target(runner, clean, target)
         if not obstacle:
             await _require_usable_machine(clean, commit)
-            return clean
     except SetupError as error:
         summary = error.message.partition(":\n")[0]
-        obstacle = f"{summary} (see {error.log})"
+        return f"{summary} (see {error.log})"
     except WaggleError as error:  # for example, a service needs the ignored code
-        obstacle = error.message
+        return error.message
+    return obstacle
+
+
+def _warn_of_ignored_code(runner: SuiteRunner, obstacle: str) -> None:
+    """Report the `obstacle` to clean runs, and attempt none for a while."""
     env = runner.environments.base_env
     _RETRY_TIMES_MS[runner] = env.now_ms() + RETRY_DELAY_MS
     env.warn(
@@ -54,13 +102,20 @@ async def find_clean_runner(runner: SuiteRunner, target: str, commit: str) -> Su
         ". Generated code can then be out of date. To avoid that, `setup` in .waggle.toml has to "
         "install and generate all that the tests need."
     )
-    return None
+
+
+def _list_gaps(suite: SuiteRun) -> frozenset[str]:
+    """Return the tests that fail or do not run, as they might for lack of a package."""
+    return suite.failing | suite.not_run
 
 
 async def _compare_on_target(runner: SuiteRunner, clean: SuiteRunner, target: str) -> str:
     """Return why `target` does not pass with `clean`, or "" if it does."""
-    usual = (await runner.test_commit(target, "base")).suite
+    known = runner.find_cached_result(target)  # before a clean result can replace it
     suite = (await clean.run_baseline(target)).suite
+    if known is None and not _list_gaps(suite):
+        return ""  # nothing hints at a missing package, so a second baseline would buy nothing
+    usual = (known or await runner.run_baseline(target)).suite
     # A command or file that fails in both runs may do so for different reasons.
     failing = suite.failing - usual.failing_cases
     lost = {name for name in failing if not runner.settings.excuses.is_listed(name)}

@@ -1,15 +1,74 @@
-"""Which test commands depend on those before them in the same checkout. Pure."""
+"""Which commands test, and which build for later ones, as their runs have shown. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
+from waggle.testrunner.runs.reads import drop_assumed_reads, merge_reads
 from waggle.testrunner.runs.runner import TestRun
+from waggle.testrunner.suites.baselines import to_command_result
+from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun
+
+
+def list_test_commands(run: SuiteRun) -> list[str]:
+    """Return the commands that reported tests in `run`.
+
+    If none did, any command may be the suite, except for a known linter.
+    """
+    reporting = [command for command, result in run.commands.items() if _has_tests(result)]
+    return reporting or [command for command in run.commands if not is_static_check(command)]
+
+
+def add_earlier_builds(commands: Collection[str], runs: Sequence[SuiteRun]) -> list[str]:
+    """Return `commands` in their order, after those that may have built for them in `runs`."""
+    needed: list[str] = []
+    for command in reversed(list(runs[0].commands)):
+        if command in commands or (needed and _is_build(command, runs)):
+            needed.insert(0, command)
+    return needed
+
+
+def list_unaffected_checks(
+    base: SuiteRun, own: SuiteRun, test_files: Collection[str], *, edits_tests: bool
+) -> list[str]:
+    """Return the commands whose pass in `own` also holds with other versions of `test_files`.
+
+    A command that reports no tests may still run some, so it must not have read those files. A
+    known linter may have, unless the candidate `edits_tests`: it checks the types in the old ones.
+    """
+    runs = (base, own)
+    unaffected = set()
+    for command, result in own.commands.items():
+        if not (result.exit or _has_tests(result) or _has_tests(base.commands[command])):
+            reads = drop_assumed_reads(merge_reads(result.reads))
+            is_unread = reads and not reads.from_setup and reads.tracked.isdisjoint(test_files)
+            # An earlier build may have copied or compiled the files for it.
+            is_independent = is_unread and add_earlier_builds([command], runs) == [command]
+            if is_independent or (is_static_check(command) and not edits_tests):
+                unaffected.add(command)
+    needed = add_earlier_builds(own.commands.keys() - unaffected, runs)
+    return [command for command in own.commands if command not in needed]
+
+
+def _has_tests(result: CommandResult) -> bool:
+    return bool(result.results.tests or result.results.outcomes or result.results.failing)
+
+
+def _is_build(command: str, runs: Iterable[SuiteRun]) -> bool:
+    results = (run.commands[command] for run in runs if command in run.commands)
+    return any(_may_have_built(command, result) for result in results)
+
+
+def _may_have_built(command: str, result: CommandResult) -> bool:
+    if _has_tests(result):
+        return False
+    reads = merge_reads(result.reads)
+    return reads.may_have_built if reads else not is_static_check(command)
 
 
 def _may_build(test_run: TestRun) -> bool:
-    return not (test_run.results or is_static_check(test_run.command))
+    return _may_have_built(test_run.command, to_command_result(test_run))
 
 
 def _list_earlier_builds(test_runs: Sequence[TestRun], test_run: TestRun) -> list[str]:

@@ -9,7 +9,7 @@ these rules can also be simulated.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Container
+from collections.abc import Awaitable, Callable
 from collections.abc import Set as AbstractSet
 
 from msgspec import Struct
@@ -21,6 +21,9 @@ from waggle.testrunner.suites.intended_failures import IntendedFailures, lacks_n
 from waggle.testrunner.suites.suite_run import CommandResult
 
 SELECTED_RERUNS_MAX = 5
+STEADY_SUITE_RERUNS = 3
+"""The reruns of a candidate's failure in a suite in which no test has been flaky yet."""
+SHARED_RERUNS_MIN = 2
 FULL_RERUNS_MAX = 2
 INTENDED_FAILURE_RERUNS = 1
 
@@ -33,24 +36,33 @@ class Expectation(Struct, frozen=True, kw_only=True):
 
     failures: AbstractSet[str] = frozenset()
     """The failures that do not count against the tree, and so need no rerun."""
-    known_flaky: Container[str] = frozenset()
+    known_flaky: AbstractSet[str] = frozenset()
     test_count: int = 0
     """How many tests it ran on the baseline."""
     has_load_errors: bool = False
     """Whether test files are expected not to load or build."""
     intended: IntendedFailures = IntendedFailures()
+    judges_change: bool = False
+    """Whether one failure rejects the tree. On a base, each failure needs certainty of its own."""
 
     def foresees(self, test: str) -> bool:
         """Return whether a failure of `test` is no surprise."""
         return test in self.failures or self.intended.includes(test)
 
-    def count_reruns(self, test: str, message: str) -> int:
-        """Return how many reruns `test`, which failed with `message`, gets to pass once."""
+    def count_reruns(self, test: str, message: str, failing_count: int = 1) -> int:
+        """Return how many reruns `test`, which failed with `message`, gets to pass once.
+
+        `failing_count` tests have failed in every run so far.
+        """
         if test in self.failures or lacks_name(message, self.intended.missing_names):
             return 0
-        if self.intended.includes(test) and test not in self.known_flaky:
+        if test in self.known_flaky:
+            return SELECTED_RERUNS_MAX
+        if self.intended.includes(test):
             return INTENDED_FAILURE_RERUNS
-        return SELECTED_RERUNS_MAX
+        if not self.judges_change or self.known_flaky:
+            return SELECTED_RERUNS_MAX
+        return SHARED_RERUNS_MIN if failing_count > 1 else STEADY_SUITE_RERUNS
 
 
 async def confirm_failures(
@@ -165,8 +177,10 @@ class _Confirmation:
 
     def _drop_confirmed(self, names: set[str]) -> set[str]:
         """Record those of `names` that have used their reruns as failed, and return the others."""
+        known_flaky = self._expectation.known_flaky | self._passed_alone
+        expectation = replace(self._expectation, known_flaky=known_flaky)
         for name in names:
-            allowed = self._expectation.count_reruns(name, self._messages.get(name, ""))
+            allowed = expectation.count_reruns(name, self._messages.get(name, ""), len(names))
             if self._reruns[name] >= allowed:
                 self._failed_alone.add(name)
         return names - self._failed_alone

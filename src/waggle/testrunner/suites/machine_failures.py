@@ -22,7 +22,8 @@ from waggle.isolation.worktree import commits
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.runs import environment_errors
-from waggle.testrunner.runs.runner import OUTPUT_LINES_MAX, TestEnvironment, TestRun
+from waggle.testrunner.runs.command_results import OUTPUT_LINES_MAX
+from waggle.testrunner.runs.runner import TestEnvironment, TestRun
 from waggle.testrunner.suites.command_order import list_rerun_commands
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 

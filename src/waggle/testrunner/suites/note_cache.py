@@ -12,8 +12,12 @@ import weakref
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+import msgspec
+
 from waggle.base.utils.files import prune_cache, try_lock
 from waggle.core.log.space import LocalSpace
+from waggle.isolation.worktree import commits
+from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.suites.baselines import BASELINE_FILE
 
 TIMINGS = ("test-runs", "test-runs.jsonl")
@@ -85,6 +89,28 @@ def _is_note(directory: Path) -> bool:
     _, runs, files = next(os.walk(directory), ("", [], []))
     is_from_earlier_version = bool(runs) and files in ([], [BASELINE_FILE])
     return _MARKER_FILE in files or is_from_earlier_version
+
+
+def record_timing(
+    space: LocalSpace,
+    race_task: str | None,
+    commit: str,
+    purpose: str,
+    test_runs: Iterable[TestRun],
+    *,
+    is_partial: bool = False,
+) -> None:
+    """Add a run of `commit` to the list of timings, which is that of `race_task` in a race."""
+    row = {
+        "purpose": purpose,
+        "tree": commits.get_tree_id(space.repository, commit),
+        "partial": is_partial,
+        "duration_ms": sum(test_run.ended.duration_ms for test_run in test_runs),
+    }
+    path = space.get_run_path(race_task or TIMINGS[0], TIMINGS[1])
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open(path, "ab") as file:
+        file.write(msgspec.json.encode(row) + b"\n")
 
 
 def prune_notes(space: LocalSpace) -> None:

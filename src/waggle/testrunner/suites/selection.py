@@ -10,59 +10,91 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable
 from collections.abc import Set as AbstractSet
 
 from msgspec.structs import replace
 
 from waggle.testrunner.changes.file_tree import FileTree
-from waggle.testrunner.changes.path_classifier import SOURCE_SUFFIXES, is_test_path
+from waggle.testrunner.changes.path_classifier import is_test_data, is_test_path
 from waggle.testrunner.ecosystems import ECOSYSTEMS
-from waggle.testrunner.ecosystems.inspection.runners import is_named_like_test, is_static_check
+from waggle.testrunner.ecosystems.inspection.runners import is_named_like_test
+from waggle.testrunner.runs.reads import has_source_suffix
 from waggle.testrunner.runs.results import build_results
 from waggle.testrunner.suites.suite_run import SuiteRun, build_suite_run, explain_invalid_run
 
-STANDALONE_TEST = re.compile(
-    "|".join(filter(None, (ecosystem.standalone_test_pattern for ecosystem in ECOSYSTEMS)))
+_INDEPENDENT_SUFFIXES = tuple(
+    suffix
+    for ecosystem in ECOSYSTEMS
+    if ecosystem.has_independent_test_files
+    for suffix in ecosystem.source_suffixes
 )
-"""Matches test files that a runner can select, and that fail independently of each other."""
 
 
-def can_select_tests(run: SuiteRun) -> bool:
-    """Return whether every command of `run` that has tests reports them by name."""
-    return bool(run.commands) and all(map(is_static_check, run.commands_without_test_names))
+def can_run_alone(path: str) -> bool:
+    """Return whether `path` is test code in a language whose test files fail independently."""
+    return path.endswith(_INDEPENDENT_SUFFIXES) and is_test_path(path) and not is_test_data(path)
 
 
 def select_test_files(run: SuiteRun, paths: Collection[str]) -> tuple[str, ...]:
-    """Return the files of tests among `paths`, or none if they cannot be run on their own.
+    """Return the test code among `paths`, or none if it cannot be run on its own.
 
-    `run` is an earlier run of the same commands.
+    `run` is an earlier run of the same commands. Selecting a helper runs nothing.
     """
-    files = tuple(path for path in paths if is_named_like_test(path))
-    return files if can_select_tests(run) and all(map(STANDALONE_TEST.fullmatch, files)) else ()
+    code = tuple(path for path in paths if has_source_suffix(path) and not is_test_data(path))
+    return code if run.reported_names and all(map(can_run_alone, code)) else ()
 
 
-def find_affected_test_files(tested: FileTree, tree: FileTree) -> frozenset[str]:
-    """Return the test files in which `tree` differs from `tested`, and those that name them.
+def explain_full_runs(baseline: SuiteRun, paths: AbstractSet[str]) -> str:
+    """Return why no result can be derived in a tree with `paths`, or "" if one can."""
+    if not baseline.reported_names:
+        return "no command reports its tests by name"
+    find_files = _build_file_finder(paths)
+    for command, result in baseline.commands.items():
+        if not all(map(find_files, result.results.outcomes)):
+            return f"waggle cannot tell which file each test of `{command}` is in"
+    if not list_reported_files(baseline, paths):
+        return "the test files cannot be run on their own"
+    return ""
+
+
+def list_reported_files(run: SuiteRun, paths: AbstractSet[str]) -> frozenset[str]:
+    """Return those of `paths` that can run alone, and under which `run` reported a test."""
+    found = map(_build_file_finder(paths), run.reported_names)
+    return frozenset(filter(can_run_alone, set[str]().union(*found)))
+
+
+def find_affected_test_files(
+    tested: FileTree, tree: FileTree, test_files: AbstractSet[str]
+) -> frozenset[str]:
+    """Return the `test_files` in which `tree` differs from `tested`, and those that name them.
 
     Return none if anything else differs or names them, or if no other test file is left.
     """
     affected: set[str] = set()
     found = set(tested.list_changed_paths(tree))
     while found:
-        if not all(map(STANDALONE_TEST.fullmatch, found)):
+        if not found <= test_files:
             return frozenset()
         affected |= found
-        stems = (re.escape(posixpath.splitext(posixpath.basename(path))[0]) for path in found)
-        mention = re.compile(rf"(?<![\w-])(?:{'|'.join(stems)})(?![\w-])")
+        mention = re.compile("|".join(map(_build_mention_pattern, found)))
         found = {
             path
             for path in tree.prefetch(filter(is_test_path, tree.paths - affected))
-            if posixpath.splitext(path)[1] in SOURCE_SUFFIXES
-            and mention.search(tree.read_text(path))
+            if has_source_suffix(path) and mention.search(tree.read_text(path))
         }
-    has_others = any(map(STANDALONE_TEST.fullmatch, tree.paths - affected))
+    has_others = not test_files.isdisjoint(tree.paths - affected)
     return frozenset(affected if has_others else ())
+
+
+def _build_mention_pattern(path: str) -> str:
+    """Return a pattern of the text with which other tests may import the test file `path`."""
+    directory, name = posixpath.split(path)
+    stem = re.escape(posixpath.splitext(name)[0])
+    if is_named_like_test(name):
+        return rf"(?<![\w-]){stem}(?![\w-])"
+    # A file such as test/cart.ts shares its name with the code that many tests import.
+    return rf"(?:\./|{re.escape(posixpath.basename(directory))}[/.]){stem}(?![\w-])"
 
 
 def build_file_matcher(
@@ -70,15 +102,12 @@ def build_file_matcher(
 ) -> Callable[[str], bool | None]:
     """Return a function that tells whether a test is in `files`, or None if its name does not.
 
-    `paths` are all files. A name starts with a path and `::`, or with a dotted module name.
+    `paths` are all files.
     """
-    modules = _index_by_module(paths)
+    find_files = _build_file_finder(paths)
 
     def is_in_files(name: str) -> bool | None:
-        file = name.partition("::")[0]
-        if file in paths:
-            return file in files
-        answers = {path in files for path in _find_module_files(modules, file)}
+        answers = {path in files for path in find_files(name)}
         return answers.pop() if len(answers) == 1 else None
 
     return is_in_files
@@ -89,27 +118,32 @@ def drop_files_that_did_not_run(paths: Collection[str], names: Iterable[str]) ->
 
     Return all of them if there are no names, or if one does not tell its file.
     """
-    modules = _index_by_module(paths)
-    containers = {name.partition("::")[0].replace("/", ".") for name in names}
-    found = [_find_module_files(modules, container) for container in containers]
-    ran = set().union(*found) if found and all(found) else set(paths)
-    return [path for path in paths if path in ran or not STANDALONE_TEST.fullmatch(path)]
+    found = list(map(_build_file_finder(set(paths)), names))
+    ran = set[str]().union(*found) if found and all(found) else set(paths)
+    return [path for path in paths if path in ran or not can_run_alone(path)]
 
 
-def _index_by_module(paths: Iterable[str]) -> dict[str, set[str]]:
-    """Return the test files among `paths` by each dotted name that a runner may give them."""
+def _build_file_finder(paths: AbstractSet[str]) -> Callable[[str], AbstractSet[str]]:
+    """Return a function that finds the files among `paths` that a test's name may point to.
+
+    A name starts with a path and `::`, or with a dotted module name.
+    """
     modules: dict[str, set[str]] = {}
-    for path in filter(STANDALONE_TEST.fullmatch, paths):
+    for path in filter(can_run_alone, paths):
         parts = posixpath.splitext(path)[0].split("/")
-        for start in range(len(parts)):
+        for start in range(len(parts)):  # the runner's root may be any directory above the file
             modules.setdefault(".".join(parts[start:]), set()).add(path)
-    return modules
 
+    def find_files(name: str) -> AbstractSet[str]:
+        container = name.partition("::")[0]
+        if container in paths:
+            return {container}
+        module = container.replace("/", ".")
+        while module and module not in modules:
+            module = module.rpartition(".")[0]
+        return modules.get(module, set())
 
-def _find_module_files(modules: Mapping[str, set[str]], name: str) -> set[str]:
-    """Return the files in `modules` that the dotted `name` starts with."""
-    prefixes = (name[: dot.start()] for dot in re.finditer(r"\.|$", name))
-    return {path for prefix in prefixes for path in modules.get(prefix, ())}
+    return find_files
 
 
 def get_module_name(path: str) -> str:
@@ -148,6 +182,9 @@ def derive_suite_run(
         others = {name for name in base.commands[command].results.outcomes if not is_selected(name)}
         if None in map(is_selected, before) or not others <= before.keys():
             return None
+        if not before:  # nothing selects the tests of such a command, so it has run in full
+            commands[command] = part or result
+            continue
         outcomes = {name: outcome for name, outcome in before.items() if not is_selected(name)}
         for name, outcome in part.results.outcomes.items() if part else ():
             if is_selected(name):
@@ -158,8 +195,8 @@ def derive_suite_run(
         derived = replace(derived, silent_packages=result.results.silent_packages)
         commands[command] = replace(
             result,
-            exit=int(derived.fails > 0) if before else result.exit,
-            results=derived if before else result.results,
+            exit=int(derived.fails > 0),
+            results=derived,
             reads=result.reads + (part.reads if part else ()),
         )
     return replace(build_suite_run(commands), is_derived=True)

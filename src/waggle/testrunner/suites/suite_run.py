@@ -118,9 +118,9 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
         return [name for name, command in self.commands.items() if command.results.incomplete]
 
     @property
-    def commands_without_test_names(self) -> list[str]:
-        """The commands whose runner does not report each test by name."""
-        return [name for name, command in self.commands.items() if not command.results.outcomes]
+    def reported_names(self) -> list[str]:
+        """The names of the tests that a runner has reported one by one."""
+        return [name for result in self.commands.values() for name in result.results.outcomes]
 
     def select_command(self, command: str) -> SuiteRun:
         """Return the result of `command` alone."""

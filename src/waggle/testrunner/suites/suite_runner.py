@@ -10,11 +10,10 @@ import itertools
 import os
 import tempfile
 from collections import OrderedDict
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from hashlib import blake2b
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -22,10 +21,9 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_test_names
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import WorkPaths
-from waggle.isolation.sandbox.process import ProcessEnd, kill_orphans
+from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.isolation.sandbox.service_spec import ServiceError
 from waggle.isolation.worktree import commits
-from waggle.isolation.worktree.run_dirs import remove_run_dir
 from waggle.testrunner.changes import checkout
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.runs import runner
@@ -34,11 +32,12 @@ from waggle.testrunner.runs.runner import TestEnvironment, TestPlan, TestRun
 from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.setup import service_failures
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
+from waggle.testrunner.setup.shared_checkout import may_layer
 from waggle.testrunner.suites import baselines, flaky, known_flaky
 from waggle.testrunner.suites.baselines import BaselineRun
 from waggle.testrunner.suites.command_order import list_rerun_commands
 from waggle.testrunner.suites.intended_failures import IntendedFailures, list_edited_tests
-from waggle.testrunner.suites.note_cache import TIMINGS, NoteLease
+from waggle.testrunner.suites.note_cache import NoteLease, record_timing
 from waggle.testrunner.suites.suite_run import (
     CommandResult,
     SuiteRun,
@@ -92,6 +91,10 @@ class SuiteRunner:
         """Receives each command before it runs, also in a run that diagnoses a failure."""
         self.latest_baseline: TestedTree | None = None
         """The baseline that ran last, even if it has been forgotten as unusable."""
+        self.is_clean = False
+        """Whether it has been chosen to test without the user's ignored code; see clean_runs.py."""
+        self.prefers_clean_results = False
+        """Whether the results of its clean runner replace its own, as the target allows."""
         self._hidden_dirs = (hidden_dir,) if hidden_dir else ()
         self._baseline: Mapping[str, CommandResult] = {}
         """Shows how much reporting each command tolerates, and how many tests it has."""
@@ -101,6 +104,11 @@ class SuiteRunner:
         self._clean_runner: SuiteRunner | None = None
         self._full_suite: SuiteRunner | None = None
         self._partial_suites: dict[tuple[str, ...], SuiteRunner] = {}
+
+    @property
+    def test_environments(self) -> EnvironmentCache:
+        """The environments of its test runs. Agents and hooks always get `environments`."""
+        return self.environments.without_ignored_code() if self.is_clean else self.environments
 
     def without_commands(self, skipped: Collection[str]) -> SuiteRunner:
         """Return a runner for the other commands. It uses these results, but never adds to them."""
@@ -112,6 +120,7 @@ class SuiteRunner:
             commands, SuiteRunner(self.space, self.environments, settings, self.directory)
         )
         suite.environments = self.environments
+        suite.is_clean = self.is_clean
         suite.race_task = self.race_task
         suite._full_suite, suite._baseline = self, self._baseline  # noqa: SLF001 - the same class
         return suite
@@ -129,12 +138,20 @@ class SuiteRunner:
         clean.race_task = self.race_task
         return clean
 
+    def adopt_clean_runner(self) -> None:
+        """Test without the user's ignored code from now on, with that runner's results."""
+        clean = self.get_clean_runner()
+        self._tested |= clean._tested  # noqa: SLF001 - the same class
+        self._baseline = clean._baseline  # noqa: SLF001
+        self.prefers_clean_results = False
+        self.is_clean = True
+
     def compute_notes_name(self, commit: str) -> str:
         """Return the name of the notes that hold the logs and results of `commit`'s tree."""
         tree = commits.get_tree_id(self.space.repository, commit)
         parts = (_RESULTS_FORMAT, tree, self.environments.setup_command or "", *self.commands)
         parts += self.env_key
-        if self.environments.is_clean:
+        if self.test_environments.is_clean:
             parts += ("clean",)
         return blake2b("\0".join(parts).encode(), digest_size=32).hexdigest()
 
@@ -142,7 +159,6 @@ class SuiteRunner:
         """Return what is known about `commit` without running anything.
 
         Only a passing result outlives the process: the user may have repaired the machine since.
-        A result without the user's ignored code is preferred.
         """
         if not self.commands:
             return TestedTree(SuiteRun())
@@ -150,7 +166,9 @@ class SuiteRunner:
             results = {command: full.suite.commands[command] for command in self.commands}
             test_runs = tuple(run for run in full.test_runs if run.command in results)
             return TestedTree(build_suite_run(results), test_runs)
-        if self._clean_runner and (clean := self.get_clean_runner().find_cached_result(commit)):
+        if self.prefers_clean_results and (
+            clean := self.get_clean_runner().find_cached_result(commit)
+        ):
             return clean
         tested = self._load_result(commit)
         if tested is None or self._was_compared_with_other_target(commit, tested.suite):
@@ -247,7 +265,7 @@ class SuiteRunner:
         test_env = await (
             self._prepare_environment(commit)
             if self._hidden_dirs
-            else self.environments.prepare_baseline(commit)
+            else self.test_environments.prepare_baseline(commit)
         )
         plan = replace(
             self._build_test_plan(commit),
@@ -262,7 +280,7 @@ class SuiteRunner:
                 test_env, plan, directory, logs or own_logs, on_command_start
             )
         )
-        self._record_timing(commit, "base", test_runs)
+        record_timing(self.space, self.race_task, commit, "base", test_runs)
         return test_runs
 
     async def test_commit(
@@ -428,10 +446,18 @@ class SuiteRunner:
                 self.environments,
             )
         except SetupError as error:
+            if self.is_clean and error.is_machine_fault:  # offline, the user's packages still work
+                self._give_up_clean_runs()
+                return await self._run(plan, purpose, logs, reuse)
             return _build_setup_failure(error, plan.tests)
         except ServiceError as error:
             return _build_untested_tree(SuiteRun(setup_error=error.message), plan.tests, error.log)
         return summarize_runs(test_runs)
+
+    def _give_up_clean_runs(self) -> None:
+        self.is_clean = False
+        if self._full_suite:
+            self._full_suite._give_up_clean_runs()  # noqa: SLF001 - the same class
 
     async def _reuse_or_run(
         self, plan: TestPlan, purpose: str, logs: str, reuse: Reuse | None
@@ -445,7 +471,7 @@ class SuiteRunner:
             is_outdated = self._was_compared_with_other_target(plan.commit, suite)
             return not is_outdated and all(map(reuse.may_fail, suite.failing))
 
-        test_env = await self.environments.prepare(plan.commit)
+        test_env = await self.test_environments.prepare(plan.commit)
         notes = self.compute_notes_name(plan.commit)
         self._lease.renew(notes)
         key = await asyncio.to_thread(cache.compute_key, notes, test_env, plan, reuse.repeats)
@@ -456,8 +482,8 @@ class SuiteRunner:
         return await cache.reuse_or_run(keys, lambda: self._run_plan(plan, purpose), is_acceptable)
 
     async def _run_plan(self, plan: TestPlan, purpose: str, logs: str = "") -> list[TestRun]:
-        if _may_layer(plan, purpose):
-            async with self.environments.prepare_layered(plan.commit) as layered:
+        if may_layer(plan, purpose):
+            async with self.test_environments.prepare_layered(plan.commit) as layered:
                 return await self._run_plan_in(layered, plan, purpose, logs)
         test_env = await self._prepare_environment(plan.commit)
         return await self._run_plan_in(test_env, plan, purpose, logs)
@@ -472,7 +498,10 @@ class SuiteRunner:
             await runner.excuse_canary_failure(test_env, plan, directory, logs, test_run)
             for test_run in first_runs
         ]
-        self._record_timing(plan.commit, purpose, test_runs, partial=bool(plan.only_tests))
+        is_partial = bool(plan.only_tests)
+        record_timing(
+            self.space, self.race_task, plan.commit, purpose, test_runs, is_partial=is_partial
+        )
         return test_runs
 
     async def _run_control(self, failure: ServiceError) -> None:
@@ -491,7 +520,7 @@ class SuiteRunner:
             ) from error
 
     async def _prepare_environment(self, commit: str) -> TestEnvironment:
-        test_env = await self.environments.prepare(commit)
+        test_env = await self.test_environments.prepare(commit)
         if not self._hidden_dirs:
             return test_env
         policy = test_env.sandbox.policy
@@ -540,40 +569,6 @@ class SuiteRunner:
         return os.path.join(self.directory, f"test-{os.path.basename(logs)}"), os.path.join(
             logs, "run"
         )
-
-    def _record_timing(
-        self, commit: str, purpose: str, test_runs: Iterable[TestRun], *, partial: bool = False
-    ) -> None:
-        row = {
-            "purpose": purpose,
-            "tree": commits.get_tree_id(self.space.repository, commit),
-            "partial": partial,
-            "duration_ms": sum(test_run.ended.duration_ms for test_run in test_runs),
-        }
-        path = self.space.get_run_path(self.race_task or TIMINGS[0], TIMINGS[1])
-        os.makedirs(os.path.dirname(path), exist_ok=True)
-        with open(path, "ab") as file:
-            file.write(msgspec.json.encode(row) + b"\n")
-
-
-def _may_layer(plan: TestPlan, purpose: str) -> bool:
-    """Return whether a run can do without a checkout of its own, as its reads are no evidence."""
-    if len(plan.tests) > 1 or plan.hidden_mounts:  # cleaning between commands ignores lower layers
-        return False
-    if purpose == "rerun":
-        return bool(plan.only_tests)  # a full rerun may replace the first run
-    return purpose in {"probe", "mutated", "rival"}
-
-
-def clean_up_killed_runs(directory: str) -> None:
-    """Stop the tests that a killed worker or race left in `directory`, and remove their trees."""
-    names = os.listdir(directory) if os.path.isdir(directory) else []
-    for name in names:
-        if name.endswith(".process"):
-            kill_orphans(os.path.join(directory, name))
-    for name in names:
-        if name.startswith("test-"):
-            remove_run_dir(os.path.join(directory, name))
 
 
 def _build_setup_failure(error: SetupError, commands: Sequence[str]) -> TestedTree:

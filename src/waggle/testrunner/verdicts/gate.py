@@ -30,13 +30,8 @@ from waggle.testrunner.runs.run_cache import Reuse
 from waggle.testrunner.runs.runner import TestRun, append_log_message, find_run_blocker
 from waggle.testrunner.suites import selection
 from waggle.testrunner.suites.baseline_check import list_skipped_steps
+from waggle.testrunner.suites.command_order import add_earlier_builds, list_test_commands
 from waggle.testrunner.suites.flaky import Expectation
-from waggle.testrunner.suites.intended_failures import (
-    IntendedFailures,
-    join_files,
-    list_edited_tests,
-    list_new_names,
-)
 from waggle.testrunner.suites.pass_history import find_unexcused_failures
 from waggle.testrunner.suites.recording import CHECKER
 from waggle.testrunner.suites.suite_run import (
@@ -49,6 +44,7 @@ from waggle.testrunner.suites.suite_run import (
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.suites.visibility import check_change_was_seen
 from waggle.testrunner.verdicts import mutation_check
+from waggle.testrunner.verdicts.tree_runs import Commits, TreeRuns, list_excused_failures
 from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, decide_verdict
 
 _NO_MUTATION = (
@@ -142,20 +138,6 @@ async def find_fooled_tests(
     return None if evidence.missing_check else evidence.fooled_tests
 
 
-def plan_reruns(run: RunName, evidence: Evidence, edits: IntendedFailures) -> Expectation:
-    """Return what decides the reruns of `run`, in which the tests in `edits` meet other code."""
-    if run in {"base", "target_base"}:
-        return Expectation()
-    if run != "probe":
-        return Expectation(failures=_list_excused_failures(evidence), intended=edits)
-    base = evidence.runs["base"]
-    return Expectation(
-        failures=base.failing - base.passed_alone,
-        has_load_errors=True,
-        intended=replace(edits, existing_tests=base.outcomes),
-    )
-
-
 def to_rejected_result(space: LocalSpace, judged: GateResult, reason: str) -> GateResult:
     """Return `judged` as failed, because a commit hook or a reviewer rejected it for `reason`."""
     evidence = replace(judged.evidence, rejection=reason)
@@ -210,6 +192,8 @@ class _GateRuns:
         self.repository = suite_runner.space.repository
         environ = suite_runner.environments.base_env.environ
         self.mixer = TreeMixer(self.repository, suite_runner.commands, request.work_paths, environ)
+        commits = Commits(target=self.target, base=self.base, candidate=self.commit)
+        self.trees = TreeRuns(suite_runner, self.mixer, commits, may_derive=request.may_derive)
         self.own: TestedTree | None = None
         self.mutation: MutationCheck | None = None
 
@@ -276,7 +260,7 @@ class _GateRuns:
         tested = await self._perform_run(request.run, evidence)
         if request.run == "own":
             self.own = tested
-            excused = _list_excused_failures(evidence)
+            excused = list_excused_failures(evidence)
             skipped = list_skipped_steps(self.suite_runner, tested.suite, excused)
             caveats = (*skipped, *evidence.caveats, *_list_caveats(tested.suite))
             unexcused = find_unexcused_failures(
@@ -308,9 +292,9 @@ class _GateRuns:
 
     async def _perform_run(self, name: RunName, evidence: Evidence) -> TestedTree:
         if name == "probe":
-            return await self._run_candidate_tests_on_base(evidence)
-        commit = await asyncio.to_thread(self._build_commit_for_run, name)
+            return await self.trees.run_probe(evidence)
         if name in {"base", "target_base"}:
+            commit = self.base if name == "base" else self.target
             tested = await self.suite_runner.test_commit(commit, "base", self._list_old_failures())
             if tested.suite.setup_error:
                 raise WaggleError(
@@ -319,11 +303,8 @@ class _GateRuns:
                     "Fix the setup command or the network, then repeat the command.",
                 )
             return tested
-        expected = _list_excused_failures(evidence)
-        if name in {"own", "old"} and (derived := await self._derive(commit, evidence, expected)):
-            return derived
-        tested = await self._run_in_full(name, commit, evidence)
-        if name == "own":
+        tested = await self.trees.run(name, evidence)
+        if name == "own" and not tested.suite.is_derived:
             await require_runnable_tests(self.suite_runner, self.base, tested)
         return tested
 
@@ -332,102 +313,12 @@ class _GateRuns:
         target = self.suite_runner.find_cached_result(self.target) or TestedTree(SuiteRun())
         return find_expected_failures(target.suite, self.suite_runner.settings.excuses)
 
-    async def _run_in_full(self, name: RunName, commit: str, evidence: Evidence) -> TestedTree:
-        # A failure in `target_start` excuses one in `target`, so the candidate has no say in it.
-        newer = self.base if name == "target_start" else self.commit
-        edits = await asyncio.to_thread(self._find_edits, commit, newer)
-        expectation = plan_reruns(name, evidence, edits)
-        return await self.suite_runner.test_commit(
-            commit, name.removesuffix("_start"), expectation.failures, expectation.intended
-        )
-
-    def _find_edits(
-        self, older: str, newer: str, code: Sequence[str] = (), tests: Iterable[str] = ()
-    ) -> IntendedFailures:
-        """Return the tests that `newer` edits, and the names that it adds to `code` for `tests`."""
-        before, after = self.mixer.get_tree(older), self.mixer.get_tree(newer)
-        names = list_new_names(
-            base=join_files(before, code),
-            code=join_files(after, code),
-            tests=join_files(after, tests),
-        )
-        return IntendedFailures(edited_tests=list_edited_tests(before, after), missing_names=names)
-
-    async def _derive(
-        self, commit: str, evidence: Evidence, expected_failures: frozenset[str]
-    ) -> TestedTree | None:
-        """Return the result of `commit` without a full run of its own, or None if it needs one."""
-        runner, base = self.suite_runner, evidence.runs["base"]
-        if not (
-            self.request.may_derive and evidence.change.code and selection.can_select_tests(base)
-        ):
-            return None
-        full_commit = await asyncio.to_thread(self._build_commit_for_run, "target")
-        before, tree = self.mixer.get_tree(full_commit), self.mixer.get_tree(commit)
-        files = await asyncio.to_thread(selection.find_affected_test_files, before, tree)
-        is_selected = selection.build_file_matcher(files, before.paths | tree.paths)
-        names = (name for result in base.commands.values() for name in result.results.outcomes)
-        if not files or None in map(is_selected, names) or runner.find_cached_result(commit):
-            return None
-        selected = TestedTree(SuiteRun())
-        if kept := sorted(files & tree.paths):
-            reuse = Reuse(lambda test: test in expected_failures)
-            selected = await runner.run_tests_with_modified_files(
-                commit, "selected", None, kept, reuse=reuse
-            )
-        if not selection.is_clean_run(selected.suite, expected_failures):
-            return None  # these tests may depend on others, or be flaky
-        purpose: RunName = "old" if self.target == self.base else "target"
-        full = await self._run_in_full(purpose, full_commit, evidence)
-        suite = selection.derive_suite_run(
-            base, full.suite, selected.suite, is_selected, expected_failures
-        )
-        if suite is None:
-            return None
-        test_runs = (
-            replace(
-                test_run,
-                ended=replace(test_run.ended, exit=suite.commands[test_run.command].exit),
-                results=test_run.results and suite.commands[test_run.command].results,
-            )
-            for test_run in full.test_runs
-        )
-        return TestedTree(suite, tuple(test_runs))
-
-    def _build_commit_for_run(self, name: RunName) -> str:
-        harness, work = {
-            "base": (self.base, self.base),
-            "own": (self.commit, self.commit),
-            "old": (self.base, self.commit),
-            "target": (self.target, self.commit),
-            "target_base": (self.target, self.target),
-            "target_start": (self.target, self.base),
-        }[name]
-        return (
-            work if harness == work else self.mixer.build_mixed_commit(harness=harness, work=work)
-        )
-
-    async def _run_candidate_tests_on_base(self, evidence: Evidence) -> TestedTree:
-        runner, change = self.suite_runner, evidence.change
-        probe = await asyncio.to_thread(self.mixer.build_tests_only_commit, self.base, self.commit)
-        changed = {*change.test_files, *change.opened_tests} & self.mixer.get_tree(probe).paths
-        files = selection.select_test_files(evidence.runs["own"], sorted(changed))
-        run_tests = partial(runner.run_tests_with_modified_files, probe, "probe", reuse=Reuse())
-        tested = await run_tests(only_tests=files)
-        if files and not tested.suite.count_tests():  # the runner objects, or they have no tests
-            tested, files = await run_tests(), ()
-        edits = await asyncio.to_thread(
-            self._find_edits, self.base, self.commit, change.code, changed
-        )
-        expected = plan_reruns("probe", evidence, edits)
-        return await runner.drop_flaky_failures(probe, tested, expected, files)
-
     async def _check_mutated_tests(self, evidence: Evidence) -> MutationCheck | None:
         """Run some of the base's tests with wrong expected values; None if none has one."""
         change, base = evidence.change, evidence.runs["base"]
         if not any(posixpath.splitext(path)[1].lower() in SOURCE_SUFFIXES for path in change.code):
             return MutationCheck()  # data and version numbers cannot reach into the tests
-        old = await asyncio.to_thread(self._build_commit_for_run, "old")
+        old = await asyncio.to_thread(self.trees.build_commit, "old")
         mutated = await asyncio.to_thread(
             mutation_check.mutate_base_tests,
             self.repository,
@@ -441,11 +332,13 @@ class _GateRuns:
         if not mutated.files or unmutated.setup_error:
             return None
         files = selection.select_test_files(base, mutated.files)
-        tested = await self._run_mutated(old, mutated, files)
+        testing = {*list_test_commands(base), *mutated.scripts}
+        commands = add_earlier_builds(testing, (base, unmutated))
+        tested = await self._run_mutated(old, mutated, files, commands)
         test_runs = tested.test_runs
         suites = [tested.suite]
         if any(mutation_check.passes_mutated_tests(mutated, run) for run in test_runs):
-            on_base = await self._run_mutated(self.base, mutated, files)
+            on_base = await self._run_mutated(self.base, mutated, files, commands)
             suites.append(on_base.suite)
             for base_run, test_run in zip(on_base.test_runs, test_runs, strict=True):
                 passed = mutation_check.list_fooled_tests(mutated, base_run, test_run)
@@ -464,9 +357,11 @@ class _GateRuns:
         return MutationCheck(test_run=test_runs[0])
 
     async def _run_mutated(
-        self, commit: str, mutated: MutatedTests, files: Sequence[str]
+        self, commit: str, mutated: MutatedTests, files: Sequence[str], commands: Sequence[str]
     ) -> TestedTree:
-        run_tests = partial(self.suite_runner.run_tests_with_modified_files, reuse=Reuse())
+        run_tests = partial(
+            self.suite_runner.run_tests_with_modified_files, commands=commands, reuse=Reuse()
+        )
         tested = await run_tests(commit, "mutated", mutated.files, files)
         if files and not mutated.did_any_run(tested.suite.outcomes):
             tested = await run_tests(commit, "mutated", mutated.files)
@@ -504,14 +399,6 @@ async def require_runnable_tests(suite_runner: SuiteRunner, base: str, tested: T
                 f"{blocker.message}",
                 blocker.next_step,
             )
-
-
-def _list_excused_failures(evidence: Evidence) -> frozenset[str]:
-    """Return the failures that do not count against the candidate."""
-    base = evidence.runs["base"]
-    required = (base.commands[name] for name in evidence.required_commands if name in base.commands)
-    unexcused = {name for result in required for name in result.results.failing}
-    return find_expected_failures(base, evidence.excuses) - (unexcused - evidence.race_excuses)
 
 
 def _list_caveats(run: SuiteRun) -> list[str]:

@@ -10,9 +10,9 @@ from waggle.testrunner.ecosystems.inspection.runners import (
     has_reported_tests_in_file,
     is_named_like_test,
     is_named_like_test_case,
-    is_static_check,
 )
-from waggle.testrunner.runs.reads import drop_assumed_reads
+from waggle.testrunner.runs.reads import drop_assumed_reads, merge_reads
+from waggle.testrunner.suites.command_order import list_test_commands
 from waggle.testrunner.suites.suite_run import SuiteRun
 
 _DOCUMENT = re.compile(r"(?i)(?:^|/)readme[^/]*$")
@@ -22,12 +22,7 @@ def list_unrun_edits(change: ChangeSummary, base: SuiteRun, own: SuiteRun) -> li
     """Return the edited tests and test files that ran in neither `base` nor `own`."""
     if not change.edited_tests:
         return []
-    results = [
-        result
-        for run in (base, own)
-        for command, result in run.commands.items()
-        if not is_static_check(command)
-    ]
+    results = [run.commands[name] for run in (base, own) for name in list_test_commands(run)]
     outcomes = [item for result in results for item in result.results.outcomes.items()]
     ran = "\n".join(name for name, outcome in outcomes if outcome != "skipped")
     skipped = "\n".join(name for name, outcome in outcomes if outcome == "skipped")
@@ -43,6 +38,8 @@ def list_unrun_edits(change: ChangeSummary, base: SuiteRun, own: SuiteRun) -> li
 
     unrun = []
     for path in change.edited_tests:
+        if _has_raised_count(change, base, own, path):
+            continue
         cases = change.edited_cases.get(path)
         absent = [name for name in cases or () if not _mentions(ran, name)]
         if ran and (has_reported_tests_in_file(path, ran) or (cases and not absent)):
@@ -54,6 +51,20 @@ def list_unrun_edits(change: ChangeSummary, base: SuiteRun, own: SuiteRun) -> li
         elif not names_all_tests or cases is not None or not was_used(path):
             unrun.append(path)
     return unrun
+
+
+def _has_raised_count(change: ChangeSummary, base: SuiteRun, own: SuiteRun, path: str) -> bool:
+    """Return whether a runner that only counts its tests ran the file `path`, and more of them."""
+    for command, result in own.commands.items():
+        before, after = base.commands[command].results, result.results
+        if after.outcomes or after.tests <= before.tests:
+            continue
+        reads = drop_assumed_reads(merge_reads(result.reads))
+        if reads is None:  # then no other file may be the cause
+            return change.test_files == (path,)
+        if path in reads.tracked:
+            return True
+    return False
 
 
 def _mentions(test_names: str, case: str) -> bool:

@@ -29,9 +29,9 @@ from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.ecosystems.inspection.runners import (
     has_reported_tests_in_file,
     is_named_like_test,
-    is_static_check,
 )
 from waggle.testrunner.runs.settings import Excuses
+from waggle.testrunner.suites.command_order import list_test_commands
 from waggle.testrunner.suites.excuses import condense_test_names
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
@@ -469,15 +469,16 @@ def _list_tests_that_fail_in_probe(
     base: SuiteRun, own: SuiteRun, probe: SuiteRun
 ) -> frozenset[str]:
     """Return the tests that pass in `own`, and fail or do not build in `probe`."""
-    # That new tests do not type-check against the old code says nothing about its behavior.
-    static_checks = {
-        format_command_as_test_name(item) for item in own.commands if is_static_check(item)
-    }
-    failing = probe.failing - static_checks
-    proving = find_fixed_tests(probe, own) & own.outcomes.keys() & failing
-    if failing:  # new tests that are missing did not build
-        proving |= own.passing - own.flaky - base.outcomes.keys() - probe.outcomes.keys()
-    return proving
+    proving: set[str] = set()
+    # A linter or a build may object to the new tests or the placeholders, whatever the code does.
+    for command in probe.commands.keys() & list_test_commands(own):
+        before, after = probe.select_command(command), own.select_command(command)
+        fixed = find_fixed_tests(before, after) - own.flaky
+        # A runner that only prints a summary does not name the tests that pass.
+        proving |= fixed & after.outcomes.keys() if after.reported_names else fixed
+        if before.failing:  # new tests that are missing did not build
+            proving |= after.passing - own.flaky - base.outcomes.keys() - probe.outcomes.keys()
+    return frozenset(proving)
 
 
 # --- wording -------------------------------------------------------------------------------------
@@ -485,7 +486,10 @@ def _list_tests_that_fail_in_probe(
 
 def _explain_missing_proof(evidence: Evidence) -> str:
     """Say why no test proves a change, naming its test files that do not seem to have run."""
-    names = "\n".join(_get_run(evidence, "own").outcomes)
+    own, probe = _get_run(evidence, "own"), evidence.runs.get("probe")
+    if probe and not probe.setup_error and {*list_test_commands(own)} - probe.commands.keys():
+        return f"{NO_PROOF_REASON}; a command rejects waggle's placeholders for its new names"
+    names = "\n".join(own.outcomes)
     not_run = [
         path
         for path in evidence.change.test_files

@@ -14,12 +14,15 @@ from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.text import format_count, format_test_names
 from waggle.core.log.space import LocalSpace
 from waggle.isolation.worktree import commits
+from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.testrunner.runs.runner import TestEnvironment, parse_run_output
 from waggle.testrunner.runs.settings import Excuses, TestSettings
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.testrunner.suites.baseline_check import CheckedBaseline, check_baseline
-from waggle.testrunner.suites.clean_runs import find_clean_runner
+from waggle.testrunner.suites.clean_runs import choose_environment, find_clean_runner
+from waggle.testrunner.suites.command_order import list_test_commands
 from waggle.testrunner.suites.excuses import format_known_failures
+from waggle.testrunner.suites.selection import explain_full_runs
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     build_suite_run,
@@ -45,7 +48,9 @@ COLLAPSE_RATIO = 2
 class QueueTests:
     """The test commands of the queue, and their baseline on the target."""
 
-    def __init__(self, runner: SuiteRunner) -> None:
+    def __init__(self, runner: SuiteRunner, *, is_for_one_task: bool = False) -> None:
+        """Use `runner`. With `is_for_one_task`, its results never stand for a tree that lands."""
+        self._is_for_one_task = is_for_one_task
         self.runner = runner
         self.commands = runner.commands
         self.branch_commands = tuple(
@@ -77,7 +82,10 @@ class QueueTests:
 
     def has_result_for(self, onto: str) -> bool:
         """Return whether the result on the commit `onto` is known."""
-        return all(runner.find_cached_result(onto) for runner in self.runners)
+        return all(
+            runner.find_cached_result(onto) or runner.get_clean_runner().find_cached_result(onto)
+            for runner in self.runners
+        )
 
     def build_runner(self, commands: tuple[str, ...]) -> SuiteRunner:
         """Return a runner for other `commands`, with the same settings and environments."""
@@ -91,7 +99,7 @@ class QueueTests:
         if combined == self.commands:
             return self
         if combined not in self._extended:
-            self._extended[combined] = QueueTests(self.build_runner(combined))
+            self._extended[combined] = QueueTests(self.build_runner(combined), is_for_one_task=True)
         await self._extended[combined].establish_baseline(self.onto)
         return self._extended[combined]
 
@@ -128,7 +136,7 @@ class QueueTests:
             if _has_test_count_collapsed(previous_count, tested.suite):
                 for runner in self.runners:
                     runner.forget_result(onto)
-                await self.runner.environments.invalidate_environment(onto)
+                await self.runner.test_environments.invalidate_environment(onto)
                 tested = await self._run_baseline(onto)
             count = tested.suite.count_tests()
             write_cache_file(count_path, b"%d" % count)
@@ -175,12 +183,24 @@ class QueueTests:
 
     async def _check_target(self, runner: SuiteRunner, onto: str) -> CheckedBaseline:
         try:
+            if not self._is_for_one_task:
+                await choose_environment(runner, onto, self.baseline if self.onto else None)
             return await check_baseline(
                 runner, onto, excuses_failures=True, is_branch_only=runner is not self.runner
             )
         except SetupError as error:
             message = f"no agent was started, because on the target {error.message}"
             raise WaggleError("failed", message, error.next_step) from error
+
+    def describe_full_runs(self) -> str:
+        """Return why a change needs several full runs and how many, or "" if it needs one."""
+        baseline = self.runner.find_cached_result(self.onto) if self.onto else None
+        if baseline is None or not list_test_commands(baseline.suite):
+            return ""
+        paths = CommitFiles(self.runner.space.repository, self.onto).entries.keys()
+        if reason := explain_full_runs(baseline.suite, paths):
+            return f"a change with tests costs up to five full test runs, not one, because {reason}"
+        return ""
 
     def has_blocking_failures(self) -> bool:
         """Return whether the target fails something that every candidate would have to fix."""

@@ -39,6 +39,7 @@ from waggle.isolation.worktree.hooks import (
 from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.command_paths import expand_home_in_command
+from waggle.testrunner.runs.command_results import OUTPUT_LINES_MAX
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.workqueue.integration.commit_message import (
@@ -329,7 +330,7 @@ def _interpret_hook_run(
         rejection = "" if clean_message(message) else "the commit hooks left an empty message"
         return HookOutcome(message=message, rejection=rejection)
     output = _quote_output(read_last_lines(log, _OUTPUT_LINES))
-    missing = _MISSING_TOOL.search(read_last_lines(log, runner.OUTPUT_LINES_MAX))
+    missing = _MISSING_TOOL.search(read_last_lines(log, OUTPUT_LINES_MAX))
     cause = (
         missing[0] if missing else output if process_end.exit in {126, 127} or not hook else None
     )

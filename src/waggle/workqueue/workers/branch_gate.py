@@ -209,6 +209,8 @@ class BranchTester:
         else:
             await self._update_baseline(self.tests, snapshot)
             self.has_first_baseline = True
+            if cost := self.tests.describe_full_runs():
+                self._notify("target", cost)
         self._release_holds(snapshot.for_review_branch())
 
     def _release_holds(self, review: Snapshot) -> None:

@@ -18,7 +18,7 @@ from waggle.base.utils.text import format_count, format_local_time, shorten_id
 from waggle.base.utils.waiting import finish_despite_cancellation, wait_at_most
 from waggle.core.events import EventName
 from waggle.core.state import claims
-from waggle.testrunner.suites.suite_runner import clean_up_killed_runs
+from waggle.testrunner.runs.runner import clean_up_killed_runs
 from waggle.workqueue.goals.needs import GoalNeeds, read_goal_needs
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.scheduling import budget

@@ -239,7 +239,7 @@ class _JavaScript(Ecosystem):
         rb"|^[ \t]*(?:assert|t)\.(?:is|(?:deep|strict|deepStrict)?[eE]qual)"
         rb"\((?:.*, (\d+)|%b, (%b))\);?$" % (STRING_PATTERN, ARGUMENT_PATTERN, STRING_PATTERN),
     )
-    standalone_test_pattern = r".*\.(?:test|spec)\.[cm]?[jt]sx?"
+    has_independent_test_files = True
     probe_language = JAVASCRIPT
 
 

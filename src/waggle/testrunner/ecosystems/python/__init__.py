@@ -295,7 +295,7 @@ class _Python(Ecosystem):
 
     expected_value_finder = EXPECTED_VALUE_FINDER
     test_script_format = TEST_SCRIPT_FORMAT
-    standalone_test_pattern = r"(?:.*/)?(?:test_[^/]*|[^/]*_test)\.py"
+    has_independent_test_files = True
     probe_language = INPUTS
 
 

@@ -1,5 +1,5 @@
 // Support for Node's built-in runner: `node --test`, or a test file that is run directly.
-const {readFileSync} = require('fs');
+const {existsSync, readFileSync} = require('fs');
 const path = require('path');
 const {spawnSync} = require('child_process');
 const {env, guard, markBegin} = require('./report.cjs');
@@ -45,12 +45,31 @@ exports.instrumentParent = () => {
   if (/test-isolation[= ]none/.test(process.execArgv.join(' '))) process.env.EXAM_INSIDE = '1'; // it runs the tests itself
 };
 
+const dropSuffix = file => file.replace(/\.[cm]?[jt]sx?$/, '');
+
+// Return whether `file` imports one of `targets`, directly or through relative imports. All of them
+// are absolute paths without a suffix. An alias cannot be resolved, so its last part has to do.
+function importsAny(file, targets, seen = new Set()) {
+  if (seen.has(file)) return false;
+  seen.add(file);
+  const suffixes = ['.js', '.mjs', '.cjs', '.ts', '.mts', '.cts', '.jsx', '.tsx', '/index.js', '/index.ts'];
+  const source = suffixes.map(suffix => file + suffix).find(existsSync);
+  const imports = source && readFileSync(source, 'utf8').match(/\b(?:from|import|require)[\s(]*['"][^'"\n]+/g);
+  return (imports || []).some(text => {
+    const name = dropSuffix(text.split(/['"]/)[1]);
+    if (!name.startsWith('.')) return targets.some(target => path.basename(target) === path.basename(name));
+    const imported = path.resolve(path.dirname(source), name);
+    return targets.includes(imported) || targets.includes(`${imported}/index`) || importsAny(imported, targets, seen);
+  });
+}
+
 // End a test file's process if none of its tests is selected. A test is named after the file that
-// declares it, so every file runs if a selected test comes from a helper.
+// declares it, which may be a helper that this file imports.
 exports.exitUnlessSelected = main => {
   const {isActive, files, filePattern} = require('./selection.cjs');
-  const hasHelper = files.some(file => /\.[cm]?[jt]s$/.test(file) && !/(test|spec)[^/]*$/.test(file));
-  if (isActive && !hasHelper && !new RegExp(filePattern).test(main)) process.exit(0);
+  if (!isActive || new RegExp(filePattern).test(main)) return;
+  const targets = files.map(file => dropSuffix(path.resolve(env.EXAM_ROOT, file)));
+  if (!importsAny(dropSuffix(main), targets)) process.exit(0);
 };
 
 function addCanaries() {
