@@ -13,6 +13,11 @@ from waggle.base.utils.files import write_file
 from waggle.isolation.worktree.commits import find_merge_base
 
 CANDIDATE_REF = "refs/heads/waggle-candidate"
+_PACKED_REFS_HEADER = "# pack-refs with: "
+"""Other readers than git, such as .NET's SDK, require this first line.
+
+It names no trait, because the refs are neither sorted nor peeled.
+"""
 
 
 class RunTarget(Struct, frozen=True, kw_only=True):
@@ -62,7 +67,8 @@ def write_refs(repository: Repository, git_dir: str, commit: str, target: RunTar
         packed[head] = commit
         files["HEAD"] = f"ref: {head}"
     if packed:
-        files["packed-refs"] = "\n".join(f"{oid} {ref}" for ref, oid in packed.items())
+        rows = [f"{oid} {ref}" for ref, oid in packed.items()]
+        files["packed-refs"] = "\n".join([_PACKED_REFS_HEADER, *rows])
     for name, text in files.items():
         path = os.path.join(git_dir, name)
         os.makedirs(os.path.dirname(path), exist_ok=True)

@@ -346,3 +346,10 @@ def test_an_untouched_tree_is_captured_with_one_git_process(host: Host) -> None:
     base_tree = host.git("rev-parse", f"{host.base}^{{tree}}")
     with limit_processes(1):
         assert capture.capture_tree(repository, tree) == base_tree
+
+
+def test_packed_refs_start_with_the_header_that_other_readers_require(host: Host) -> None:
+    host.git("tag", "-a", "-m", "annotated", "v1")
+    git_dir = Path(create_run(host).tree, ".git")
+    assert (git_dir / "packed-refs").read_text().startswith("# pack-refs with: ")
+    assert host.git(f"--git-dir={git_dir}", "rev-parse", "v1") == host.git("rev-parse", "v1")
