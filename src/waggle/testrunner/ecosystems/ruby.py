@@ -1,4 +1,4 @@
-"""Ruby: RSpec, minitest and Rake test tasks."""
+"""Ruby: RSpec, minitest, Rake test tasks and Rails."""
 
 from __future__ import annotations
 
@@ -67,6 +67,13 @@ class _Ruby(Ecosystem):
             command, reason = f"{bundled}rspec", "spec"
         elif "TestTask" in project.read_text("Rakefile"):
             command, reason = f"{bundled}rake test", "Rakefile has tests"
+        elif project.find_existing("bin/rails") and project.find_existing("test"):
+            # Rails defines its test task itself, and `bin/rails` loads the bundle.
+            return TestCommand(
+                command="bin/rails test",
+                reason="Rails application",
+                combinable=project.is_program_installed("ruby"),
+            )
         else:
             return None
         combinable = project.is_program_installed(command.partition(" ")[0])

@@ -282,6 +282,23 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
 }
 
 
+@pytest.mark.parametrize(
+    ("tests", "commands"),
+    [("test/test_helper.rb", ["bin/rails test"]), (".rspec", ["rspec"]), ("README.md", [])],
+)
+def test_a_rails_application_needs_no_test_task_in_its_rakefile(
+    tests: str, commands: list[str], tmp_path: Path
+) -> None:
+    files = {
+        "Rakefile": "Rails.application.load_tasks\n",
+        "Gemfile": "",
+        "bin/rails": "",
+        tests: "",
+    }
+    project = Project(write_project(tmp_path, files), {})
+    assert [found.command for found in find_package_tests(project)] == commands
+
+
 @pytest.mark.parametrize("name", PROJECTS)
 def test_detected_command_runs_the_tests(name: str, tmp_path: Path) -> None:
     files, command, expected_output = PROJECTS[name]
