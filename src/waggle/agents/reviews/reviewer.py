@@ -191,18 +191,21 @@ def record_review(
 def rank_reviewers(authors: Sequence[str], agents: Sequence[str]) -> list[str]:
     """Return those of `agents` that can review the work of the agents `authors`, best first.
 
-    Another vendor is preferred, then another model.
+    Another vendor is preferred, then another model, then another command line, then another name.
     """
     writers = [command_lines.resolve_agent_spec(author) for author in authors]
     commands = {spec: command_lines.resolve_agent_spec(spec) for spec in agents}
-    return sorted(
-        (spec for spec, command in commands.items() if command.judges_unasked),
-        key=lambda spec: (
-            commands[spec].vendor in {writer.vendor for writer in writers},
-            (commands[spec].vendor, commands[spec].model)
-            in {(writer.vendor, writer.model) for writer in writers},
-        ),
-    )
+
+    def measure_likeness(spec: str) -> tuple[bool, ...]:
+        command = commands[spec]
+        same_vendor = [writer for writer in writers if writer.vendor == command.vendor]
+        same_model = [writer for writer in same_vendor if writer.model == command.model]
+        # Custom agents often share their program, such as `python`, and name no model.
+        same_argv = [writer for writer in same_model if writer.argv == command.argv]
+        return bool(same_vendor), bool(same_model), bool(same_argv), command in writers
+
+    suitable = [spec for spec, command in commands.items() if command.judges_unasked]
+    return sorted(suitable, key=measure_likeness)
 
 
 def get_log_name(reviewer: str, subject: str) -> str:
