@@ -78,3 +78,46 @@ def test_every_unread_block_is_reported(device, item):
     result = device.import_text(text)
     assert [part.line for part in result.skipped] == [1, 4, 6]
     assert result.notes == ["ignored 1 line of text without bullets"]
+
+
+@pytest.mark.parametrize("rewrite", [False, True])
+@pytest.mark.parametrize("heading", ["", "## Tasks\n"])
+@pytest.mark.parametrize(
+    ("header", "first", "second"),
+    [
+        ("Done | Task", "[ ] | a", "[x] | b"),
+        (" | Task", "☐ | a", "☑ | b"),
+        ("Task | ✓", "a | ", "b | ✅"),
+        ("Task | Labels", "- [ ] a | docs", "- [X] b | docs"),
+        ("Task | Status", "a | [ ]", "b | [-]"),
+        ("Task | Status", "a | todo", "b | done"),
+    ],
+)
+def test_bullets_beside_a_table_that_marks_its_tasks_are_notes(
+    device, header, first, second, heading, rewrite
+):
+    text = f"# Queue\n- run the tests\n\n{heading}| {header} |\n|-|-|\n| {first} |\n| {second} |\n"
+    result = device.import_text(text, rewrite=rewrite)
+    assert [part.line for part in result.skipped] == [2]
+    assert device.count_changes((device.root / "TODO.md").read_text()) == (0, 0, 0)
+    assert list_ready(device) == ["a"]
+
+
+def test_checkboxes_in_an_unread_table_still_mark_where_the_tasks_are(device):
+    result = device.import_text("- run the tests\n\n| Urgent | What |\n|-|-|\n| [ ] | a |\n")
+    assert [part.line for part in result.skipped] == [1, 3]
+    assert list_ready(device) == []
+
+
+@pytest.mark.parametrize(
+    "table",
+    [
+        "| Browser | Works |\n|-|-|\n| Firefox | ✅ |\n",
+        "## Legend\n| Mark | Meaning |\n|-|-|\n| [ ] | open |\n",
+        "## Done\n| Task | Status |\n|-|-|\n| c | done |\n",
+        "| Task | Status |\n|-|-|\n| a | todo |\n",
+    ],
+)
+def test_other_tables_leave_a_plain_list_alone(device, table):
+    device.import_text(f"- a\n- b\n\n{table}")
+    assert list_ready(device) == ["a", "b"]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from waggle.workqueue.taskfile.document import ParsedDocument, TaskEntry
 from waggle.workqueue.taskfile.formats.checklist import (
@@ -12,7 +12,7 @@ from waggle.workqueue.taskfile.formats.checklist import (
     list_unread_blocks,
     refuse_unread_dependencies,
 )
-from waggle.workqueue.taskfile.formats.markdown_table import read_table
+from waggle.workqueue.taskfile.formats.markdown_table import marks_tasks, read_table
 from waggle.workqueue.taskfile.formats.model import (
     STATUS_BY_STATE,
     ParsedTaskList,
@@ -38,32 +38,37 @@ from waggle.workqueue.taskfile.line import (
     parse_line,
     select_lasting_number,
 )
+from waggle.workqueue.taskfile.markdown import Block
 from waggle.workqueue.taskfile.tag_spellings import list_seq_numbers
 from waggle.workqueue.taskfile.term_tags import describe_misplaced_term
 
 
 def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) -> ParsedTaskList:
-    """Return the tasks of a list. In a file with checkboxes, plain bullets are notes.
+    """Return the tasks of a list. In a file that marks its tasks, plain bullets are notes.
 
-    There are three exceptions. Items that were ticked off in a plain list do not make it a
-    checklist. A list whose bullets are `known_titles`, from an earlier import, stays a list of
-    tasks. And if all checkboxes are nested, they are the sub-tasks of a plain list.
+    The marks are checkboxes, or the statuses in a table. There are three exceptions. Items that
+    were ticked off in a plain list do not make it a checklist. A list whose bullets are
+    `known_titles`, from an earlier import, or are repeated in a table, is a list of tasks. And if
+    all checkboxes are nested, they are the sub-tasks of a plain list.
     """
     result = ParsedTaskList(format="markdown", tasks=[])
     entries = [(entry, _read_entry(document, entry)) for entry in document.entries]
     checkboxes = [entry for entry in document.entries if has_checkbox(entry.item.text)]
-    has_checkboxes = _is_checklist(document, entries)
+    tables = [pair for pair in _iter_blocks(document) if pair[0].kind == "table"]
+    has_marks = _is_checklist(document, entries) or any(marks_tasks(*table) for table in tables)
+    rows_by_table = {block.start: read_table(block, headings) for block, headings in tables}
+    row_titles = {task.title for rows in rows_by_table.values() for task in rows or ()}
     plain_task_lists = {
         entry.block_start
         for entry, task in entries
-        if entry.is_plain and task.title in known_titles
+        if entry.is_plain and (task.title in known_titles or task.title in row_titles)
     }
     if all(entry.item.depth for entry in checkboxes):
         plain_task_lists.update(entry.block_start for entry in checkboxes)
     board_start = _find_board_start(document)
     ancestors: list[tuple[int, SourceTask]] = []
     for entry, task in entries:
-        is_note = entry.is_plain and has_checkboxes and entry.block_start not in plain_task_lists
+        is_note = entry.is_plain and has_marks and entry.block_start not in plain_task_lists
         if entry.is_unmarked:
             task.problem = NO_BULLET_REASON
         elif entry.is_placeholder:
@@ -88,8 +93,16 @@ def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) 
         if task.wants_answer and (note := describe_misplaced_term(task.line, task.title)):
             result.notes.append(note)
     _refuse_fields(result.tasks, {entry.number for entry in document.entries if entry.is_plain})
-    _add_tables(result, document)
+    _add_tables(result, document, rows_by_table)
     return result
+
+
+def _iter_blocks(document: ParsedDocument) -> Iterator[tuple[Block, tuple[Heading, ...]]]:
+    """Yield each block of `document` with the headings above it."""
+    headings: tuple[Heading, ...] = ()
+    for block in document.blocks:
+        headings = update_headings(headings, block)
+        yield block, headings
 
 
 def _find_board_start(document: ParsedDocument) -> int:
@@ -105,13 +118,15 @@ def _find_board_start(document: ParsedDocument) -> int:
     return next(block.start for block in headings if block.text.startswith(marker))
 
 
-def _add_tables(result: ParsedTaskList, document: ParsedDocument) -> None:
+def _add_tables(
+    result: ParsedTaskList,
+    document: ParsedDocument,
+    rows_by_table: Mapping[int, list[SourceTask] | None],
+) -> None:
     """Add the tasks in the tables of `document`, and report the blocks that have none."""
     listed_titles = {task.title for task in result.tasks}
-    headings: tuple[Heading, ...] = ()
     for block in document.blocks:
-        headings = update_headings(headings, block)
-        rows = read_table(block, headings) if block.kind == "table" else None
+        rows = rows_by_table.get(block.start)
         if rows is None:
             result.skipped += list_unread_blocks([block])
             continue
