@@ -40,12 +40,13 @@ def test_directories_go_when_a_task_ends_and_transcripts_once_it_has_landed(
         return await finish(worker)
 
     monkeypatch.setattr(Worker, "_finish", look_and_finish)
-    (project.repo_root / ".git/info/exclude").write_text("ideas.txt\n")
+    (project.repo_root / ".git/info/exclude").write_text("ideas.txt\n*.o\n")
     project.change({"a.md": "x"})
-    project.change({"b.md": "x", "ideas.txt": "saved nowhere else"})
+    project.change({"b.md": "x", "ideas.txt": "saved nowhere else", "built.o": "x"})
     project.work("--test", TEST)
     (ideas,) = project.worktrees.rglob("ideas.txt")
     assert snapshots == [ideas.parents[2]]
+    assert list(ideas.parent.iterdir()) == [ideas]
     kept = project.json("clean", "--yes")["races"]
     assert [task["stays"] for task in kept] == ["it has not landed"] * 2
     project.json("land")

@@ -37,6 +37,27 @@ def test_finished_race_usage_is_shown_and_freed_on_request(workspace: Workspace)
     workspace.json("apply")
 
 
+def test_an_ignored_file_is_kept_without_the_caches_around_it(workspace: Workspace) -> None:
+    workspace.commit({".gitignore": "out/\n"})
+    builder = workspace.write_agent(
+        "builder",
+        "import os\nos.makedirs('out/.cache')\n"
+        "for path in ('out/.cache/big', os.path.expanduser('~/big')):\n"
+        "    open(path, 'w').write('x' * 500_000)\n"
+        "for path in ('calc.py', 'out/100% é.txt'):\n"
+        "    open(path, 'w').write('x')\n",
+    )
+    workspace.race("--agent", builder, "--test", "true")
+    assert workspace.json("clean")["free"] > 500_000
+    (race,) = workspace.json("clean", "--yes")["races"]
+    assert "files that git ignores" in race["stays"]
+    assert race["size"] < 100_000
+    (kept,) = workspace.worktrees.rglob("100% é.txt")
+    assert kept.read_text() == "x"
+    assert not list(workspace.worktrees.rglob("big"))
+    assert workspace.json("clean")["free"] == 0
+
+
 def test_running_or_killed_race_is_kept(workspace: Workspace) -> None:
     agent = workspace.write_agent(
         "slow", f"open('calc.py', 'w').write('x')\n{workspace.wait_script('go')}"

@@ -2,14 +2,15 @@
 
 A task's results are in the log and in git. Its files are kept only for a reason (its agent can be
 resumed, or some of its work could not be saved), so this module reports that reason and never
-removes them. A race's settings are never removed.
+removes them. If that work is only ignored files, everything around them goes. A race's
+settings are never removed.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from pathlib import Path
 
 from msgspec import Struct
@@ -20,7 +21,7 @@ from waggle.agents.runs import uncaptured_files
 from waggle.agents.settings_files import SETTINGS_FILES
 from waggle.base.errors import BusyError, WaggleError
 from waggle.base.git.loose_objects import pack_loose_objects
-from waggle.base.utils.files import list_dir_if_present
+from waggle.base.utils.files import iter_parent_dirs, list_dir_if_present
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.claims import find_winning_claim
@@ -50,7 +51,22 @@ class RaceDiskUsage(Struct, frozen=True, kw_only=True):
     modified_ms: int
     """The time of the last modification, in Unix milliseconds."""
     keep_reason: str | None
-    """The reason why the files must be kept, if there is one."""
+    """The reason why some or all of the files must be kept, if there is one."""
+    removable_size: int
+    """The bytes that need not be kept."""
+
+
+class RemovalPlan(Struct, frozen=True, kw_only=True):
+    """What can be removed of a task's files."""
+
+    paths: Sequence[str] = ()
+    keep_reason: str | None = None
+    """The reason why the other files must be kept, if there are any."""
+    keeps_everything: bool = False
+
+    def remove_paths(self) -> None:
+        for path in self.paths:
+            run_dirs.remove_run_dir(path)
 
 
 def find_task_of_dir(space: LocalSpace, name: str) -> Task | None:
@@ -93,6 +109,10 @@ def list_race_disk_usage(
         size, modified_ms = measure_paths([*outputs, *directories])
         if not modified_ms:
             continue  # only its settings are left
+        if _is_race_locked(space, task):
+            plan = RemovalPlan(keep_reason="it is running", keeps_everything=True)
+        else:
+            plan = _plan_task_removal(space, task, directories, space.get_run_path(name), is_queued)
         usages.append(
             RaceDiskUsage(
                 task=task,
@@ -100,9 +120,8 @@ def list_race_disk_usage(
                 runs_dirs=directories,
                 size=size,
                 modified_ms=modified_ms,
-                keep_reason="it is running"
-                if _is_race_locked(space, task)
-                else _find_keep_reason(space, task, directories, is_queued),
+                keep_reason=plan.keep_reason,
+                removable_size=measure_paths(plan.paths)[0] if plan.keep_reason else size,
             )
         )
     return sorted(usages, key=lambda usage: (-usage.size, usage.task.id))
@@ -111,14 +130,14 @@ def list_race_disk_usage(
 def remove_race_files(
     space: LocalSpace, usage: RaceDiskUsage, is_queued: Callable[[Task], bool]
 ) -> bool:
-    """Remove a task's files and return True, or return False if they are needed after all."""
+    """Remove a task's saved files and return True, or False if they are needed after all."""
     try:
         with lock_race(space, usage.task.id):
             task = find_task(space.refresh_view(), usage.task.id)
-            if _find_keep_reason(space, task, usage.runs_dirs, is_queued):
+            plan = _plan_task_removal(space, task, usage.runs_dirs, usage.transcript_dir, is_queued)
+            if plan.keeps_everything:
                 return False
-            for path in (*usage.runs_dirs, *_list_output_paths(usage.transcript_dir)):
-                run_dirs.remove_run_dir(path)
+            plan.remove_paths()
             if filter_worker_tasks(space.refresh_view(), [task.id]):
                 with contextlib.suppress(OSError):  # it holds a race's settings
                     os.rmdir(usage.transcript_dir)
@@ -168,20 +187,38 @@ def _is_fully_checkpointed(space: LocalSpace, task: Task, run: Run, tree: Worktr
     return capture_tree(space.repository, tree) == get_tree_id(space.repository, saved)
 
 
-def _find_keep_reason(
+def _plan_task_removal(
+    space: LocalSpace,
+    task: Task,
+    directories: list[str],
+    transcript_dir: str,
+    is_queued: Callable[[Task], bool],
+) -> RemovalPlan:
+    """Return how to remove a task's run directories and transcripts."""
+    if reason := _describe_use(space, task, directories, is_queued):
+        return RemovalPlan(keep_reason=reason, keeps_everything=True)
+    paths = _list_output_paths(transcript_dir)
+    for directory in directories:
+        plan = plan_dir_removal(space, task, directory)
+        if plan.keeps_everything:
+            return plan
+        paths += plan.paths
+        reason = reason or plan.keep_reason
+    return RemovalPlan(paths=paths, keep_reason=reason)
+
+
+def _describe_use(
     space: LocalSpace, task: Task, directories: list[str], is_queued: Callable[[Task], bool]
 ) -> str | None:
-    """Return the reason why a task's files must be kept, or None."""
+    """Return why an agent may still need a task's files, or None."""
     db = space.refresh_view()
     if not filter_worker_tasks(db, [task.id]):
-        if reason := _describe_resumable_run(space, task, directories[-1]):
-            return reason
-    elif find_winning_claim(db, task.id, space.runtime.now_ms()):
+        return _describe_resumable_run(space, task, directories[-1])
+    if find_winning_claim(db, task.id, space.runtime.now_ms()):
         return "it is claimed"
-    elif is_queued(task):  # a rebase or a revision resumes its author's conversation
+    if is_queued(task):  # a rebase or a revision resumes its author's conversation
         return "it has not landed"
-    reasons = (describe_unsaved_work(space, task, directory) for directory in directories)
-    return next(filter(None, reasons), None)
+    return None
 
 
 def _describe_resumable_run(space: LocalSpace, task: Task, directory: str) -> str | None:
@@ -200,25 +237,58 @@ def _describe_resumable_run(space: LocalSpace, task: Task, directory: str) -> st
     return None
 
 
-def describe_unsaved_work(space: LocalSpace, task: Task, directory: str) -> str | None:
-    """Return which work exists only in the runs of `task` below `directory`, or None."""
+def plan_dir_removal(space: LocalSpace, task: Task, directory: str) -> RemovalPlan:
+    """Return how to remove the runs of `task` below `directory` without losing work."""
+    keep_reason = None
+    kept: list[str] = []
     for run in list_runs(space.refresh_view(), task.id, space.replica):
         base = run.base or task.body.base or ""
         tree = Worktree(run_dir=os.path.join(directory, run.label), base=base)
-        if uncaptured := uncaptured_files.read_uncaptured_work(tree.run_dir):
-            return (
-                f"{run.name}'s directory has work that is not saved elsewhere "
-                f"({'; '.join(uncaptured)}): {tree.run_dir}"
-            )
-        if not (os.path.isdir(tree.tree) and os.path.exists(tree.initial_index_path)):
-            continue  # no agent has worked here
-        try:
-            paths = find_changed_submodules(space.repository, tree)
-            is_saved = run.status is not None or _is_fully_checkpointed(space, task, run, tree)
-        except WaggleError as error:
-            return f"{run.name}'s work could not be checked ({error.message}): {tree.tree}"
-        if paths:
-            return f"{run.name}'s work in {', '.join(paths)} is not saved elsewhere: {tree.tree}"
-        if not is_saved:
-            return f"{run.name}'s last changes are not saved elsewhere: {tree.tree}"
+        if reason := _describe_unsaved_work(space, task, run, tree):
+            keep_reason = keep_reason or reason
+            paths = uncaptured_files.list_paths_to_keep(tree)
+            # A run that has not ended may have done more since its files were listed.
+            if paths is None or run.status is None:
+                return RemovalPlan(keep_reason=keep_reason, keeps_everything=True)
+            kept += paths
+    return RemovalPlan(paths=_list_paths_except(directory, kept), keep_reason=keep_reason)
+
+
+def _list_paths_except(directory: str, kept: Collection[str]) -> list[str]:
+    """Return the paths to remove so that only the `kept` paths are left of `directory`."""
+    if not kept:
+        return [directory]
+    relative = {os.path.relpath(path, directory) for path in kept}
+    parents = {"", *(parent for path in relative for parent in iter_parent_dirs(path))}
+    paths, pending = [], [""]
+    while pending:
+        parent = pending.pop()
+        for name in list_dir_if_present(os.path.join(directory, parent)):
+            path = os.path.join(parent, name)
+            full_path = os.path.join(directory, path)
+            if path in parents and not os.path.islink(full_path):  # a link leads out of the run
+                pending.append(path)
+            elif path not in relative:
+                paths.append(full_path)
+    return paths
+
+
+def _describe_unsaved_work(space: LocalSpace, task: Task, run: Run, tree: Worktree) -> str | None:
+    """Return which work exists only in the directory of `run`, or None."""
+    if uncaptured := uncaptured_files.read_uncaptured_work(tree.run_dir):
+        return (
+            f"{run.name}'s directory has work that is not saved elsewhere "
+            f"({'; '.join(uncaptured)}): {tree.run_dir}"
+        )
+    if not (os.path.isdir(tree.tree) and os.path.exists(tree.initial_index_path)):
+        return None  # no agent has worked here
+    try:
+        paths = find_changed_submodules(space.repository, tree)
+        is_saved = run.status is not None or _is_fully_checkpointed(space, task, run, tree)
+    except WaggleError as error:
+        return f"{run.name}'s work could not be checked ({error.message}): {tree.tree}"
+    if paths:
+        return f"{run.name}'s work in {', '.join(paths)} is not saved elsewhere: {tree.tree}"
+    if not is_saved:
+        return f"{run.name}'s last changes are not saved elsewhere: {tree.tree}"
     return None

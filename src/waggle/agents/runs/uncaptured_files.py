@@ -2,13 +2,14 @@
 
 A candidate contains what git would commit. It lacks work in submodules, ignored files (build
 artifacts do not count as work; see sandbox/ignored_files.py), and work on other branches or in
-stashes.
+stashes. Ignored files need nothing else in the directory, so only they outlast their task.
 """
 
 from __future__ import annotations
 
 import os
 from collections.abc import Collection, Sequence
+from urllib.parse import quote, unquote
 
 import msgspec
 
@@ -16,7 +17,7 @@ from waggle.agents.runs import side_commits
 from waggle.base.git.locate import Repository
 from waggle.base.utils.files import read_cache_file, remove_if_present, write_private_file
 from waggle.base.utils.text import format_truncated_list
-from waggle.isolation.sandbox import ignored_files
+from waggle.isolation.sandbox import ignored_files, mounts
 from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.worktree import capture
 from waggle.isolation.worktree.commits import to_display_path
@@ -25,6 +26,8 @@ from waggle.isolation.worktree.run_dirs import Worktree
 NAMES_SHOWN_MAX = 5
 """The maximum number of names that are listed for each kind of work."""
 _MARKER_FILE = "leftover.json"
+_IGNORED_PATHS_FILE = "leftover-paths.json"
+"""The ignored files, percent-encoded. It exists only if they are all the work that was missed."""
 
 
 def record_uncaptured_work(
@@ -66,6 +69,12 @@ def record_uncaptured_work(
         descriptions.append(
             f"work on other branches or in stashes: {format_truncated_list(names, NAMES_SHOWN_MAX)}"
         )
+    paths_file = os.path.join(tree.run_dir, _IGNORED_PATHS_FILE)
+    if files and not (submodules or names):
+        encoded = [quote(os.fsencode(file)) for file in files]
+        write_private_file(paths_file, msgspec.json.encode(encoded).decode())
+    else:
+        remove_if_present(paths_file)
     path = os.path.join(tree.run_dir, _MARKER_FILE)
     if descriptions:
         write_private_file(path, msgspec.json.encode(descriptions).decode())
@@ -76,6 +85,7 @@ def record_uncaptured_work(
 
 def mark_unsaved(directory: str) -> None:
     """Mark a run directory as holding unsaved work, until the next `record_uncaptured_work`."""
+    remove_if_present(os.path.join(directory, _IGNORED_PATHS_FILE))
     write_private_file(
         os.path.join(directory, _MARKER_FILE), '["the last changes that the agent made"]'
     )
@@ -86,3 +96,16 @@ def read_uncaptured_work(directory: str) -> list[str]:
     path = os.path.join(directory, _MARKER_FILE)
     unknown = ["work whose description is damaged"] if os.path.exists(path) else []
     return read_cache_file(path, list[str]) or unknown
+
+
+def list_paths_to_keep(tree: Worktree) -> list[str] | None:
+    """Return the paths that hold a marked run's work, or None if its whole directory is needed."""
+    paths_file = os.path.join(tree.run_dir, _IGNORED_PATHS_FILE)
+    encoded = read_cache_file(paths_file, list[str])
+    if not encoded:
+        return None
+    roots = (tree.tree, mounts.get_overlay_upper_dir(tree, "tree"))
+    files = [unquote(file, errors="surrogateescape") for file in encoded]
+    locations = (os.path.join(root, file) for root in roots for file in files)
+    marker = os.path.join(tree.run_dir, _MARKER_FILE)
+    return [marker, paths_file, *filter(os.path.lexists, locations)]

@@ -14,7 +14,6 @@ from waggle.agents.races import disk_usage
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import list_dir_if_present
 from waggle.core.log.space import LocalSpace
-from waggle.isolation.worktree import run_dirs
 from waggle.testrunner.suites.note_cache import prune_notes
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.worker_setup import WorkerContext
@@ -35,7 +34,7 @@ class DiskCleaner:
         self._maintenance_due_ms = 0
 
     async def remove_task_dirs(self, snapshot: Snapshot, busy: Collection[str]) -> None:
-        """Remove the directories of ended tasks, unless they are `busy` or hold unsaved work."""
+        """Remove the directories of ended tasks that are not `busy`, except for unsaved work."""
         self._handled.difference_update(busy)
         for name in list_dir_if_present(self._directory):
             task = disk_usage.find_task_of_dir(self._space, name)
@@ -49,8 +48,8 @@ class DiskCleaner:
                 self._handled.add(task.id)
                 path = os.path.join(self._directory, name)
                 try:
-                    if not disk_usage.describe_unsaved_work(self._space, task, path):
-                        await asyncio.to_thread(run_dirs.remove_run_dir, path)
+                    plan = disk_usage.plan_dir_removal(self._space, task, path)
+                    await asyncio.to_thread(plan.remove_paths)
                 except (OSError, WaggleError) as error:
                     self._context.notify("warning", f"{path} was not removed: {error}", task.id)
                 self._start_maintenance_if_due()

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Annotated
 
+from msgspec.structs import replace
+
 from waggle.agents.races.disk_usage import RaceDiskUsage, list_race_disk_usage, remove_race_files
 from waggle.agents.tables.table_store import delete_table
 from waggle.base.errors import WaggleError
@@ -106,19 +108,27 @@ def clean(
     cutoff_ms = context.runtime.now_ms() - older * DAY_MS if older else float("inf")
     usages = list_race_disk_usage(space, trees, build_queue_check(space))
     leftovers = [race for race in usages if race.modified_ms < cutoff_ms]
-    deletable = [race for race in leftovers if race.keep_reason is None]
+    deletable = [race for race in leftovers if race.keep_reason is None or race.removable_size]
     races = [_build_leftover_model(race) for race in leftovers]
     cached, in_use = sweep_caches(space, trees, cutoff_ms, delete=False)
     table = "\n".join(_format_race_disk_usage(races, cached))
-    free = cached + sum(race.size for race in deletable)
+    free = cached + sum(race.removable_size for race in deletable)
     given = 0
     if (deletable or cached) and (
         yes or context.confirm(f"{table}\nFree {format_size(free)}? Candidates and votes are kept.")
     ):
         is_queued = build_queue_check(space)  # the answer may have taken long
-        given = sum(race.size for race in deletable if remove_race_files(space, race, is_queued))
+        freed = {
+            race.task.id: race.removable_size
+            for race in deletable
+            if remove_race_files(space, race, is_queued)
+        }
+        races = [  # a task that stays is listed with what is left of it
+            replace(race, size=race.size - freed.get(race.task, 0)) if race.stays else race
+            for race in races
+        ]
         cached, in_use = sweep_caches(space, trees, cutoff_ms, delete=True)
-        given += cached
+        given = sum(freed.values()) + cached
         free = 0
     return Cleaned(
         races=races,
