@@ -83,6 +83,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """Tasks with several attempts that are not decided yet; `why` says how many were made."""
     unjudged: tuple[str, ...] = ()
     """The ready tasks whose agent had finished when its worker stopped."""
+    deferred_retries: tuple[str, ...] = ()
+    """The ready tasks that have failed before, and wait for the earlier tasks."""
     tests_fail: bool = False
     """Whether what would land was tested, and tests fail that do not fail on the target."""
     unreviewed: tuple[UnreviewedChange, ...] = ()

@@ -28,6 +28,7 @@ from waggle.workqueue.scheduling.question_cache import DerivedQueue, QuestionCac
 from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
 from waggle.workqueue.scheduling.scheduler import ScheduledTask, compute_task_states
 from waggle.workqueue.scheduling.snapshot_basis import SnapshotBasis, read_basis
+from waggle.workqueue.scheduling.start_order import describe_deferred_retry, find_deferred_retries
 from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 from waggle.workqueue.scheduling.target_queue import (
     FetchedTarget,
@@ -361,10 +362,11 @@ def _build_tasks(
     decided = {task for task, item in queue.answers.items() if item.chosen or item.hold}
     settled = find_settled_tasks(space, queue, branch, loaded.searched, working_set.questions.kept)
     landed = Counter(queue.candidates[item].task for item in branch.landed)
+    deferred = find_deferred_retries(queue, snapshot.tasks)
     return {
         task: CachedTask(
             state=scheduled.state,
-            why=scheduled.reason,
+            why=describe_deferred_retry(scheduled) if task in deferred else scheduled.reason,
             result=scheduled.candidate,
             waits_for=scheduled.waits_for,
             notice=notices.get(task, ""),
@@ -373,6 +375,7 @@ def _build_tasks(
             is_settled=task in settled,
             landed=landed[task],
             ready_ms=scheduled.ready_ms,
+            is_deferred_retry=task in deferred,
             is_for_effect=queue.tasks[task].is_for_effect,
             unknown=unknown.get(task, ""),
         )

@@ -48,6 +48,26 @@ def iter_startable_tasks(
         is_earlier_task_open = is_earlier_task_open or is_running or task.state == "ready"
 
 
+def find_deferred_retries(queue_state: QueueState, states: Mapping[str, ScheduledTask]) -> set[str]:
+    """Return the retries in `states` that wait for an earlier task, even after their delay."""
+    retries = [task for task in states.values() if task.state == "ready" and task.is_retry]
+    if not retries:
+        return set()
+    startable = iter_startable_tasks(
+        queue_state,
+        states,
+        max(task.ready_ms for task in retries),
+        lambda task: not queue_state.tasks[task.task].is_for_effect,
+    )
+    return {task.task for task in retries} - {task.task for task in startable}
+
+
+def describe_deferred_retry(task: ScheduledTask) -> str:
+    """Return what one of those retries waits for, and why its last attempt failed."""
+    failure = f" ({task.reason})" if task.reason else ""
+    return f"will retry after the earlier tasks{failure}"
+
+
 def are_tasks_entangled(attempts: Iterable[Attempt], tasks: Collection[str]) -> bool:
     """Return whether `tasks` needed so many rebases that starting one early wastes an agent run."""
     rebased = {attempt.task for attempt in attempts if attempt.rebases and attempt.task in tasks}

@@ -47,6 +47,8 @@ class CachedTask(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True
     """How many of its candidates the target contains."""
     ready_ms: int = 0
     """The time before which the queue does not start it."""
+    is_deferred_retry: bool = False
+    """Whether it also waits for the earlier tasks; see start_order.py."""
     is_for_effect: bool = False
     """Whether agents leave it to an effect."""
     unknown: str = ""

@@ -28,7 +28,11 @@ from waggle.workqueue.scheduling.joining import (
 )
 from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX, CONFLICTS_PER_FAILURE, RETRY_DELAYS_MS
 from waggle.workqueue.scheduling.scheduler import compute_task_states
-from waggle.workqueue.scheduling.start_order import has_started_since_claim, list_startable_tasks
+from waggle.workqueue.scheduling.start_order import (
+    find_deferred_retries,
+    has_started_since_claim,
+    list_startable_tasks,
+)
 
 STEP = NewCommit(changes=(), message="", name="", email="", at_s=0)
 
@@ -275,6 +279,17 @@ def test_a_retry_waits_for_earlier_tasks_that_workers_have() -> None:
     assert (
         list_startable(replace(queue_state, holders={"s": replace(holder, writer="a/ann")})) == "tu"
     )
+
+
+@pytest.mark.parametrize(("order", "deferred"), [("st", {"t"}), ("ts", set())])
+def test_a_retry_is_reported_as_deferred_only_behind_an_earlier_task(
+    order: str, deferred: set[str]
+) -> None:
+    tasks = {name: QueuedTask(id=name, at=at, title="") for at, name in enumerate(order)}
+    attempts = (replace(FIRST, outcome="spent"),)
+    queue_state = QueueState(tasks=tasks, candidates={}, attempts=attempts)
+    states = compute_task_states(queue_state, Branch(onto=""), 0)
+    assert find_deferred_retries(queue_state, states) == deferred
 
 
 def test_dependency_with_an_empty_merge_does_not_block() -> None:

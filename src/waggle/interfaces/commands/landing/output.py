@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -61,6 +61,7 @@ from waggle.workqueue.integration.task_targets import (
 )
 from waggle.workqueue.scheduling.queue_findings import load_finding
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.scheduling.start_order import describe_deferred_retry, find_deferred_retries
 from waggle.workqueue.scheduling.status_cache import select_races_outside_queue
 
 SHOWN_MAX = 10
@@ -183,9 +184,10 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
     states = snapshot.list_states()
     counts = Counter(states.values())
     stages = read_queue_stages(space, states, snapshot.waiting_questions)
+    deferred = find_deferred_retries(queue, scheduled)
 
     def describe(task: str) -> QueuedTaskState:
-        model = _build_task_status_model(space, snapshot, task, placed, links)
+        model = _build_task_status_model(space, snapshot, task, placed, links, deferred)
         return msgspec.structs.replace(model, stage=stages.get(task))
 
     results = [describe(task) for task in placed]
@@ -231,6 +233,7 @@ def _build_task_status_model(
     task: str,
     placed: Sequence[str],
     links: Mapping[str, ForgeLinks],
+    deferred_retries: Collection[str],
 ) -> QueuedTaskState:
     queue, scheduled = snapshot.queue, snapshot.tasks[task]
     candidate = queue.candidates.get(scheduled.candidate or "")
@@ -242,6 +245,8 @@ def _build_task_status_model(
             reason += f"; {scheduled.progress}"
     elif scheduled.state == "ready" and filter_unjudged_tasks(space.refresh_view(), [task]):
         reason = "its agent has finished; `waggle work` judges the change"
+    elif task in deferred_retries:
+        reason = describe_deferred_retry(scheduled)
     elif scheduled.state == "ready" and scheduled.ready_ms > space.runtime.now_ms():
         reason = f"will retry at {format_local_time(scheduled.ready_ms)} ({reason})"
     elif scheduled.state == "waiting" and not reason:

@@ -87,6 +87,7 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
         runs.list_race_tasks(view.db), states, {task.task for task in results}
     )
     ready = [task for task, state in states.items() if state == "ready"]
+    deferred = {task for task, item in cached.tasks.items() if item.is_deferred_retry}
     tested_on = cached.tested_on if cached.tested and cached.tips else ()
 
     def select_by_state(state: str) -> list[WaitingTask]:
@@ -106,6 +107,7 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
             if item.progress
         ],
         unjudged=tuple(sorted(runs.filter_unjudged_tasks(view.db, ready))),
+        deferred_retries=tuple(sorted(deferred.intersection(ready))),
         counts=dict(Counter(states.values())),
         race_counts=dict(Counter(states[task] for task in races)),
         stages=_count_queue_stages(context.space, states, races),
@@ -209,6 +211,9 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
     if summary.unjudged:
         finished = format_count(len(summary.unjudged), "finished change")
         yield f"  waiting for tests or review: {finished}; `waggle work` continues there"
+    if summary.deferred_retries:
+        failed = format_count(len(summary.deferred_retries), "task")
+        yield f"  will retry after the earlier tasks: {failed}; `waggle next` lists the failures"
     for agent in summary.resting[:ROWS_MAX]:
         until = f" until {agent.until}" if agent.until else ""
         name = label_agent(agent.name)
