@@ -11,7 +11,7 @@ from waggle.base.utils.globs import filter_protected_paths
 from waggle.isolation.clients import CLIENTS
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import SENSITIVE_FILE_KINDS
-from waggle.testrunner.changes.checkout import read_tree_entries
+from waggle.testrunner.changes.checkout import read_present_entries
 
 _GLOBS = (
     *(
@@ -33,7 +33,7 @@ def list_changed_instructions(repository: Repository, base: str, commit: str) ->
     That includes what the instruction files of `base` link to, import, or name as a hook or server.
     """
     changed = [change.path for change in commits.list_file_changes(repository, base, commit)]
-    files = read_tree_entries(repository, base)
+    files = read_present_entries(repository, base)
     instructions = {path for path in (*files, *changed) if _is_instruction_file(path)}
     unread = instructions & files.keys()
     while unread:

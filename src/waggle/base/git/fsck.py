@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import glob
-import os
 import re
 from collections.abc import Collection
 
 from waggle.base.git.libgit2 import Objects
-from waggle.base.git.lookups import filter_present_blobs
+from waggle.base.git.lookups import filter_present_blobs, is_partial_clone
 from waggle.base.git.pack import Pack
 from waggle.base.git.scratch import open_scratch_repository
 from waggle.base.git.subprocess_git import TooLargeError
@@ -58,7 +56,6 @@ def find_missing_blobs(objects: Objects, oids: Collection[str]) -> set[str]:
 
     A partial clone is not checked, because it may lack blobs and querying them would fetch them.
     """
-    packs = os.path.join(objects.common_dir, "objects", "pack")
-    if not oids or glob.glob("*.promisor", root_dir=packs):
+    if not oids or is_partial_clone(objects.common_dir):
         return set()
     return set(oids) - filter_present_blobs(objects.git, oids)

@@ -10,7 +10,7 @@ from waggle.base.git.locate import NeedsGitError
 from waggle.base.git.object_files import ObjectFiles, ObjectType
 from waggle.base.git.repo import TREE_MODE, TreeEntries, encode_tree, parse_tree
 from waggle.base.git.subprocess_git import Git
-from waggle.base.utils.files import read_file
+from waggle.base.utils.files import list_dir_if_present, read_file
 
 _CANONICAL_MODES = frozenset({b"100644", b"100755", b"120000", b"160000", TREE_MODE})
 """Git reports any other mode as one of these."""
@@ -35,6 +35,12 @@ def read_objects(git: Git, oids: Iterable[str]) -> Mapping[str, bytes]:
         contents[oid] = raw[end + 1 : end + 1 + size]
         offset = end + size + 2
     return contents
+
+
+def is_partial_clone(common_dir: str) -> bool:
+    """Return whether the repository may lack objects, which git downloads on first use."""
+    packs = list_dir_if_present(os.path.join(common_dir, "objects", "pack"))
+    return any(name.endswith(".promisor") for name in packs)
 
 
 def read_object_sizes(git: Git, oids: Iterable[str]) -> list[int]:

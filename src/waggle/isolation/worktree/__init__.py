@@ -10,6 +10,7 @@ messages        the messages of an agent's own commits
 hooks           locates the user's commit hooks
 filters         keeps the user's git filters from running an agent's files
 lfs             files that Git LFS stores outside commits
+partial_clones  files that a sparse, partial clone has not downloaded
 diff            a candidate's changes, and which of them the user's tools would execute
 apply           applies a candidate to the user's files
 case_renames    applies renames that change only the case of a name

@@ -20,7 +20,12 @@ from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import read_file, write_file
 from waggle.isolation.clients import CLIENTS
 from waggle.isolation.worktree import lfs, nested_repos
-from waggle.isolation.worktree.commits import get_tree_id, list_file_changes, to_display_path
+from waggle.isolation.worktree.commits import (
+    get_tree_id,
+    list_file_changes,
+    to_display_path,
+    write_index_tree,
+)
 from waggle.isolation.worktree.index_spelling import stage_spelling_changes
 from waggle.isolation.worktree.run_dirs import (
     TreeGit,
@@ -103,7 +108,7 @@ def capture_tree(
         git.run(*args, "--", *(f":(literal){path}" for path in project_copies))
     if _is_index_at_base(repository, tree):
         return get_tree_id(repository, tree.base)
-    return git.run_text("write-tree")
+    return write_index_tree(repository, git)
 
 
 def _is_index_at_base(repository: Repository, tree: Worktree) -> bool:

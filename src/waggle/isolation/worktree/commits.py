@@ -259,7 +259,14 @@ def write_modified_tree(
         env = {"GIT_INDEX_FILE": os.path.join(directory, "index")}
         git.run("read-tree", base, env=env)
         git.run("update-index", "-z", "--index-info", data=removals + entries, env=env)
-        return git.run_text("write-tree", env=env)
+        return write_index_tree(repository, git, env)
+
+
+def write_index_tree(repository: Repository, git: Git, env: Mapping[str, str] | None = None) -> str:
+    """Write the index that `git` uses with `env` as a tree, and return its ID."""
+    # To check that every file exists, git would download those that a partial clone lacks.
+    options = ("--missing-ok",) if lookups.is_partial_clone(repository.common_dir) else ()
+    return git.run_text("write-tree", *options, env=env)
 
 
 def restrict_changes_to_path(repository: Repository, base: str, tree: str, path: str) -> str:

@@ -16,12 +16,14 @@ from sys import intern
 from msgspec import Struct
 
 from waggle.base.git.locate import Repository
+from waggle.base.git.lookups import is_partial_clone
 from waggle.base.secretscan.scanner import scan_text
 from waggle.base.utils.spelling import fold_path
 from waggle.core.state.tasks import WorkPaths
 from waggle.core.votes.checks import PATHS_MAX
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.commits import LINK, SUBMODULE, read_blobs, to_display_path
+from waggle.isolation.worktree.partial_clones import find_absent_paths
 from waggle.testrunner.changes import path_classifier, script_deps
 from waggle.testrunner.changes.path_classifier import PathClassifier, PathKind
 from waggle.testrunner.changes.relative_paths import parse_leading_cd
@@ -249,6 +251,16 @@ def read_tree_entries(repository: Repository, commit: str) -> Files:
     if commits.is_object_id(commit):
         return _read_tree_entries(repository.common_dir, commit)
     return _read_tree_entries.__wrapped__(repository.common_dir, commit)
+
+
+def read_present_entries(repository: Repository, commit: str) -> Files:
+    """Return the files of `commit` to search: all but those that a partial clone does without."""
+    files = read_tree_entries(repository, commit)
+    if not is_partial_clone(repository.common_dir):
+        return files
+    blobs = {path: entry.blob for path, entry in files.items()}
+    absent = find_absent_paths(repository, commit, blobs)
+    return {path: entry for path, entry in files.items() if path not in absent}
 
 
 @functools.lru_cache(CACHED_LISTINGS_MAX)

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from waggle.base.git.locate import Repository
 from waggle.isolation.worktree import commits
-from waggle.testrunner.changes.checkout import read_tree_entries
+from waggle.testrunner.changes.checkout import read_present_entries
 from waggle.testrunner.ecosystems.packages.formats import FILE_BYTES_MAX
 
 BATCH_BYTES_MAX = 8 * FILE_BYTES_MAX
@@ -30,7 +30,7 @@ class CommitFiles:
     def __init__(self, repository: Repository, commit: str) -> None:
         self._repository = repository
         self._contents: dict[str, bytes | None] = {}
-        self.entries = read_tree_entries(repository, commit)
+        self.entries = read_present_entries(repository, commit)
 
     def read_bytes(self, path: str) -> bytes | None:
         """Return a file's content, or None if it is missing, a submodule or too large."""

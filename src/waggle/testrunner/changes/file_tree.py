@@ -18,10 +18,15 @@ class FileTree:
     """A commit's listing, and `read_blobs`, which returns the contents of blobs by id."""
 
     def __init__(
-        self, files: Files, read_blobs: Callable[[Sequence[str]], Mapping[str, bytes]]
+        self,
+        files: Files,
+        read_blobs: Callable[[Sequence[str]], Mapping[str, bytes]],
+        present: Iterable[str] | None = None,
     ) -> None:
         self.files = files
         self.paths = frozenset(files)
+        self.present_paths = self.paths if present is None else frozenset(present)
+        """The paths to search: all but those that a partial clone does without."""
         self._read_blobs = read_blobs
         self._contents: Mapping[str, bytes] = {}
 

@@ -91,7 +91,9 @@ class TreeMixer:
 
     def _read_tree(self, commit: str) -> FileTree:
         read_blobs = functools.partial(commits.read_blobs, self._repository)
-        return FileTree(checkout.read_tree_entries(self._repository, commit), read_blobs)
+        files = checkout.read_tree_entries(self._repository, commit)
+        present = checkout.read_present_entries(self._repository, commit)
+        return FileTree(files, read_blobs, None if present is files else present)
 
     def _compare_commits(self, base: str, commit: str) -> TreeChange:
         before, after = self.get_tree(base), self.get_tree(commit)

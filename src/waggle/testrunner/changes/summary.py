@@ -288,7 +288,7 @@ class TreeChange:
         )
         unchanged = [
             path
-            for path in self._before.paths - self._paths.keys()
+            for path in self._before.present_paths - self._paths.keys()
             if path_classifier.is_test_path(path)
         ]
         lost = assertions.count_lost_assertions(

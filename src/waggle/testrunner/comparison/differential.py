@@ -187,7 +187,7 @@ def _find_calls(
     """
     files = {
         path: file.blob
-        for path, file in checkout.read_tree_entries(repository, base).items()
+        for path, file in checkout.read_present_entries(repository, base).items()
         if file.mode != SUBMODULE
     }
     changes = {

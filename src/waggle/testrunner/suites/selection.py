@@ -80,7 +80,7 @@ def find_affected_test_files(
         mention = re.compile("|".join(map(_build_mention_pattern, found)))
         found = {
             path
-            for path in tree.prefetch(filter(is_test_path, tree.paths - affected))
+            for path in tree.prefetch(filter(is_test_path, tree.present_paths - affected))
             if has_source_suffix(path) and mention.search(tree.read_text(path))
         }
     has_others = not test_files.isdisjoint(tree.paths - affected)

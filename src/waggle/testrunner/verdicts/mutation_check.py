@@ -12,6 +12,7 @@ from itertools import islice
 from waggle.base.git.locate import Repository
 from waggle.isolation.worktree.commits import list_file_changes, read_blobs
 from waggle.testrunner.changes import mutated_tests
+from waggle.testrunner.changes.checkout import read_present_entries
 from waggle.testrunner.changes.mutated_tests import MutatedTests
 from waggle.testrunner.runs.results import TestResults
 from waggle.testrunner.runs.runner import TestRun
@@ -46,10 +47,12 @@ def mutate_base_tests(
     }
     if not reported and not scripts:
         return MutatedTests({})
+    present = read_present_entries(repository, base)
     blob_ids = {
         file.path: file.blob
         for file in list_file_changes(repository, None, base)
         if file.is_regular_file
+        and file.path in present
         and file.path not in excluded
         and (
             file.path in scripts.values()

@@ -13,7 +13,8 @@ from tests.support.sandbox.host import AS_USER, Host
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import find_repository
-from waggle.isolation.worktree import capture, run_dirs
+from waggle.isolation.worktree import capture, commits, run_dirs
+from waggle.testrunner.changes.commit_files import CommitFiles
 
 
 @pytest.fixture
@@ -353,3 +354,36 @@ def test_packed_refs_start_with_the_header_that_other_readers_require(host: Host
     git_dir = Path(create_run(host).tree, ".git")
     assert (git_dir / "packed-refs").read_text().startswith("# pack-refs with: ")
     assert host.git(f"--git-dir={git_dir}", "rev-parse", "v1") == host.git("rev-parse", "v1")
+
+
+def test_writing_and_searching_trees_downloads_nothing_into_a_sparse_partial_clone(
+    host: Host, tmp_path: Path
+) -> None:
+    (host.repo_root / "media").mkdir()
+    for name in ("large.bin", "other.bin"):
+        (host.repo_root / "media" / name).write_text(name)
+    host.git("add", "media")
+    host.git("commit", "-qm", "media")
+    host.git("config", "uploadpack.allowFilter", "true")
+    clone = str(tmp_path / "clone")
+    host.git("clone", "-q", "--filter=blob:none", "--sparse", host.repo_root.as_uri(), clone)
+    list_objects = ("-C", clone, "rev-list", "--objects", "--missing=print", "HEAD")
+    before = host.git(*list_objects)
+    assert "?" in before
+    repository, base = find_repository(clone, {}), host.git("rev-parse", "HEAD").strip()
+    tree = run_dirs.create_worktree(repository, str(host.runs_dir / "run"), base)
+    Path(tree.tree, "new.txt").write_text("new")
+    assert "media" in host.git("-C", clone, "ls-tree", capture.capture_tree(repository, tree))
+    commits.write_modified_tree(repository, base, b"", [b"media/other.bin"])
+    files = CommitFiles(repository, base)
+    files.read_texts(list(files.entries))
+    assert host.git(*list_objects) == before
+    # What has arrived since is read only if the checkout would have it.
+    for path in ("later.txt", "media/later.txt"):
+        (host.repo_root / path).write_text(path)
+    host.git("add", "later.txt", "media")
+    host.git("commit", "-qm", "later")
+    host.git("-C", clone, "fetch", "-q")
+    later = CommitFiles(repository, host.git("rev-parse", "HEAD").strip())
+    assert later.read_text("later.txt") == "later.txt"
+    assert "media/later.txt" not in later.entries
