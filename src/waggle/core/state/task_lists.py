@@ -167,6 +167,17 @@ def add_dependent_answer_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> 
     return {task for (task,) in rows}
 
 
+def add_all_dependencies(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
+    """Return `tasks` with the tasks that they depend on, directly or through others."""
+    rows = db.execute(
+        """WITH RECURSIVE found(id) AS (SELECT value FROM json_each(?)
+          UNION SELECT needs FROM found CROSS JOIN task_dep ON task = found.id)
+        SELECT id FROM found""",
+        (encode_json_array(tasks),),
+    )
+    return {task for (task,) in rows}
+
+
 def add_all_dependents(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
     """Return `tasks` with the tasks that depend on them, directly or through others."""
     rows = db.execute(
@@ -226,22 +237,6 @@ def list_dependent_questions(db: sqlite3.Connection, tasks: Iterable[str]) -> se
         f"""SELECT task.id FROM json_each(?) j CROSS JOIN task_dep ON needs = j.value
         CROSS JOIN task ON task.id = task_dep.task WHERE {WANTS_ANSWER}""",
         (encode_json_array(tasks),),
-    )
-    return {task for (task,) in rows}
-
-
-def list_steps_asked_between(
-    db: sqlite3.Connection, premises: Iterable[str], start: int, end: int
-) -> set[str]:
-    """Return the steps that were added directly after one of `premises` between two timestamps.
-
-    A dropped step may be later than `end`, because a replaced one is marked so whatever its clock.
-    """
-    rows = db.execute(
-        f"""SELECT task.id FROM json_each(?) j CROSS JOIN task_dep ON needs = j.value
-        CROSS JOIN task ON task.id = task_dep.task
-        WHERE at >= ? AND (at < ? OR state = 'dropped') AND {IS_STEP}""",
-        (encode_json_array(premises), start, end),
     )
     return {task for (task,) in rows}
 

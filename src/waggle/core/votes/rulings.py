@@ -344,6 +344,15 @@ def list_past_decisions(db: sqlite3.Connection, tasks: Iterable[str]) -> list[Pa
     return decisions
 
 
+def filter_tasks_decided_since(
+    db: sqlite3.Connection, tasks: Iterable[str], since_ms: int
+) -> set[str]:
+    """Return those of `tasks` on which a decision was made since `since_ms`."""
+    query = """SELECT task FROM past_decision
+      WHERE task IN (SELECT value FROM json_each(?)) AND made >= ?"""
+    return {task for (task,) in db.execute(query, (encode_json_array(tasks), since_ms))}
+
+
 def list_ignored_times(db: sqlite3.Connection, tasks: Iterable[str]) -> list[int]:
     """Return when each decision on one of `tasks` that does not count here was made."""
     query = "SELECT made FROM ignored_ruling WHERE task IN (SELECT value FROM json_each(?))"

@@ -10,6 +10,7 @@ representatives     the candidate that other work is based on
 step_evidence       which tasks' answers count for a question: its own, and those of its twins
 steps               what devices have decided differently, or without being trusted
 corrections         what follows for later steps and for effects when a person changes an answer
+detours             which steps were asked after another answer than their premise has now
 premises            whether a step or an effect may still build on an answer that it was given
 step_result         what a step returns or raises
 reopened            the decisions that a change of trust has undone

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 LAG_BATCHES_MAX = 64
 """A reader with nothing new to store still advances a cursor that is this far behind."""
-_RULES_VERSION = 6
+_RULES_VERSION = 7
 """Other versions, which may share the view, can compute the rows by other rules."""
 
 

@@ -150,7 +150,7 @@ def find_sources(
     if not task.body.step:
         return AnswerSources(version=version)
     has_corrections = steps.has_seen_corrections(task, dependencies.values())
-    if not (has_corrections and _has_premises(view, version)):
+    if not (has_corrections and has_premises(view, version)):
         # An answer that is open or has not arrived may yet turn out to be the expected one.
         is_final = len(version.answers) >= len(task.body.depends)
         is_final = is_final or any(item.is_replaced for item in dependencies.values())
@@ -177,7 +177,7 @@ def find_sources(
     )
 
 
-def _has_premises(view: ViewSnapshot, version: TextVersion) -> bool:
+def has_premises(view: ViewSnapshot, version: TextVersion) -> bool:
     """Return whether the identity of the step `version` follows from its dependencies' answers."""
     task = version.task
     if not task.body.depends:

@@ -467,6 +467,46 @@ def test_an_approval_stands_if_an_objection_before_it_is_only_taken_back(clerk, 
     assert not list_notices(clerk.space)
 
 
+def test_a_denial_on_a_device_that_has_not_heard_of_the_restored_answer_holds_the_effect(clerks):
+    server, laptop = clerks
+    risk, approval = decide_access(server)
+    server.space.approve(approval.candidate)
+    server.space.approve(risk.task, text="low")
+    sync_all(server, laptop)
+    server.space.approve(risk.candidate)
+    laptop.space.approve(decide_access(laptop)[1].task, text="no")
+    sync_all(server, laptop)
+    require_another_approval(server)
+
+
+def test_a_step_that_was_decided_before_any_objection_is_no_detour(clerk):
+    risk, first = decide_access(clerk)
+    clerk.space.approve(first.task, text="no")
+    clerk.space.approve(risk.task, text="low")
+    corrected, approval = decide_access(clerk)
+    clerk.space.approve(approval.candidate)
+    clerk.space.approve(risk.task, text="medium")
+    clerk.space.approve(corrected.candidate)
+    assert not decide_access(clerk)[1].conflict
+
+
+@pytest.mark.parametrize("is_detour", [False, True])
+def test_a_step_with_several_premises_is_a_detour_only_after_the_other_answer(clerk, is_detour):
+    def notify_owner():
+        risk, owner = clerk.decide("Risk?", "high"), clerk.decide("Owner?", "Ann")
+        draft = clerk.decide("Text?", "hi", clerk.decide("Notify the owner?", "yes", risk, owner))
+        clerk.space.approve(clerk.decide("Send it?", "yes", draft).candidate)
+
+    risk, approval = decide_access(clerk)
+    clerk.space.approve(approval.candidate)
+    clerk.space.approve(risk.task, text="low")
+    if is_detour:
+        notify_owner()
+    clerk.space.approve(risk.candidate)
+    notify_owner()
+    assert bool(decide_access(clerk)[1].conflict) == is_detour
+
+
 def test_commands_say_what_they_do_not_change_for_a_program(workspace):
     with waggle.open(workspace.repo_root, init=True) as space:
         clerk = Clerk(space)
