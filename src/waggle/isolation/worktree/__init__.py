@@ -16,6 +16,8 @@ apply           applies a candidate to the user's files
 case_renames    applies renames that change only the case of a name
 atomic_replace  replaces a set of files, either all or none
 undo_log        records what was applied, so that it can be undone
+undo            undoes it in the user's files
+unstaging       undoes it in git's index
 change_monitor  detects other changes to the user's repository during a race
 nested_repos    copies of the project inside its own tree
 legacy_layout   run directories created by earlier versions

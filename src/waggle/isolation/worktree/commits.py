@@ -346,6 +346,11 @@ def list_file_changes(repository: Repository, base: str | None, commit: str) -> 
 @functools.lru_cache(CACHED_DIFFS_MAX)
 def _list_file_changes(repository: Repository, base: str | None, commit: str) -> list[FileChange]:
     raw = run_diff_tree(repository, base, commit, "--raw", "--no-abbrev", "--no-renames", "-z")
+    return parse_raw_diff(raw)
+
+
+def parse_raw_diff(raw: bytes) -> list[FileChange]:
+    """Parse what git prints for a diff with `--raw --no-abbrev --no-renames -z`."""
     fields = raw.decode(errors="surrogateescape").split("\0")
     changes = []
     for meta, path in zip(fields[::2], fields[1::2], strict=False):

@@ -21,7 +21,7 @@ from msgspec import Struct, field
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import STORE_DIR, Repository
 from waggle.base.git.subprocess_git import Git
-from waggle.base.utils.files import iter_parent_dirs, read_file, write_file, write_private_file
+from waggle.base.utils.files import iter_parent_dirs, read_file, write_private_file
 from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.spelling import StoredNames
 from waggle.base.utils.sqlite import hold_lock
@@ -36,7 +36,7 @@ MERGEABLE_BYTES_MAX = 2**20
 """The largest file whose applied version is kept, which allows an undo after further edits."""
 _RECORD_FILE = "record.json"
 _PARTIAL_SUFFIX = ".part"
-_AFTER_DIR = "after"
+AFTER_DIR = "after"
 
 
 class ChangedFile(Struct, frozen=True, kw_only=True):
@@ -85,7 +85,7 @@ def lock_undo_log(repository: Repository) -> Iterator[str]:
 
 
 def recover_interrupted_applies(repository: Repository, log_dir: str) -> None:
-    """Roll back interrupted applies. If their files changed since, leave them to `undo_apply`."""
+    """Roll back interrupted applies. If their files changed since, leave them to undo.py."""
     repo_root = require_work_tree(repository)
     for name in os.listdir(log_dir):
         partial_dir = os.path.join(log_dir, name)
@@ -95,11 +95,11 @@ def recover_interrupted_applies(repository: Repository, log_dir: str) -> None:
             record = read_record(partial_dir)
             if (
                 list_files_edited_since_apply(repo_root, record)
-                or _ChangeHistory(repository, partial_dir, record).committed
+                or ChangeHistory(repository, partial_dir, record).committed
             ):
                 os.rename(partial_dir, partial_dir.removesuffix(_PARTIAL_SUFFIX))
                 continue
-            _restore_files(repo_root, partial_dir, record)
+            restore_files(repo_root, partial_dir, record)
         shutil.rmtree(partial_dir)
 
 
@@ -135,14 +135,14 @@ def apply_and_record(
     )
     encoded = tuple(os.fsencode(directory) for directory in kept_dirs)
     _write_record(partial_dir, msgspec.structs.replace(record, files=files, existing_dirs=encoded))
-    os.mkdir(os.path.join(partial_dir, _AFTER_DIR))
+    os.mkdir(os.path.join(partial_dir, AFTER_DIR))
     for n, (source, file) in enumerate(zip(replacements.values(), files, strict=True)):
         if (
             source
-            and _are_regular_files(file.before, file.after)
+            and are_regular_files(file.before, file.after)
             and os.path.getsize(source) <= MERGEABLE_BYTES_MAX
         ):
-            shutil.copyfile(source, os.path.join(partial_dir, _AFTER_DIR, str(n)))
+            shutil.copyfile(source, os.path.join(partial_dir, AFTER_DIR, str(n)))
     backup_dir = os.path.join(partial_dir, "before")
     replace_files(repo_root, replacements, backup_dir, kept_dirs, record.decode_respellings())
     record_dir = partial_dir.removesuffix(_PARTIAL_SUFFIX)
@@ -196,59 +196,8 @@ def list_files_edited_since_apply(repo_root: str, record: AppliedRecord) -> list
     ]
 
 
-def undo_apply(repository: Repository, record_dir: str) -> list[str]:
-    """Undo the apply that is recorded in `record_dir`, and return the restored paths.
-
-    Later edits are preserved if they do not conflict with the undo. Raises `would_lose`, without
-    changing anything, if they do or if part of the change was committed or stashed.
-    """
-    repo_root, record = require_work_tree(repository), read_record(record_dir)
-    _ChangeHistory(repository, record_dir, record).require_undoable()
-    merged = _revert_in_edited_files(
-        Git(repository.git_dir, repo_root), repo_root, record_dir, record
-    )
-    if conflicting := [
-        path for path in list_files_edited_since_apply(repo_root, record) if path not in merged
-    ]:
-        raise WaggleError(
-            "would_lose",
-            f"edited since it was applied: {format_paths(conflicting)}",
-            "Nothing was changed. Revert the change manually; `waggle diff "
-            f"{shorten_id(record.candidate)}` shows what was applied.",
-        )
-    paths = _restore_files(repo_root, record_dir, record, merged)
-    shutil.rmtree(record_dir)
-    return [commits.to_display_path(path) for path in paths]
-
-
-def _revert_in_edited_files(
-    git: Git, repo_root: str, record_dir: str, record: AppliedRecord
-) -> dict[str, str]:
-    """Write copies of the edited files with the applied change reverted.
-
-    Return the copies by path. Files whose edits conflict with the revert are left out.
-    """
-    index_by_path, merged = (
-        {os.fsdecode(changed_file.path): n for n, changed_file in enumerate(record.files)},
-        {},
-    )
-    for path in list_files_edited_since_apply(repo_root, record):
-        full_path, name = os.path.join(repo_root, path), str(index_by_path[path])
-        before, after = (
-            os.path.join(record_dir, "before", name),
-            os.path.join(record_dir, _AFTER_DIR, name),
-        )
-        if not (_are_regular_files(fingerprint_file(full_path)) and os.path.exists(after)):
-            continue
-        text = merge_three_way(git, full_path, after, before)
-        if text is not None:
-            merged[path] = f"{after}.edited"
-            shutil.copy(full_path, merged[path])
-            write_file(merged[path], text)
-    return merged
-
-
-def _are_regular_files(*fingerprints: str) -> bool:
+def are_regular_files(*fingerprints: str) -> bool:
+    """Return whether none of `fingerprints` is that of a link or of a missing file."""
     return all(value != NO_FILE and not value.startswith("link ") for value in fingerprints)
 
 
@@ -267,7 +216,7 @@ def merge_three_way(
     return text if status == 0 or (labels and status < 128) else None
 
 
-def _restore_files(
+def restore_files(
     repo_root: str, record_dir: str, record: AppliedRecord, merged: Mapping[str, str] = {}
 ) -> list[str]:
     """Restore the previous version of each file, or its version in `merged` if there is one."""
@@ -308,7 +257,7 @@ def find_undo_command(repository: Repository, log_dir: str, paths: Collection[st
         if (
             is_still_applied
             and record.task not in seen_tasks
-            and not _ChangeHistory(repository, record_dir, record).committed
+            and not ChangeHistory(repository, record_dir, record).committed
         ):
             return (
                 f"waggle apply {shorten_id(record.task)} --undo"
@@ -338,7 +287,7 @@ def check_out_files(git: Git, commit: str, paths: Collection[str], directory: st
     git.run(*TEMP_INDEX_CONFIG, *args, data=data, env=env)
 
 
-class _ChangeHistory:
+class ChangeHistory:
     """What has happened in git to an applied change since it was applied."""
 
     def __init__(self, repository: Repository, record_dir: str, record: AppliedRecord) -> None:
@@ -475,8 +424,8 @@ class _ChangeHistory:
         changed_file, actual = self.record.files[number], fingerprint_file(version_path)
         if actual in {changed_file.before, changed_file.after}:
             return actual == changed_file.after
-        after = os.path.join(self.record_dir, _AFTER_DIR, str(number))
-        if not (_are_regular_files(actual) and os.path.exists(after)):
+        after = os.path.join(self.record_dir, AFTER_DIR, str(number))
+        if not (are_regular_files(actual) and os.path.exists(after)):
             return False
         text = merge_three_way(
             self.git, version_path, after, os.path.join(self.record_dir, "before", str(number))

@@ -21,6 +21,7 @@ from waggle.core.winners import leaderboard
 from waggle.isolation.worktree import undo_log
 from waggle.isolation.worktree.apply import ApplyResult, apply_change
 from waggle.isolation.worktree.diff import find_sensitive_files_in_commit
+from waggle.isolation.worktree.undo import undo_apply
 from waggle.isolation.worktree.undo_log import AppliedRecord
 from waggle.workqueue.decisions.selection import refuse_text
 
@@ -104,7 +105,7 @@ def undo_latest_apply(
                 "Run `git diff` to see your uncommitted changes.",
             )
         record = undo_log.read_record(record_path)
-        return record, undo_log.undo_apply(repository, record_path)
+        return record, undo_apply(repository, record_path)
 
 
 def is_still_closed_by(space: LocalSpace, record: AppliedRecord) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -12,6 +13,7 @@ import pytest
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.isolation.worktree.apply import apply_change
+from waggle.isolation.worktree.undo import undo_apply
 from waggle.isolation.worktree.undo_log import AppliedRecord, lock_undo_log
 
 if TYPE_CHECKING:
@@ -122,3 +124,54 @@ def test_change_applies_on_an_unborn_branch(world: World) -> None:
     world.git(repository, "checkout", "-q", "--orphan", "young")
     assert apply_change(repository, base, new, RECORD).paths == ["0"]
     assert read_state(repo_root / "0") == File(NEW)
+
+
+@pytest.mark.parametrize("autocrlf", ["false", "true"])
+def test_undo_leaves_only_the_users_own_changes_staged(world: World, autocrlf: str) -> None:
+    repository = world.create_repository()
+    repo_root = Path(str(repository.work_tree))
+    world.git(repository, "config", "core.autocrlf", autocrlf)
+    cases = [case for case in CASES if predict_state(*case) is not False]
+    if autocrlf == "true":  # the user's lines end differently, and could not be merged
+        cases = [case for case in cases if case[2] == case[0]]
+    base = commit_states(world, repository, repo_root, [case[0] for case in cases])
+    new = commit_states(world, repository, repo_root, [case[1] for case in cases])
+    world.git(repository, "checkout", "-q", base)
+    for number, (_, _, ours) in enumerate(cases):
+        write_state(repo_root / str(number), ours)
+    (repo_root / "notes").write_text("mine")
+    world.git(repository, "add", "--all")
+    own_tree = world.git(repository, "write-tree")
+    world.git(repository, "reset", "-q")
+    applied = apply_change(repository, base, new, RECORD)
+    world.git(repository, "add", "--all")
+    undo_apply(repository, str(applied.record))
+    assert world.git(repository, "write-tree") == own_tree
+    assert world.git(repository, "diff", "--name-only") == ""
+
+
+def test_undo_keeps_later_edits_as_they_were_staged_or_refuses(world: World) -> None:
+    repository = world.create_repository()
+    repo_root = Path(str(repository.work_tree))
+    base = commit_states(world, repository, repo_root, [File(OLD), File(OLD), None, None])
+    (repo_root / "link").symlink_to("0")
+    new = commit_states(world, repository, repo_root, [File(NEW)] * 3)
+    world.git(repository, "checkout", "-q", base)
+    record = str(apply_change(repository, base, new, RECORD).record)
+    (repo_root / "0").write_text(BOTH)
+    (repo_root / "1").write_text(CLASH)
+    world.git(repository, "add", "0", "1", "link")
+    world.git(repository, "add", "--intent-to-add", "2")
+    (repo_root / "0").write_text(BOTH.replace("4", "unstaged"))
+    (repo_root / "1").write_text(NEW)
+    before = world.git(repository, "ls-files", "--stage")
+    with pytest.raises(WaggleError, match="same lines: 1") as refusal:
+        undo_apply(repository, record)
+    assert world.git(repository, "ls-files", "--stage") == before
+    assert read_state(repo_root / "2") == File(NEW)
+
+    world.git(repository, *shlex.split(refusal.value.next_step.split("`")[1])[1:])
+    undo_apply(repository, record)
+    assert world.git(repository, "status", "--porcelain") == "MM 0"
+    assert world.git(repository, "show", ":0") == MINE.strip()
+    assert read_state(repo_root / "0") == File(MINE.replace("4", "unstaged"))

@@ -18,7 +18,8 @@ from waggle.base.git.locate import find_repository
 from waggle.isolation.worktree.apply import ApplyResult, apply_change
 from waggle.isolation.worktree.capture import capture_tree, snapshot_work_tree
 from waggle.isolation.worktree.run_dirs import create_worktree
-from waggle.isolation.worktree.undo_log import AppliedRecord, undo_apply
+from waggle.isolation.worktree.undo import undo_apply
+from waggle.isolation.worktree.undo_log import AppliedRecord
 
 Files = dict[str, str]
 NFC, NFD = "caf\u00e9", "cafe\u0301"
