@@ -229,6 +229,20 @@ def test_only_local_tasks_land(project: ForgeProject, *, by_worker: bool) -> Non
     assert "forge.txt" in project.files()
 
 
+def test_branch_for_a_pull_request_has_only_local_tasks(project: ForgeProject) -> None:
+    issue = project.add_issue(1, "write('forge.txt', 'x')")
+    project.task("local", "--prompt", "DO write('local.txt', 'x')")
+    later = project.task("later", "--prompt", "DO write('later.txt', 'x')", "--depends", issue)
+    project.work()
+    assert project.json("land", "--as", "chores")["in_pull_requests"] == 2
+    assert project.files("chores") & {"forge.txt", "local.txt", "later.txt"} == {"local.txt"}
+    candidates = {item.task: item.id for item in project.read_queue().candidates.values()}
+    for task in (issue, later):
+        refused = project.waggle("land", candidates[task], "--as", "single")
+        assert f"task {issue[:8]}, which comes from an issue" in refused.err
+    assert not project.git("branch", "--list", "single")
+
+
 def test_change_to_ci_files_needs_review(project: ForgeProject) -> None:
     project.add_issue(1, "write('.gitea/workflows/ci.yml', 'on: push')")
     project.waggle("work", "--agent", project.write_agent("agent", AGENT), *TEST)

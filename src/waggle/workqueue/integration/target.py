@@ -20,6 +20,7 @@ from waggle.base.utils.process import ProcessResult
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import push_errors, remote_branches
+from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings, save_settings
 
 _MOVED = "has moved since it was tested"
@@ -338,7 +339,8 @@ def find_separate_push_url(repository: Repository, remote: str) -> str | None:
 def _make_push_error(
     repository: Repository, remote: str, target: Target, tip: str, failure: RemoteProblem
 ) -> WaggleError:
-    use_pull_request = "`waggle land --as NAME` pushes a branch for a pull request."
+    command = f"waggle land --as NAME{format_onto_option(target.selector)}"
+    use_pull_request = f"`{command}` pushes a branch for a pull request."
     if failure.kind == "rewound" and find_separate_push_url(repository, remote):
         return WaggleError(
             "busy",

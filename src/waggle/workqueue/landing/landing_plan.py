@@ -115,6 +115,7 @@ def plan_and_test_candidate_landing(
     """Merge `candidate` and its dependencies onto the target, and test that tree if necessary."""
     base = snapshot.target.commit
     candidates = [*_list_unlanded_dependencies(snapshot.for_review_branch(), candidate), candidate]
+    _refuse_forge_candidates(snapshot.queue, candidates)
     tip = _merge_candidates_onto(snapshot.queue, repository, base, candidates)
     tree = commits.get_tree_id(repository, tip)
     if settings.branch_tests and not snapshot.queue.is_cleared_to_land(tree):
@@ -196,6 +197,20 @@ def _require_unblocked_branch(snapshot: Snapshot) -> None:
             f"nothing landed: {snapshot.branch.blocked_reason}",
             UNBLOCK_STEP,
         )
+
+
+def _refuse_forge_candidates(queue: QueueState, candidates: Sequence[str]) -> None:
+    """Raise `not_allowed` if one of `candidates` may land only through its issue's pull request."""
+    for candidate in filter(None, map(queue.candidates.get, candidates)):
+        if queue.tasks[candidate.task].is_from_forge:
+            task = shorten_id(candidate.task)
+            raise WaggleError(
+                "not_allowed",
+                f"nothing was pushed: the branch would contain the change of task {task}, which "
+                "comes from an issue and lands only through its own pull request",
+                f"Merge that pull request first. `waggle show {task}` shows its state, and "
+                "`waggle forge sync` opens it once the change is ready.",
+            )
 
 
 def _list_unlanded_dependencies(snapshot: Snapshot, candidate_id: str) -> list[str]:

@@ -265,11 +265,7 @@ def land(
         with suppress(NotFoundError, AmbiguousError):  # then it names a branch
             refuse_text(load_candidate(context, what), "nothing landed")
     onto = _choose_branch_argument(what, onto)
-    whole = (
-        refresh_queue_snapshot(context, onto)
-        if has_forge_tasks(context.space.refresh_view())
-        else None
-    )
+    in_pull_requests = _count_forge_candidates(context, onto)
     snapshot = _take_tested_snapshot(context, onto, sync.run, moves_target=True)
     report = _build_empty_report(snapshot)
     notices = snapshot.list_notices()
@@ -279,7 +275,7 @@ def land(
             notices.pop(snapshot.queue.candidates[candidate].task, None)
     return replace(
         report,
-        in_pull_requests=_count_forge_candidates(whole) if whole else 0,
+        in_pull_requests=in_pull_requests,
         untrusted=count_untrusted_candidates(context.space),
         notices=build_notices(context.space, notices),
         other_targets=count_tasks_of_other_targets(context.space, snapshot.target.name),
@@ -352,8 +348,11 @@ def _land_snapshot(context: Context, snapshot: Snapshot, *, run_hooks: bool) -> 
     )
 
 
-def _count_forge_candidates(snapshot: Snapshot) -> int:
+def _count_forge_candidates(context: Context, onto: str) -> int:
     """Count the candidates on `waggle/next` that land through pull requests, or wait for one."""
+    if not has_forge_tasks(context.space.refresh_view()):
+        return 0
+    snapshot = refresh_queue_snapshot(context, onto)
     return len({*snapshot.branch.candidates} - {*snapshot.for_landing().branch.candidates})
 
 
@@ -403,7 +402,7 @@ def _take_tested_snapshot(
         snapshot = refresh_queue_snapshot(context, onto)
         branch = snapshot.branch
         context.require_shown(describe_landing(branch.candidates, reverts=bool(branch.reverted)))
-        return snapshot.for_landing() if moves_target else snapshot
+        return snapshot.for_landing()
 
     def may_be_behind(tested: str, current: str) -> bool:
         return not moves_target and Git(context.repository.git_dir).is_ancestor(tested, current)
@@ -492,9 +491,11 @@ def land_race_candidate(
 def _push_branch(
     context: Context, name: str, candidate: str | None, onto: str, *, run_hooks: bool
 ) -> Landed:
-    """Push `candidate` and its dependencies, or else all candidates, to the branch `name`."""
+    """Push `candidate` and its dependencies, or else what would land, to the branch `name`."""
     repository = context.repository
+    in_pull_requests = 0
     if candidate is None:
+        in_pull_requests = _count_forge_candidates(context, onto)
         snapshot = _take_tested_snapshot(context, onto, partial(_sync_logs, context))
         planned = _build_branch_report(context, snapshot)
     else:
@@ -511,7 +512,9 @@ def _push_branch(
             )
         planned = _test_and_plan_single_landing(context, snapshot, candidate)
     if planned.commit == snapshot.target.commit:
-        return replace(_build_empty_report(snapshot), pushed=False)
+        return replace(
+            _build_empty_report(snapshot), pushed=False, in_pull_requests=in_pull_requests
+        )
     branch = require_overwritable_branch(
         repository, snapshot.target, name, planned.commit, context.environ
     )
@@ -539,7 +542,14 @@ def _push_branch(
     if run_hooks and branch.remote:
         announce_skipped_push_hook(repository, context.environ, partial(context.emit, "warning"))
     update_and_push_branch(repository, branch, commit, context.environ)
-    return replace(planned, branch=name, commit=commit, before=branch.commit, text=text)
+    return replace(
+        planned,
+        branch=name,
+        commit=commit,
+        before=branch.commit,
+        text=text,
+        in_pull_requests=in_pull_requests,
+    )
 
 
 def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidate: str) -> Landed:
