@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sqlite3
 from collections.abc import Collection, Sequence
 
 from waggle.agents.races.race_status import is_race_running
@@ -39,6 +40,14 @@ def list_open_races(space: LocalSpace, listed: Collection[str]) -> dict[str, str
         for task in waiting[:MAX_TASKS_RANKED]
         if get_task_state_candidate(read_task_fields(db, task)) is None
     }
+
+
+def is_raced_candidate(db: sqlite3.Connection, candidate: str) -> bool:
+    """Return whether `candidate` takes part in a race that a person started."""
+    if candidates.get_origin(db, candidate).is_from_worker:
+        return False
+    task = candidates.get_task_id(db, candidate)
+    return any(run.base is None for run in runs.list_runs(db, task))
 
 
 def list_unanswered_race_questions(space: LocalSpace) -> list[AgentQuestion]:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
+from waggle.agents.races.undecided import is_raced_candidate
 from waggle.agents.records.runs import list_runs
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
@@ -15,9 +16,11 @@ from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import tasks
+from waggle.core.state.fields import is_bookkeeping
 from waggle.core.votes import candidates
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners import leaderboard
+from waggle.core.winners.representatives import find_landed_candidate
 from waggle.isolation.worktree import undo_log
 from waggle.isolation.worktree.apply import ApplyResult, apply_change
 from waggle.isolation.worktree.diff import find_sensitive_files_in_commit
@@ -108,12 +111,31 @@ def undo_latest_apply(
         return record, undo_apply(repository, record_path)
 
 
-def is_still_closed_by(space: LocalSpace, record: AppliedRecord) -> bool:
-    """Return whether the apply in `record` closed its task, whose state has not changed since."""
+def reopen_race_task(
+    space: LocalSpace, record: AppliedRecord, mark_open: Callable[[str], object]
+) -> bool:
+    """Call `mark_open` with the task if undoing `record` reopens it; return whether it was done.
+
+    A race that is still open is marked too, because that is how workers learn to leave it alone.
+    """
     db = space.refresh_view()
-    if record.closed is None or not tasks.list_tasks_by_id(db, [record.task]):  # in another space
+    found = tasks.list_tasks_by_id(db, [record.task])
+    if not found:  # it is in another space
         return False
-    return _read_state_entry(space, record.task) == record.closed
+    task = found[0]
+    state = tasks.read_task_fields(db, task.id)["state"].latest_head
+    if state.id != record.closed:
+        # A worker marks an approved race as done before it lands.
+        is_unfinished = task.state == "open" or is_bookkeeping("state", state)
+        if space.is_enrolled or not (task.visible and is_unfinished):
+            return False
+        is_known = bool(candidates.list_tasks_of(db, [record.candidate]))
+        if not (is_known and is_raced_candidate(db, record.candidate)):
+            return False
+        if find_landed_candidate(space, task.id):
+            return False
+    mark_open(task.id)
+    return task.state == "done"
 
 
 def _read_state_entry(space: LocalSpace, task: str) -> str:

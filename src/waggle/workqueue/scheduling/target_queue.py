@@ -32,6 +32,7 @@ from waggle.workqueue.records.branch import RECORDING_AGENT, LandingRecord
 from waggle.workqueue.records.targets import Targets
 from waggle.workqueue.scheduling import landings, lost_landings, status_cache
 from waggle.workqueue.scheduling.landings import TargetLandings
+from waggle.workqueue.scheduling.reverted_races import explain_reverted_races
 
 _NO_OUTCOME_REASON = "a landing was started, its outcome is unknown, and the branch lacks it"
 _UNREADABLE_REASON = "git could not read all of the commits that may contain it"
@@ -115,6 +116,7 @@ class TargetQueueLoader(Struct, frozen=True):
                         in_doubt[item] = LandingDoubt(_NO_OUTCOME_REASON, landing.record.at)
                     continue
                 absent[item] = landing.record
+        tasks |= _withhold_reverted_races(space, replace(queue, tasks=tasks), on_target)
         checks.update(map(_build_landing_check, absent.values()))
         unfetched = self._filter_unfetched_landings(absent, target)
         tasks |= self._withhold_absent_tasks(tasks, queue, absent, unfetched, target)
@@ -331,6 +333,18 @@ def _place_tasks(
         advice = f"To queue it for {target.name}, run `{command}`"
         tasks[task.id] = _withhold(placed, f"{reason}. {advice}")
     return tasks
+
+
+def _withhold_reverted_races(
+    space: LocalSpace, queue: QueueState, on_target: Collection[str]
+) -> dict[str, QueuedTask]:
+    """Return the tasks of `queue` that wait because a person has reverted their race's change."""
+    reasons = explain_reverted_races(space.read_snapshot(), queue, on_target)
+    return {
+        task: _withhold(queue.tasks[task], reason)
+        for task, reason in reasons.items()
+        if not queue.tasks[task].is_for_other_target
+    }
 
 
 def _can_honor_base(repository: Repository, target: Target, base: str, *, is_named: bool) -> bool:

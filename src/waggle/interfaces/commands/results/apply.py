@@ -46,7 +46,7 @@ from waggle.isolation.worktree.diff import (
 from waggle.workqueue.decisions.applying import (
     apply_candidate,
     close_race_task,
-    is_still_closed_by,
+    reopen_race_task,
     undo_latest_apply,
 )
 from waggle.workqueue.decisions.selection import (
@@ -401,9 +401,9 @@ def _undo_apply(context: Context, task: str | None) -> AppliedShape:
         resolved_task, candidate_id = context.resolve_task_or_candidate(task, newest=True)
         task_id = resolved_task.id
     record, paths = undo_latest_apply(context.repository, task_id, candidate_id)
-    is_reopened = is_still_closed_by(context.space, record)
-    if is_reopened:
-        task_edit(context, EditRequest(task=record.task, state="open"))
+    is_reopened = reopen_race_task(
+        context.space, record, lambda item: task_edit(context, EditRequest(task=item, state="open"))
+    )
     return AppliedShape(
         task=record.task,
         candidate=record.candidate,

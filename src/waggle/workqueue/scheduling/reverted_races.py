@@ -1,0 +1,89 @@
+"""Find the races whose change a person has reverted or rejected, which no worker may take up."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+import msgspec
+
+from waggle.agents.races.undecided import is_raced_candidate
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.grouping import group_by
+from waggle.base.utils.text import shorten_id
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state.fields import FieldWrite, is_bookkeeping
+from waggle.core.state.tasks import read_latest_edits
+from waggle.workqueue.integration.model import QueuedCandidate, QueueState
+
+
+def explain_reverted_races(
+    view: ViewSnapshot, queue: QueueState, on_target: Collection[str]
+) -> dict[str, str]:
+    """Return why each reverted race of `queue` waits for a person, by task.
+
+    The wait ends once a person approves a candidate, or changes what the task asks for.
+    """
+    by_task = group_by(queue.candidates.values(), lambda candidate: candidate.task)
+    landed = (queue.candidates[item] for item in on_target)
+    finished = {candidate.task for candidate in landed if not candidate.rejected}
+    finished.update(task.id for task in queue.tasks.values() if task.dropped or task.done_manually)
+    unfinished = [task for task in by_task if task in queue.tasks and task not in finished]
+    edits = read_latest_edits(view.db, ("state", "prompt", "note"), unfinished)
+    reasons = {}
+    for task in unfinished:
+        candidates = by_task[task]
+        holder = queue.holders.get(task)
+        is_claimed = holder is not None and not holder.is_worker
+        reverted_ms = _get_reopening_ms(edits.get((task, "state")))
+        if not is_claimed:  # a race's claim keeps workers away while its person is choosing
+            reverted_ms = max(reverted_ms, _find_rejection_ms(candidates))
+        if not (reverted_ms and _is_after_race(view, candidates, reverted_ms)):
+            continue
+        resumed = [candidate.approved_at for candidate in candidates]
+        # An edit that only corrects the text would let an earlier approval land.
+        if not any(item.approved and not item.is_outdated for item in candidates):
+            texts = filter(None, (edits.get((task, "prompt")), edits.get((task, "note"))))
+            resumed += [timestamp_to_millis(edit.at) for edit in texts if _is_by_person(view, edit)]
+        if max(resumed) <= reverted_ms:
+            reasons[task] = _describe_wait(task, is_claimed=is_claimed)
+    return reasons
+
+
+def _get_reopening_ms(state: FieldWrite | None) -> int:
+    """Return when a person has reopened the task whose latest edit is `state`, or 0."""
+    if state is None or is_bookkeeping("state", state):
+        return 0
+    name, _ = msgspec.json.decode(state.value)
+    return timestamp_to_millis(state.at) if name == "open" else 0
+
+
+def _find_rejection_ms(candidates: Sequence[QueuedCandidate]) -> int:
+    """Return when a person last rejected a possible winner without approving another, or 0."""
+    if any(candidate.approved for candidate in candidates):
+        return 0
+    times = [0]
+    for candidate in candidates:
+        has_failed = candidate.verdict is not None and candidate.verdict.kind == "failed"
+        if candidate.approved_at or not has_failed:
+            times.append(0 if candidate.is_declined else candidate.rejected_at)
+    return max(times)
+
+
+def _is_after_race(view: ViewSnapshot, candidates: Sequence[QueuedCandidate], at_ms: int) -> bool:
+    """Return whether the newest of `candidates` at `at_ms` came from a race, not from the queue."""
+    earlier = [item for item in candidates if timestamp_to_millis(item.at) <= at_ms]
+    newest = max(earlier, key=lambda item: item.at, default=None)
+    return newest is not None and is_raced_candidate(view.db, newest.id)
+
+
+def _is_by_person(view: ViewSnapshot, edit: FieldWrite) -> bool:
+    return edit.mark != "sandbox" and view.trusts(edit.by, edit.at)
+
+
+def _describe_wait(task: str, *, is_claimed: bool) -> str:
+    name = shorten_id(task)
+    steps = [f"`waggle choose {name}` lists the candidates that you can apply or approve"]
+    if not is_claimed:
+        steps.append(f"`waggle task edit {name} --note TEXT` lets a worker try again")
+    steps.append(f"`waggle task remove {name}` dismisses this")
+    return f"it was reopened or rejected after its race, so no worker takes it. {'; '.join(steps)}"
