@@ -62,9 +62,11 @@ def unstage_applied_change(git: Git, record_dir: str, record: AppliedRecord) -> 
     try:
         git.run("update-index", "-z", "--index-info", data=_format_entries(planner.entries))
     except GitFailedError as error:
+        # For a locked index, only git's first line names the lock file.
+        reason = error.stderr.strip().partition("\n")[0].removesuffix(".")
         raise WaggleError(
             "environment",
-            f"cannot unstage the change: {error.message}",
+            f"cannot unstage the change: {reason or error.message}",
             "Nothing was changed. Fix the error that git reports, then repeat the command.",
         ) from error
     return list(planner.entries)
