@@ -77,6 +77,7 @@ from waggle.core.votes.comparisons import Comparison
 from waggle.core.votes.findings import RankingFinding, RivalFailure
 from waggle.core.votes.question_records import BallotRequest, JudgeAnnouncement
 from waggle.core.votes.rulings import Rejection, Ruling
+from waggle.core.votes.skipped_tests import SkippedFile, SkippedTests
 from waggle.core.votes.tiebreak import Answer, Value
 from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.core.votes.votes import Vote
@@ -539,6 +540,8 @@ __all__ = [
     "SideShape",
     "Similar",
     "Skipped",
+    "SkippedFile",
+    "SkippedTests",
     "SpaceSynced",
     "Stats",
     "StatusShape",

@@ -60,6 +60,8 @@ class Event(Model, frozen=True, kw_only=True, omit_defaults=True):
     tests: int | None = None
     """The number of tests that ran, if the runner reports it. Self-reported while an agent runs."""
     fails: int | None = None
+    skipped: int | None = None
+    """The number of tests that were skipped, if the runner reports it."""
     duration_ms: int | None = None
     tokens: int | None = None
     """What the agent has used so far, if its client reports it."""

@@ -88,7 +88,10 @@ def has_old_evidence(space: LocalSpace, snapshot: Snapshot, body: str) -> bool:
 def _hash_evidence(changes: Sequence[DescribedChange]) -> str:
     lines: list[str] = []
     for change in changes:
-        lines += [*describe_briefing(change), *describe_evidence(change.candidate, change.finding)]
+        lines += [
+            *describe_briefing(change),
+            *describe_evidence(change.candidate, change.finding, set()),
+        ]
     return _hash_text(" ".join(sorted(lines)))
 
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.votes.skipped_tests import append_skipped_count
 from waggle.forge import pull_notices
 from waggle.forge.model import STATUS_DESCRIPTION_CHARS_MAX, CheckState, CommitStatus
 from waggle.forge.pull_commits import PullCommits
@@ -165,12 +166,14 @@ def build_status(
         return None
     others = {pull_by_candidate[item] for item in tested if item in pull_by_candidate}
     if others:
-        count = format_count(len(others), "other pull request")
-        return _make_status("success", f"tested together with {count}")
-    if unoffered := len(tested) - len(candidates):
-        count = format_count(unoffered, "queued change")
-        return _make_status("success", f"tested together with {count}")
-    return _make_status("success", f"tested on top of {snapshot.target.name}")
+        claim = f"tested together with {format_count(len(others), 'other pull request')}"
+    elif unoffered := len(tested) - len(candidates):
+        claim = f"tested together with {format_count(unoffered, 'queued change')}"
+    else:
+        claim = f"tested on top of {snapshot.target.name}"
+    review = snapshot.for_review_branch()
+    skipped = snapshot.queue.skipped_tests.get(review.trees[_count_passing_commits(review)])
+    return _make_status("success", append_skipped_count(claim, skipped))
 
 
 def _explain_exclusion(

@@ -78,8 +78,8 @@ FOLDS = (
     ),
     (
         "branch",
-        6,
-        "63a140d3",
+        7,
+        "3d754977",
         (
             "result.breaks result.landed result.landing result.not_landed result.reoffered "
             "tree.check tree.claim"

@@ -443,6 +443,7 @@ class Race:
             exit=test_run.ended.exit,
             tests=reported.tests if reported else None,
             fails=reported.fails if reported else None,
+            skipped=reported.count_skipped() if reported else None,
             duration_ms=test_run.ended.duration_ms,
             message=output,
             log=test_run.log,

@@ -144,6 +144,8 @@ def format_test_summary(candidate: BallotCandidate) -> str:
     summary = _format_pass_count(checks)
     if checks.flaky:
         summary += f" ({checks.flaky} flaky)"
+    if candidate.verdict and candidate.verdict.skipped_tests:
+        summary += f", {candidate.verdict.skipped_tests.count} skipped"
     if peer_test := format_test_name(checks.failed_peer_test):
         summary += f", but fails {peer_test}, another candidate's test that most pass"
     if checks.skipped_commands:

@@ -19,6 +19,11 @@ from waggle.base.utils.text import format_test_names
 from waggle.core.log.format.entry import Body, Count, Entry, Id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, build_upsert_sql, encode_json_array
+from waggle.core.votes.skipped_tests import (
+    SkippedTests,
+    append_skipped_count,
+    describe_skipped_tests,
+)
 
 OPENED_BY_TASK = "--work"
 """In place of a reviewer's name: the task allows the candidate's edits to tests."""
@@ -91,6 +96,8 @@ class Verdict(Model, frozen=True, kw_only=True):
     tests_ran: Count = 0
     """How many tests ran on the candidate; 0 if that was not recorded."""
     tests_failed: Count = 0
+    skipped_tests: SkippedTests | None = None
+    """The tests that were skipped on the candidate; None if none were, or that was not recorded."""
 
     @property
     def rewritten_tests(self) -> tuple[str, ...]:
@@ -119,10 +126,12 @@ def format_verdict_label(verdict: Verdict) -> str:
 
 def format_verdict(verdict: Verdict) -> str:
     """Return the verdict's name and reason on one line."""
-    label = format_verdict_label(verdict)
+    text = format_verdict_label(verdict)
     if verdict.reason:
-        return f"{label}: {verdict.reason}"
-    return label
+        text += f": {verdict.reason}"
+    if verdict.is_accepted:
+        return append_skipped_count(text, verdict.skipped_tests)
+    return text
 
 
 def format_proof_label(verdict: Verdict) -> str:
@@ -146,6 +155,8 @@ def iter_evidence_lines(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterato
     for title, names in groups:
         if names:
             yield f"{title}: {_format_stored_names(names, names_max)}"
+    if verdict.skipped_tests:
+        yield describe_skipped_tests(verdict.skipped_tests, names_max)
     yield from iter_warning_lines(verdict, names_max)
     if verdict.approved_by:
         yield format_approval(verdict)

@@ -103,7 +103,10 @@ class RunRow:
         if failed_count:
             total = sum(check.tests or 0 for check in self.checks)
             return f"{total - failed_count}/{total} passed"
-        return "failed" if failed else "passed"
+        if failed:
+            return "failed"
+        skipped_count = sum(check.skipped or 0 for check in self.checks)
+        return f"passed, {skipped_count} skipped" if skipped_count else "passed"
 
 
 class LiveTable:
@@ -258,7 +261,9 @@ def _format_event_lines(event: Event) -> Iterator[str]:
 def _describe_agent_event(event: Event) -> str:
     if event.event == "check":
         command = sanitize_line(event.command or "", 100)
-        return f"{'passes' if event.exit == 0 else 'fails'} the existing tests: {command}"
+        verb = "passes" if event.exit == 0 else "fails"
+        skipped = f" ({event.skipped} skipped)" if event.skipped else ""
+        return f"{verb} the existing tests{skipped}: {command}"
     if event.event == "planned" and event.status:
         return f"previously {event.status}"
     if event.event == "doing":

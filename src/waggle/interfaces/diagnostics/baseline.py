@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections import Counter
-
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_test_names
+from waggle.core.votes.skipped_tests import format_skipped_files
 from waggle.interfaces.diagnostics.findings import (
     Diagnoses,
     Diagnosis,
@@ -21,7 +20,8 @@ from waggle.testrunner.ecosystems.inspection.runners import is_named_like_test, 
 from waggle.testrunner.runs.output_parser import is_assertion_failure
 from waggle.testrunner.runs.reads import has_source_suffix
 from waggle.testrunner.runs.runner import TestRun, parse_run_output
-from waggle.testrunner.suites.excuses import find_isolated_failures, get_test_file
+from waggle.testrunner.suites.excuses import find_isolated_failures
+from waggle.testrunner.suites.skips import find_skipped_tests
 from waggle.testrunner.suites.suite_run import SuiteRun, find_excusable_failures
 from waggle.workqueue.integration.branch_tests import QueueTests
 
@@ -117,8 +117,10 @@ def _format_counts(test_run: TestRun) -> str:
         return "it reported no tests"
     counts = f"{max(0, results.tests - results.fails)} passed, {results.fails} failed"
     if not results.outcomes:
+        if results.unnamed_skips:
+            counts += f", {results.unnamed_skips} skipped"
         return f"{counts}, according to its output"
-    return f"{counts}, {Counter(results.outcomes.values())['skipped']} skipped"
+    return f"{counts}, {results.count_skipped()} skipped"
 
 
 def _are_ordinary_failures(
@@ -138,11 +140,10 @@ def _are_ordinary_failures(
 
 def _report_skipped_files(test_run: TestRun, run: SuiteRun) -> Diagnoses:
     """Name the test files in which nothing ran, perhaps for lack of a service or variable."""
-    ran = {get_test_file(name) for name, outcome in run.outcomes.items() if outcome != "skipped"}
-    skipped = sorted({*map(get_test_file, run.outcomes)} - ran)
-    if not skipped:
+    skipped = find_skipped_tests(run)
+    if skipped is None or not skipped.files:
         return
-    message = f"every test in {format_test_names(skipped, NAMES_MAX)} was skipped"
+    message = f"every test in {format_skipped_files(skipped)} was skipped"
     next_step = "They check no change. Provide what they need, or exclude them in the command."
     if test_run.failed_connections:
         yield make_error(CODE, f"{message}, and a connection failed", next_step)

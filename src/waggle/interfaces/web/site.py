@@ -34,6 +34,7 @@ from waggle.core.state.task_stage import get_stage_tone
 from waggle.core.votes import briefing_text, finding_text
 from waggle.core.votes.ballot import read_ballot
 from waggle.core.votes.evidence import format_test_summary
+from waggle.core.votes.skipped_tests import describe_skipped_tests
 from waggle.core.votes.verdicts import iter_warning_lines
 from waggle.interfaces import system
 from waggle.interfaces.api.space import Space
@@ -160,6 +161,7 @@ class Site:
             format_line_counts=briefing_text.format_line_counts,
             list_choices=finding_text.list_choices,
             format_count=format_count,
+            describe_skipped_tests=describe_skipped_tests,
             format_test_summary=format_test_summary,
             fails_other_tests=self._fails_other_tests,
         )

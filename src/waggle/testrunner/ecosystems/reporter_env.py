@@ -59,9 +59,12 @@ class ReportedTest(Struct, frozen=True):
     file: str = ""
     """Its file, absolute or relative to the checkout; empty if the name includes it."""
     unloaded: str = ""
-    """The runner's last error line, if a whole file or module failed to load."""
+    """The runner's last error line, if a whole file or module failed to load.
+
+    With `skipped`, any text says that the file skipped itself before it had listed its tests.
+    """
     why: str = ""
-    """The failure message, if the reporter provides one."""
+    """The failure message or the reason for a skip, if the reporter provides one."""
 
 
 class ReporterEnv(Struct, frozen=True, kw_only=True):

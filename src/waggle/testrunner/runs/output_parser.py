@@ -202,6 +202,17 @@ def is_assertion_failure(text: str) -> bool:
 _COUNT = re.compile(
     r"(\d+) (?:tests? )?(passed|failed|passing|failing|errors?)\b|\b(pass|fail) +(\d+)"
 )
+_SKIP_COUNT = re.compile(
+    r"\b(\d+) (?:skipped|skips|pending|ignored)\b|(?i:skip(?:ped)?)[:=] *(\d+)"
+)
+_SKIP_COUNT_LINE = re.compile(
+    r"^ +(\d+) (?:pending|tests? skipped)$|^(?:#|\u2139) skipped (\d+)$", re.MULTILINE
+)
+"""Mocha, AVA and Node print that number on a line of its own."""
+_SKIPPED_TEST_LINE = re.compile(
+    r"^(?:ok \d+\b.*# *(?i:skip)|--- SKIP: |\t *\d+ - \S+ \(Skipped\)$)", re.MULTILINE
+)
+"""TAP, Go and CTest print no such number."""
 _NOISE = re.compile(r"\r|^\S+ test\S*: ", re.MULTILINE)
 """Carriage returns, and the package names that some tools print before each line."""
 _ENDLESS_NUMBER = re.compile(r"\d{100,}")
@@ -224,8 +235,22 @@ def parse_summary(output: str) -> TestResults | None:
                 ran += len(re.findall(patterns.passed, text, re.MULTILINE))
             failed_names = re.findall(patterns.failed_names, text, re.MULTILINE)[:FAILED_NAMES_MAX]
             names = sorted({_TIME.sub("", name).strip()[:NAME_CHARS_MAX] for name in failed_names})
-            return TestResults(tests=ran, fails=fails or len(names), failing=tuple(names))
+            return TestResults(
+                tests=ran,
+                fails=fails or len(names),
+                failing=tuple(names),
+                unnamed_skips=_count_skips(text, totals),
+            )
     return None
+
+
+def _count_skips(text: str, totals: list[re.Match[str]]) -> int:
+    """Return the number of skipped tests in the summaries `totals`, or else elsewhere in `text`."""
+    counts = [count for summary in totals for count in _SKIP_COUNT.findall(summary[0])]
+    counts = counts or _SKIP_COUNT_LINE.findall(text)
+    if counts:
+        return sum(int(before or after) for before, after in counts)
+    return len(_SKIPPED_TEST_LINE.findall(text))
 
 
 def _parse_counts(summary: re.Match[str]) -> tuple[int, int]:

@@ -43,6 +43,19 @@ class TestResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What shows that a runner did not reach its end. The command then fails as a whole."""
     silent_packages: tuple[str, ...] = ()
     """The packages that exited with 0 before they had reported a test."""
+    skip_reasons: dict[str, str] = {}
+    """Why tests were skipped. A file that skipped itself as it loaded is only named here."""
+    unnamed_skips: int = 0
+    """The number of skipped tests, if the runner only printed counts."""
+
+    def list_skipped(self) -> list[str]:
+        """Return the names of the skipped tests, and of the files that skipped themselves."""
+        tests = [name for name, outcome in self.outcomes.items() if outcome == "skipped"]
+        return tests + [name for name in self.skip_reasons if name not in self.outcomes]
+
+    def count_skipped(self) -> int:
+        """Return how many tests were skipped, as far as the runner reports it."""
+        return len(self.list_skipped()) + self.unnamed_skips
 
 
 class TestComparison(Struct, frozen=True, kw_only=True):

@@ -7,6 +7,7 @@ baselines            runs the tests on the base, and compares later runs with th
 note_cache           how long the logs and results of a tree are kept
 baseline_check       decides whether the baseline can judge a change on this machine
 excuses              which failures of the target are excused on evidence
+skips                which tests a run skipped, and in which files nothing ran
 pass_history         remembers on this device which tests have passed on the target
 clean_runs           decides whether a tree is tested without the user's ignored code
 flaky                tells flaky tests from failing ones by running them again

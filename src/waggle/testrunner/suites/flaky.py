@@ -232,6 +232,7 @@ class _Confirmation:
             reported,
             unloaded=first.results.unloaded,
             messages=messages,
+            skip_reasons=first.results.skip_reasons,
             incomplete=self._incomplete,
             silent_packages=first.results.silent_packages,
         )

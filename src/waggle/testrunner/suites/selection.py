@@ -192,7 +192,13 @@ def derive_suite_run(
             elif outcome != "skipped" and name not in before:
                 return None
         derived = build_results(outcomes.items(), canaries_ok=result.results.canaries_ok)
-        derived = replace(derived, silent_packages=result.results.silent_packages)
+        reasons = {
+            key: why for key, why in result.results.skip_reasons.items() if not is_selected(key)
+        }
+        reasons |= part.results.skip_reasons if part else {}
+        derived = replace(
+            derived, silent_packages=result.results.silent_packages, skip_reasons=reasons
+        )
         commands[command] = replace(
             result,
             exit=int(derived.fails > 0),

@@ -34,6 +34,7 @@ from waggle.testrunner.suites.command_order import add_earlier_builds, list_test
 from waggle.testrunner.suites.flaky import Expectation
 from waggle.testrunner.suites.pass_history import find_unexcused_failures
 from waggle.testrunner.suites.recording import CHECKER
+from waggle.testrunner.suites.skips import remove_secret_skips
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     find_expected_failures,
@@ -178,6 +179,7 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
         extended_tests=keep_safe(verdict.extended_tests),
         added_packages=keep_safe(verdict.added_packages),
         stray_files=keep_safe(verdict.stray_files),
+        skipped_tests=remove_secret_skips(space, verdict.skipped_tests),
     )
 
 

@@ -33,6 +33,7 @@ from waggle.testrunner.ecosystems.inspection.runners import (
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.command_order import list_test_commands
 from waggle.testrunner.suites.excuses import condense_test_names
+from waggle.testrunner.suites.skips import find_skipped_tests
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     explain_invalid_run,
@@ -526,6 +527,7 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
         commands=_limit_names(own.commands, sort=False),
         tests_ran=own.count_tests(),
         tests_failed=len(own.failing),
+        skipped_tests=find_skipped_tests(own),
         test_count_change=own.count_tests(uncounted) - base.count_tests(uncounted),
         approved_by=OPENED_BY_TASK if change.opened_tests and verdict.is_accepted else "",
     )

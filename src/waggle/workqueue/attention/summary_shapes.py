@@ -9,6 +9,7 @@ from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.model import Model
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.verdicts import Verdict
 from waggle.workqueue.attention.unreviewed_changes import (
     UnreviewedChange,
@@ -91,6 +92,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """The changes without an agent's review that would land, or landed in the last 24 hours."""
     stages: dict[str, int] = msgspec.field(default_factory=dict)
     """The queue's tasks without those of races, counted by the state that every view shows."""
+    skipped_tests: SkippedTests | None = None
+    """The tests that were skipped when the branch passed."""
 
 
 Morning = QueueSummary  # the released name

@@ -9,6 +9,7 @@ from waggle.agents.runs.task_text import TaskPurpose
 from waggle.base.utils.text import format_test_names, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
+from waggle.core.votes.skipped_tests import append_skipped_count
 from waggle.testrunner.runs.settings import Excuses
 from waggle.workqueue.goals.text import read_goal_text
 from waggle.workqueue.integration.failure_output import format_output_for_prompt
@@ -83,7 +84,7 @@ def describe_test(command: str, run: GoalRun | None) -> str:
         files = sanitize_line(", ".join(run.frozen), NAMES_CHARS_MAX)
         text += f" Leave its files as they are: {files}."
     if run.passed:
-        return f"{text} It passed when it last ran."
+        return f"{text} {append_skipped_count('It passed when it last ran', run.skipped_tests)}."
     if run.failing:
         names = _format_names(run.failing)
         text += f" These already fail, and may until their part of the goal is done: {names}."

@@ -14,6 +14,7 @@ from waggle.core.state.tasks import Task
 from waggle.workqueue.goals import questions
 from waggle.workqueue.goals.answers import build_next_steps, read_answer
 from waggle.workqueue.goals.questions import TaskResult
+from waggle.workqueue.goals.reports import describe_run
 from waggle.workqueue.goals.results import read_results
 from waggle.workqueue.goals.rule import GoalAnswer, GoalFacts, find_lasting_cause
 from waggle.workqueue.goals.text import read_goal_text
@@ -71,6 +72,7 @@ def read_goal(
     asked = reader.read_outcome(question.id)
     done = {result.task for result in results if result.is_done}
     run = find_checked_run(view, goal, question.id) if failed else None
+    passing = find_checked_run(view, goal, question.id) if current and not failed else None
     previous = find_checked_run(view, goal, goal.questions[-2]) if len(goal.rounds) > 1 else None
     facts = GoalFacts(
         number=len(goal.rounds),
@@ -82,6 +84,7 @@ def read_goal(
         # A failure stands against any pass, as it does for the integration branch.
         has_passed=bool(current) and not failed,
         test_failure=failed[-1].failure if failed else "",
+        pass_caveat=describe_run(passing) if passing and passing.skipped_tests else "",
         lasting_cause=find_lasting_cause(run, previous) if run else "",
         is_extended=goal.extended_at > find_last_check_time(view, question.id),
         is_marked_done=is_done_without_answer(view, question),

@@ -30,6 +30,7 @@ from waggle.testrunner.changes.script_deps import list_module_files
 from waggle.testrunner.runs.runner import parse_run_output
 from waggle.testrunner.suites.excuses import get_test_file
 from waggle.testrunner.suites.machine_failures import find_machine_failure
+from waggle.testrunner.suites.skips import find_skipped_tests, remove_secret_skips
 from waggle.testrunner.suites.start_problems import explain_start_problem
 from waggle.testrunner.suites.suite_run import SuiteRun, explain_invalid_run
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
@@ -213,7 +214,8 @@ class GoalTester:
             frozen=self._limit_names(files.globs, RUN_FILES_MAX),
         )
         if not failure:
-            return run
+            skipped = remove_secret_skips(self._space, find_skipped_tests(tested.suite))
+            return replace(run, skipped_tests=skipped)
         failing = list_failing(tested.suite, files.programs, self._get_tree(self._base).paths)
         output = read_failure_output(self._space, tested, tested.suite.failing)
         return replace(

@@ -21,13 +21,14 @@ from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import prompts
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id
+from waggle.core.votes.skipped_tests import append_skipped_count
 from waggle.workqueue.goals import questions, rounds
 from waggle.workqueue.goals.answers import read_answer
 from waggle.workqueue.goals.facts import GoalReading, IsOverBudget, hash_basis, read_goal
 from waggle.workqueue.goals.goal_test import REASON_CHARS_MAX, make_safe_line
 from waggle.workqueue.goals.question_edit import build_question_edit
 from waggle.workqueue.goals.questions import TaskResult
-from waggle.workqueue.goals.reports import describe_end
+from waggle.workqueue.goals.reports import describe_end, format_skips
 from waggle.workqueue.goals.rule import GoalDecision, decide_goal
 from waggle.workqueue.goals.text import read_goal_text
 from waggle.workqueue.integration.goal_chains import (
@@ -208,7 +209,11 @@ class GoalPursuer:
             for result in due.results
         ]
         note = questions.build_note(
-            prompts.load_trusted_note(space, question), results, goal.test, failure
+            prompts.load_trusted_note(space, question),
+            results,
+            goal.test,
+            failure,
+            format_skips(run),
         )
         # The edit comes first, because the check releases the question.
         edit = build_question_edit(
@@ -219,6 +224,7 @@ class GoalPursuer:
         outcome = ""
         if goal.test:
             outcome = f"; its test did not pass: {failure}" if failure else "; its test passed"
+            outcome = append_skipped_count(outcome, run.skipped_tests if run else None)
         self._notify(
             f"round {len(goal.rounds)} of {goal.rounds_max} has ended{outcome}", question.id
         )

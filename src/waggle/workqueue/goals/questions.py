@@ -69,9 +69,16 @@ def extract_own_note(note: str) -> str:
 
 
 def build_note(
-    current: str, results: Sequence[TaskResult], test: str | None, test_failure: str
+    current: str,
+    results: Sequence[TaskResult],
+    test: str | None,
+    test_failure: str,
+    skips: str = "",
 ) -> str:
-    """Return the note that asks about `results`, after what a person wrote in the `current` one."""
+    """Return the note that asks about `results`, after what a person wrote in the `current` one.
+
+    `skips` says what a passing `test` has skipped.
+    """
     parts = [extract_own_note(current), _REQUEST]
     if test and test_failure:
         parts.append(
@@ -79,7 +86,7 @@ def build_note(
             f"before this goal, so changing those does not help.\n\n{fence_as_data(test_failure)}"
         )
     elif test:
-        parts.append(f"The goal's test, `{test}`, has passed.")
+        parts.append(f"The goal's test, `{test}`, has passed{skips}.")
     parts.append(_RESULTS.format(fence_as_data(_format_results(results))))
     return "\n\n".join(filter(None, parts))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from waggle.core.votes.skipped_tests import describe_skipped_tests
 from waggle.workqueue.records.goals import GoalReport, GoalRun
 
 
@@ -15,14 +16,22 @@ def describe_end(report: GoalReport, number: int, rounds_max: int) -> str:
     return text
 
 
+def format_skips(run: GoalRun | None) -> str:
+    """Return what follows the claim that `run` passed: its skipped tests, or "" if it has none."""
+    if run is None or run.skipped_tests is None:
+        return ""
+    return f"; {describe_skipped_tests(run.skipped_tests)}"
+
+
 def describe_run(run: GoalRun) -> str:
     """Return the outcome of one `run` of a goal's test."""
     if run.problem:
         return f"the goal's test cannot start: {run.problem}"
     if run.passed and run.is_first:
-        return "the goal's test already passes, so it cannot show that the work was done"
+        claim = "the goal's test already passes, so it cannot show that the work was done"
+        return claim + format_skips(run)
     if run.passed:
-        return "the goal's test passed"
+        return f"the goal's test passed{format_skips(run)}"
     if run.machine_sign and run.is_first:
         return (
             f"the goal's test may fail because of this machine: {run.machine_sign}. Its failures "

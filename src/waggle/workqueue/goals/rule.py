@@ -40,6 +40,8 @@ class GoalFacts(Struct, frozen=True, kw_only=True):
     has_test: bool = False
     has_passed: bool = False
     test_failure: str = ""
+    pass_caveat: str = ""
+    """What the passing test has skipped, if anything."""
     lasting_cause: str = ""
     """Why the test would fail after another round too, if that is known."""
     is_extended: bool = False
@@ -78,7 +80,7 @@ def decide_goal(facts: GoalFacts) -> GoalDecision:
     if facts.question_failure or facts.answer is None:
         return _explain_missing_answer(facts) or waiting
     if facts.answer.conclusion == "yes" and (facts.has_passed or not facts.has_test):
-        return GoalDecision("met")
+        return GoalDecision("met", reason=facts.pass_caveat)
     return _decide_unmet_goal(facts, facts.answer)
 
 

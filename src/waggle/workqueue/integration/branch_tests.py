@@ -23,6 +23,7 @@ from waggle.testrunner.suites.clean_runs import choose_environment, find_clean_r
 from waggle.testrunner.suites.command_order import list_test_commands
 from waggle.testrunner.suites.excuses import format_known_failures
 from waggle.testrunner.suites.selection import explain_full_runs
+from waggle.testrunner.suites.skips import find_skipped_tests, remove_secret_skips
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     build_suite_run,
@@ -315,6 +316,7 @@ class QueueTests:
             duration_ms=sum(test_run.ended.duration_ms for test_run in tested.test_runs),
             flaky=self._limit_names(sorted(suite.flaky)),
             rules=QUEUE_RULES,
+            skipped_tests=remove_secret_skips(self.runner.space, find_skipped_tests(suite)),
         )
 
     def _limit_names(self, names: Iterable[str]) -> tuple[str, ...]:

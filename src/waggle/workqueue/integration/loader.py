@@ -31,6 +31,7 @@ from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.briefings import read_highest_risks
 from waggle.core.votes.candidates import LandableCandidate, WorkerStatus
 from waggle.core.votes.choices import read_race_winners
+from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.verdicts import Verdict, read_verdicts
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.integration.answer_tasks import (
@@ -199,7 +200,19 @@ def add_test_results(
         excused={
             intern(check.tree): _list_failure_names(check) for check in checks if not check.exit
         },
+        skipped_tests=_select_skipped_tests(checks),
     )
+
+
+def _select_skipped_tests(checks: Iterable[TreeTestResult]) -> dict[str, SkippedTests]:
+    """Return the skipped tests of each passing tree, on the device that ran the most tests.
+
+    Among equals, a record with skips wins, because an older version's record has none.
+    """
+    passes = [check for check in checks if not check.exit]
+    passes.sort(key=lambda check: (check.ran or 0, check.skipped_tests is not None))
+    widest = {check.tree: check.skipped_tests for check in passes}
+    return {tree: skipped for tree, skipped in widest.items() if skipped}
 
 
 def _load_holders(db: sqlite3.Connection, now_ms: int) -> dict[str, ClaimHolder]:

@@ -21,6 +21,7 @@ from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.briefings import Risk
 from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.verdicts import Verdict
 from waggle.workqueue.records.branch import Blame
 from waggle.workqueue.records.forge_entries import ForgeFeedback
@@ -435,6 +436,8 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """How many tests ran on each passing tree, by device."""
     excused: Mapping[str, tuple[str, ...]] = {}
     """The tests that fail on each passing tree, as they do on the target."""
+    skipped_tests: Mapping[str, SkippedTests] = {}
+    """The tests that were skipped on each passing tree that has any."""
     shortfalls: Mapping[str, str] = {}
     """Trees of the branch that fail because they run too few tests, with a description."""
     revisions: Mapping[str, tuple[ForgeFeedback, ...]] = {}

@@ -13,6 +13,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
+from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.isolation.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
 from waggle.isolation.worktree import commits
 from waggle.testrunner.verdicts.verdict import format_failing
@@ -39,6 +40,8 @@ class LandingPlan(Struct, frozen=True, kw_only=True):
     candidates: list[str]
     already_failing: tuple[str, ...]
     """Tests that fail on `tip` and are excused because the target failed them too."""
+    skipped_tests: SkippedTests | None = None
+    """The tests that were skipped when `tip` passed."""
 
 
 def take_tested_snapshot(
@@ -135,7 +138,12 @@ def plan_and_test_candidate_landing(
             "A test may shadow another of the same name. Run `waggle work` to have an agent "
             "rebase it.",
         )
-    return LandingPlan(tip=tip, candidates=candidates, already_failing=queue.excused.get(tree, ()))
+    return LandingPlan(
+        tip=tip,
+        candidates=candidates,
+        already_failing=queue.excused.get(tree, ()),
+        skipped_tests=queue.skipped_tests.get(tree),
+    )
 
 
 def merge_race_candidate(

@@ -30,6 +30,12 @@ from waggle.core.votes.briefing_text import format_line_counts, list_follow_ups,
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.candidate_entries import REPORT_CHARS_MAX
 from waggle.core.votes.findings import RankingFinding, RivalFailure
+from waggle.core.votes.skipped_tests import (
+    SkippedFile,
+    SkippedTests,
+    describe_skipped_tests,
+    format_skipped_count,
+)
 from waggle.core.votes.verdicts import (
     NAMES_MAX,
     NO_PROOF_REASON,
@@ -119,6 +125,8 @@ def describe_changes(
     def iter_parts(chars_max: int) -> Iterator[str]:
         if is_batch:
             yield "\n\n".join(overview)
+        # A printed text ends with the whole branch's tests, and names the skipped files there.
+        named = None if is_printed else set[SkippedFile]()
         for change in changes:
             candidate, finding = change.candidate, change.finding
             subject, body = split_message(queue, candidate)
@@ -133,7 +141,7 @@ def describe_changes(
             if message := render_inert_markdown(body):
                 yield f"**The authoring agent's commit message:**\n\n{message}"
             heading = "### How it was tested" if is_batch or is_printed else "## How it was tested"
-            yield "\n\n".join([heading, *describe_evidence(candidate, finding)])
+            yield "\n\n".join([heading, *describe_evidence(candidate, finding, named)])
             facts = format_fact_list(list_candidate_facts(space, queue, candidate, finding))
             if is_printed:
                 yield f"Details:\n\n{facts}"
@@ -254,16 +262,22 @@ def _format_failure(failure: RivalFailure) -> str:
     )
 
 
-def summarize_tests(already_failing: Sequence[str], *, tested: bool) -> str:
-    """Return one sentence about the tests of a tree that was accepted for landing."""
+def summarize_tests(
+    already_failing: Sequence[str], skipped: SkippedTests | None, *, tested: bool
+) -> str:
+    """Say how the tests did on a tree that was accepted for landing, and which were `skipped`."""
     if not tested:
         return "No tests were run because the project has no test command."
     if already_failing:
-        return (
-            "No new test failures. Already failing: "
-            f"{format_test_names(already_failing, NAMES_MAX)}."
-        )
-    return "All tests pass."
+        names = format_test_names(already_failing, NAMES_MAX)
+        summary = f"No new test failures. Already failing: {names}."
+    elif skipped:
+        summary = "The tests that ran pass."
+    else:
+        summary = "All tests pass."
+    if skipped:
+        summary += f" {describe_skipped_tests(skipped)}."
+    return summary
 
 
 def split_message(queue: QueueState, candidate: QueuedCandidate) -> tuple[str, str]:
@@ -272,10 +286,22 @@ def split_message(queue: QueueState, candidate: QueuedCandidate) -> tuple[str, s
     return subject or queue.tasks[candidate.task].title, body
 
 
-def describe_evidence(candidate: QueuedCandidate, finding: RankingFinding) -> Iterator[str]:
-    """Yield what the tests and other agents show about `candidate`, for any reader."""
+def describe_evidence(
+    candidate: QueuedCandidate, finding: RankingFinding, named: set[SkippedFile] | None
+) -> Iterator[str]:
+    """Yield what the tests and other agents show about `candidate`, for any reader.
+
+    `named` collects the wholly skipped files that the text has named, so that it does not repeat
+    them for each change. With None, skipped tests are only counted.
+    """
     verdict = candidate.verdict
     lines = [*_describe_verdict(verdict)] if verdict else ["No test result is recorded for it."]
+    if skipped := verdict.skipped_tests if verdict else None:
+        text = format_skipped_count(skipped)
+        if named is not None and not named.issuperset(skipped.files):
+            text = describe_skipped_tests(skipped)
+            named.update(skipped.files)
+        lines.append(f"{escape_markdown(text)}.")
     if finding.kind != "none":
         lines.append(f"Several agents tried this task. {escape_markdown(finding.line)}.")
     else:

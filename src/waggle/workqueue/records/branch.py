@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import starmap
 from typing import Annotated, ClassVar, Literal
 
+import msgspec
 from msgspec import Meta, Struct
 
 from waggle.core.log.format.entry import (
@@ -33,6 +34,7 @@ from waggle.core.log.view.view import (
 )
 from waggle.core.votes.candidate_entries import CANDIDATES_PER_ENTRY_MAX
 from waggle.core.votes.choices import ResultChosen  # noqa: F401 - older pickles look for it here
+from waggle.core.votes.skipped_tests import SkippedTests
 
 FAILING_MAX = 20
 OUTPUT_CHARS_MAX = 2048
@@ -75,6 +77,8 @@ class TreeCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
     """What the failing tests printed, for the agent that is asked to fix them."""
     rules: Count = 0
     """The version number of the merge queue's rules on the device that ran the tests."""
+    skipped_tests: SkippedTests | None = None
+    """The tests that were skipped. Earlier versions did not record them."""
 
 
 class ResultBreaks(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -148,7 +152,8 @@ CREATE TABLE tree_claim(tree TEXT, tests TEXT, writer TEXT, at INTEGER NOT NULL,
   ends_ms INTEGER NOT NULL, PRIMARY KEY(tree, tests, writer)) WITHOUT ROWID;
 CREATE TABLE tree_check(tree TEXT, tests TEXT, replica TEXT, exit INTEGER NOT NULL, ran INTEGER,
   fails INTEGER NOT NULL, failing TEXT NOT NULL, duration_ms INTEGER NOT NULL, flaky TEXT NOT NULL,
-  output TEXT NOT NULL, at INTEGER NOT NULL, PRIMARY KEY(tree, tests, replica)) WITHOUT ROWID;
+  output TEXT NOT NULL, skipped TEXT, at INTEGER NOT NULL, PRIMARY KEY(tree, tests, replica))
+  WITHOUT ROWID;
 CREATE INDEX tree_check_at ON tree_check(tests, at);
 CREATE INDEX tree_check_flaky ON tree_check(at) WHERE flaky <> '[]';
 CREATE TABLE result_breaks(candidate TEXT, replica TEXT, without TEXT NOT NULL, tree TEXT NOT NULL,
@@ -166,7 +171,7 @@ _UPSERT_CLAIM = """INSERT INTO tree_claim VALUES(?,?,?,?,?) ON CONFLICT DO UPDAT
 _UPSERT_CHECK = build_upsert_sql(
     "tree_check",
     "tree, tests, replica",
-    "exit, ran, fails, failing, duration_ms, flaky, output, at",
+    "exit, ran, fails, failing, duration_ms, flaky, output, skipped, at",
 )
 _UPSERT_BREAKS = build_upsert_sql(
     "result_breaks", "candidate, replica", "without, tree, failing, gate, onto, at"
@@ -178,7 +183,7 @@ class BranchFold:
     """Keeps each device's latest record of a tree or a candidate. See view/folds.py."""
 
     name = "branch"
-    version = 6
+    version = 7
     kinds: tuple[type[Body], ...] = (
         TreeClaim, TreeCheck, ResultBreaks,
         LandingStarted, LandingRefused, ResultLanded, ResultReoffered,
@@ -214,6 +219,7 @@ def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
             body.duration_ms,
             encode_json_array(body.flaky),
             body.output,
+            msgspec.json.encode(body.skipped_tests).decode() if body.skipped_tests else None,
         )
         db.execute(_UPSERT_CHECK, (body.tree, body.tests, replica, *check_columns, entry.at))
         db.execute(_UPSERT_RULES, (replica, body.rules, entry.at))
@@ -247,6 +253,7 @@ class TreeTestResult(Struct, frozen=True):
     flaky: tuple[str, ...]
     duration_ms: int
     at: int
+    skipped_tests: SkippedTests | None = None
 
 
 def list_tree_test_results(
@@ -257,15 +264,26 @@ def list_tree_test_results(
     """Return the trusted devices' results of the given test commands for `trees`, or all."""
     condition, ids = build_filter_sql("tree", trees)
     rows = view.db.execute(
-        "SELECT tree, replica, exit, ran, fails, failing, flaky, duration_ms, at FROM tree_check"
+        "SELECT tree, replica, exit, ran, fails, failing, flaky, duration_ms, at, skipped"
+        " FROM tree_check"
         f" WHERE +tests = ? AND replica IN (SELECT value FROM json_each(?)) AND {condition}"
         " ORDER BY at, replica",
         (tests_digest, view.trusted_json, ids),
     )
-    decode = decode_json_strings
     return [
-        TreeTestResult(tree, replica, status, ran, fails, decode(failing), decode(flaky), ms, at)
-        for tree, replica, status, ran, fails, failing, flaky, ms, at in rows
+        TreeTestResult(
+            tree=tree,
+            replica=replica,
+            exit=status,
+            ran=ran,
+            fails=fails,
+            failing=decode_json_strings(failing),
+            flaky=decode_json_strings(flaky),
+            duration_ms=duration_ms,
+            at=at,
+            skipped_tests=msgspec.json.decode(skipped, type=SkippedTests) if skipped else None,
+        )
+        for tree, replica, status, ran, fails, failing, flaky, duration_ms, at, skipped in rows
     ]
 
 

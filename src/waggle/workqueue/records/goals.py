@@ -14,6 +14,7 @@ from waggle.core.log.format.entry import Body, Count, Entry, Id, Oid, ShortText
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, encode_json_array
 from waggle.core.state.task_entries import Globs, Line
+from waggle.core.votes.skipped_tests import SkippedTests
 
 MISSING_MAX = 10
 """How many missing parts a report names."""
@@ -107,6 +108,8 @@ class GoalRun(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Whether those include files of the test itself."""
     counted: Oid | None = None
     """The tree that was tested, which lacks the changes that do not count."""
+    skipped_tests: SkippedTests | None = None
+    """The tests that were skipped when it passed."""
 
 
 class GoalCheck(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -13,6 +13,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import add_all_dependents
 from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.isolation.worktree import commits
 from waggle.workqueue.integration import refs
@@ -149,6 +150,11 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     def has_passing_tip(self) -> bool:
         """Whether the tip of the branch has passed the tests."""
         return self.trees[-1] in self.queue.passing
+
+    @property
+    def skipped_tests(self) -> SkippedTests | None:
+        """The tests that were skipped when the tip of the branch passed."""
+        return self.queue.skipped_tests.get(self.trees[-1])
 
     @property
     def is_cleared_to_land(self) -> bool:
@@ -338,6 +344,7 @@ def build_status(
         excluded=snapshot.review_branch.excluded,
         stuck=branch.blocked_reason,
         already_failing=snapshot.already_failing,
+        skipped_tests=snapshot.skipped_tests,
         tested_on=snapshot.queue.passed_on.get(snapshot.trees[-1], ()),
         needs_local_test=snapshot.trees[-1] in snapshot.queue.unconfirmed,
         flaky_tests=snapshot.queue.flaky_tests,

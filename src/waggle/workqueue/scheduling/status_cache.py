@@ -18,6 +18,7 @@ from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.journal.wakeup import is_lock_held
 from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.workqueue.integration.target_files import get_target_file, list_further_targets
 from waggle.workqueue.scheduling.snapshot_basis import SnapshotBasis
 
@@ -73,6 +74,8 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     stuck: str = ""
     already_failing: tuple[str, ...] = ()
     """Tests that fail on the branch and are excused because the target fails them too."""
+    skipped_tests: SkippedTests | None = None
+    """The tests that were skipped when the tip passed."""
     tested_on: tuple[str, ...] = ()
     """The devices on which the tip passed."""
     needs_local_test: bool = False

@@ -23,6 +23,7 @@ from waggle.base.utils.text import (
 from waggle.core.events import EventName
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.votes.skipped_tests import append_skipped_count
 from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict
 from waggle.testrunner.verdicts.gate import record_verdict
 from waggle.testrunner.verdicts.verdict import format_failing
@@ -444,7 +445,10 @@ class BranchTester:
             return format_failing(new_failures or check.failing)
         if check.fails:
             names = format_test_names(check.failing, 3) or format_count(check.fails, "test")
-            return f"no new failures; already failing on the target: {names}"
+            claim = f"no new failures; already failing on the target: {names}"
+            return append_skipped_count(claim, check.skipped_tests)
+        if check.skipped_tests:
+            return append_skipped_count("the tests that ran pass", check.skipped_tests)
         return "all tests pass" if self.tests.branch_commands else "there are no tests to run"
 
     @property

@@ -402,6 +402,7 @@ class Delivery:
                 candidate=candidate,
                 command=test_run.command,
                 exit=test_run.ended.exit,
+                skipped=test_run.results.count_skipped() if test_run.results else None,
                 duration_ms=test_run.ended.duration_ms,
                 message=None if _may_land(verdict) else verdict.reason,
                 log=test_run.log,

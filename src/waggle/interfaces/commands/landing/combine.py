@@ -14,6 +14,7 @@ from waggle.base.utils.text import format_test_names, sanitize_line, shorten_id
 from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import arg, operation, opt
+from waggle.interfaces.commands.output.verdict_text import format_idle_files
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.task_tests import compare_with_rivals
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
@@ -42,6 +43,7 @@ def _format_combined(result: Combined) -> Iterator[str]:
     yield f"candidate {shorten_id(result.candidate)} (merge of {first} and {second}): {status}"
     if result.verdict is not None:
         yield sanitize_line(format_verdict(result.verdict), REASON_CHARS_MAX)
+        yield from format_idle_files(result.verdict)
     name = shorten_id(result.candidate)
     yield f"View it with `waggle diff {name}`, or rank it first with `waggle approve {name}`."
 

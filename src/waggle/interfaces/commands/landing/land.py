@@ -19,6 +19,7 @@ from waggle.core.log.space import Draft
 from waggle.core.state.task_lists import has_forge_tasks
 from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import get_task_id
+from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.landing.output import (
@@ -173,6 +174,8 @@ class Landed(Model, frozen=True, kw_only=True):
     """What the host said when it accepted the push of the target."""
     stale_log: str = ""
     """Which remote of the log was away, and what was therefore not seen."""
+    skipped_tests: SkippedTests | None = None
+    """The tests that were skipped when `commit` passed."""
 
 
 def _format_landed(result: Landed) -> Iterator[str]:
@@ -195,7 +198,7 @@ def _format_landed(result: Landed) -> Iterator[str]:
         before = (result.before or "")[:12]
         subject = f"Landed and {pushed}, which" if result.pushed else result.branch
         yield f"{subject} moved from {before} to {result.commit[:12]}: {changes}."
-        yield summarize_tests(result.already_failing, tested=result.tested)
+        yield summarize_tests(result.already_failing, result.skipped_tests, tested=result.tested)
         yield from (f"  tested with: {sanitize_line(line)}" for line in result.test_commands)
         yield from format_risky_changes(result.high_risk)
         if result.update_command:
@@ -382,6 +385,7 @@ def _build_empty_report(snapshot: Snapshot) -> Landed:
         pushed=snapshot.target.remote is not None,
         remote=snapshot.target.remote,
         already_failing=snapshot.already_failing,
+        skipped_tests=snapshot.skipped_tests,
         awaiting_review=landing_plan.count_awaiting_review(snapshot),
         awaiting_rebase=len(list_conflicting_candidates(snapshot)),
     )
@@ -535,7 +539,7 @@ def _push_branch(
             previous_tip=branch.commit,
         )
     )
-    summary = summarize_tests(planned.already_failing, tested=planned.tested)
+    summary = summarize_tests(planned.already_failing, planned.skipped_tests, tested=planned.tested)
     text = build_pull_request_text(
         context.space, snapshot.queue, planned.results, planned.taken_back, summary
     )
@@ -570,5 +574,6 @@ def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidat
         results=plan.candidates,
         taken_back=(),
         already_failing=plan.already_failing,
+        skipped_tests=plan.skipped_tests,
         awaiting_review=landing_plan.count_awaiting_review(snapshot, plan.candidates),
     )

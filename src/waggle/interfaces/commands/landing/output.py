@@ -29,6 +29,7 @@ from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.finding_text import format_choices, list_choices
 from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.skipped_tests import SkippedTests, describe_skipped_tests
 from waggle.core.votes.verdicts import Verdict, iter_warning_lines
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.output import verdict_text
@@ -174,6 +175,8 @@ class BranchShape(Model, frozen=True, kw_only=True):
     """Whether every task asks for an answer, so that nothing can ever land."""
     stages: dict[str, int] = msgspec.field(default_factory=dict)
     """The queue's tasks without those of races, counted by the state that every view shows."""
+    skipped_tests: SkippedTests | None = None
+    """The tests that were skipped when it passed."""
 
 
 def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
@@ -212,6 +215,7 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
         counts={state: counts[state] for state in STATES if counts[state]},
         tests_fail=snapshot.trees[-1] in queue.failing,
         already_failing=snapshot.already_failing,
+        skipped_tests=snapshot.skipped_tests,
         verdicts=verdict_text.count_labels(task.verdict for task in results),
         in_review=[task for task in finished if task.state == "review"],
         held=[task for task in finished if task.state == "waiting"],
@@ -338,6 +342,8 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
         yield f"  the full report and the test evidence: `waggle show {first}`"
     if branch.already_failing:
         yield f"  {verdict_text.format_already_failing(branch.already_failing, branch.onto)}"
+    if branch.skipped_tests:
+        yield f"  {describe_skipped_tests(branch.skipped_tests)}"
     if branch.taken_back:
         yield f"reverted: {format_truncated_list([*map(shorten_id, branch.taken_back)], 5)}"
     if branch.stuck:

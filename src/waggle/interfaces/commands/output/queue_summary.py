@@ -29,6 +29,7 @@ from waggle.core.state.task_stage import count_stages
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.skipped_tests import describe_skipped_tests
 from waggle.core.votes.verdicts import Verdict, read_verdicts
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
@@ -119,6 +120,7 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
         results=results,
         verdicts=verdict_text.count_labels(task.verdict for task in results),
         already_failing=cached.already_failing,
+        skipped_tests=cached.skipped_tests,
         tested_here=context.space.replica in tested_on,
         tested_by=tuple(device for device in tested_on if device != context.space.replica),
         needs_local_test=bool(tested_on) and cached.needs_local_test,
@@ -273,6 +275,8 @@ def _format_landing_footer(summary: QueueSummary) -> Iterator[str]:
     if summary.already_failing:
         label = f"tests    already failing on {sanitize_line(summary.onto)}: "
         yield _fill_line_with_tests(label, summary.already_failing)
+    if summary.skipped_tests:
+        yield f"tests    {describe_skipped_tests(summary.skipped_tests)}"
     if summary.flaky_tests:
         yield _fill_line_with_tests("flaky    ", summary.flaky_tests)
 

@@ -17,6 +17,7 @@ from waggle.base.utils.text import (
 from waggle.core.log.format.device_labels import label_sentence
 from waggle.core.votes import finding_text
 from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.skipped_tests import format_skipped_files
 from waggle.core.votes.verdicts import (
     NAMES_MAX,
     NO_PROOF_REASON,
@@ -100,17 +101,24 @@ def format_evidence(
     """Yield the evidence of `verdict`, safe to print.
 
     The `brief` form is for lists. It names few tests, does not repeat the `reason` printed above
-    it, and leaves the tests that already fail to the line about the whole branch.
+    it, and leaves skipped tests and those that already fail to the lines about the whole branch.
     """
     if verdict is None:
         return
     if brief:
-        verdict = replace(verdict, already_failing=())
+        verdict = replace(verdict, already_failing=(), skipped_tests=None)
     for line in iter_evidence_lines(verdict, NAMES_SHOWN if brief else NAMES_MAX):
         if not (brief and f" {line.partition(': ')[2]} " in f" {reason} "):
             yield sanitize_line(line, len(line))
     if verdict.is_review_owed:
         yield "the reviewer has not seen it"
+
+
+def format_idle_files(verdict: Verdict | None) -> Iterator[str]:
+    """Yield a line that names the test files which `verdict` found wholly skipped, if any."""
+    skipped = verdict.skipped_tests if verdict else None
+    if skipped and skipped.files:
+        yield f"every test in {format_skipped_files(skipped)} was skipped"
 
 
 def count_labels(verdicts: Iterable[Verdict | None]) -> dict[str, int]:

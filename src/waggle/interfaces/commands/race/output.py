@@ -36,6 +36,7 @@ from waggle.interfaces.commands.output.answer_text import (
 from waggle.interfaces.commands.output.briefing_lines import format_briefing
 from waggle.interfaces.commands.output.verdict_text import (
     format_evidence,
+    format_idle_files,
     format_label,
     format_reason,
 )
@@ -175,6 +176,7 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
             strays = candidate.verdict.stray_files if candidate.verdict else ()
             if any(path not in " ".join(candidate.flags[:2]) for path in strays):
                 yield f"     stray files: {format_truncated_list(strays, 5, 60)}"
+            yield from (f"     {line}" for line in format_idle_files(candidate.verdict))
             caveats = candidate.verdict.caveats if candidate.verdict else ()
             yield from (f"     caveat: {sanitize_line(caveat, 200)}" for caveat in caveats)
             yield from (f"     {line}" for line in format_sensitive_files(choice.obeyed))

@@ -8,7 +8,7 @@ from typing import Annotated
 from waggle.agents.reviews.rechecks import check_answers, recheck_candidate
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.base.utils.text import format_count, sanitize_line, shorten_id
 from waggle.core.log.journal.journal import Written
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes import candidates
@@ -20,6 +20,7 @@ from waggle.core.winners import leaderboard
 from waggle.core.winners.operator_decisions import require_well_formed
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
+from waggle.interfaces.commands.output.verdict_text import format_idle_files
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.task_tests import compare_with_rivals
 from waggle.interfaces.commands.tasks import places
@@ -55,16 +56,21 @@ class CheckShape(Model, frozen=True, kw_only=True):
     exit: int
     duration_ms: int
     log: str
+    skipped: int = 0
+    """The number of tests that it skipped, as far as the runner reports it."""
 
 
 def _format_checks(result: Checked) -> Iterator[str]:
     for check in result.checks:
         status = "passed" if check.exit == 0 else f"failed (exit {check.exit})"
+        if check.skipped:
+            status += f" with {format_count(check.skipped, 'test')} skipped"
         yield f"{status} in {check.duration_ms} ms: {check.command}"
         if check.exit:
             yield f"  output: {check.log}"
     if result.verdict is not None:
         yield sanitize_line(format_verdict(result.verdict), REASON_CHARS_MAX)
+        yield from format_idle_files(result.verdict)
     if result.question:
         yield result.question
     if result.own:
@@ -246,4 +252,5 @@ def _describe_check(context: Context, written: Written, test_run: TestRun) -> Ch
         exit=body.exit,
         duration_ms=body.duration_ms,
         log=test_run.log,
+        skipped=test_run.results.count_skipped() if test_run.results else 0,
     )

@@ -71,7 +71,7 @@ function keep_output(line) {  # the end of what the current test printed, or the
 function finish_test(name, outcome) {
     delete running[name]
     if (name != fails && outcome == "FAIL") failures[++failure_count] = name  # a panic is printed later
-    else if (name != fails) record(name, results[outcome])
+    else if (name != fails) record(name, results[outcome], outcome == "SKIP" ? said[name] : "")
     else if (outcome == "FAIL") failed = 1
     else if (outcome == "PASS") {
         record(name, failed ? "xfailed" : "xpassed")

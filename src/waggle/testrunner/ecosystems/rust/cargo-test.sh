@@ -110,7 +110,13 @@ FILENAME ~ /printed$/ {  # keep the end of what each test printed; uncaptured ou
     sub(/:$/, "", outcome)  # a colon precedes the reason for ignoring a test
     result = $NF == fails && outcome == "ok" ? "xfailed" : results[outcome]
     if (result == "failed") has_failure = 1
-    if (result) record(crate " " $NF, result, result != "failed" ? "" : $NF in said ? said[$NF] : said[""])
+    if (result == "skipped" && NF > 2) {
+        reason = $0
+        sub(/^[^ ]+ /, "", reason); sub(/ [^ ]+$/, "", reason)
+        gsub(/["\\]/, "\047", reason); gsub(/[^!-~]+/, " ", reason)
+        record(crate " " $NF, result, reason)
+    }
+    else if (result) record(crate " " $NF, result, result != "failed" ? "" : $NF in said ? said[$NF] : said[""])
 }
 END {
     if (status && !has_failure) record(crate, "failed", said[""], "the test binary failed with status " status)

@@ -204,6 +204,7 @@ def _summarize_tests(
     tests: list[tuple[str, TestOutcome]] = []
     unloaded: dict[str, str] = {}
     messages: dict[str, str] = {}
+    skip_reasons: dict[str, str] = {}
     canary_checks: dict[str, set[bool]] = {
         name: set() for name in (reporter_env.passing_canary, reporter_env.failing_canary) if name
     }
@@ -213,7 +214,12 @@ def _summarize_tests(
             (canary_name for canary_name in canary_checks if canary_name.lower() in name.lower()),
             None,
         )
-        if canary is None:
+        if canary is None and reported.result == "skipped":
+            if reported.why or reported.unloaded:
+                skip_reasons[name[:NAME_CHARS_MAX]] = reported.why[:MESSAGE_CHARS_MAX]
+            if not reported.unloaded:  # otherwise it would seem to vanish once its tests do run
+                tests.append((name, reported.result))
+        elif canary is None:
             tests.append((name, reported.result))
             if reported.unloaded:
                 unloaded[name[:NAME_CHARS_MAX]] = reported.unloaded[:MESSAGE_CHARS_MAX]
@@ -236,7 +242,10 @@ def _summarize_tests(
     loaded_files = {name.partition("::")[0] for name, _ in tests if "::" in name}
     unloaded_files = {name: reason for name, reason in unloaded.items() if name not in loaded_files}
     return structs.replace(
-        build_results(tests, canaries_ok=canaries_ok), unloaded=unloaded_files, messages=messages
+        build_results(tests, canaries_ok=canaries_ok),
+        unloaded=unloaded_files,
+        messages=messages,
+        skip_reasons=skip_reasons,
     )
 
 

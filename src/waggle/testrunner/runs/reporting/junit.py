@@ -203,14 +203,15 @@ def _parse_junit(report: bytes) -> Iterator[ReportedTest]:
         elif case and tag in _OUTCOME_BY_TAG:
             expected = str(attributes.get("type")).endswith(".xfail")
             outcomes.append("xfailed" if expected else _OUTCOME_BY_TAG[tag])
-            messages.extend(attributes[key] for key in ("type", "message") if attributes.get(key))
+            keys = ("message",) if tag == "skipped" else ("type", "message")
+            messages.extend(attributes[key] for key in keys if attributes.get(key))
 
     def handle_end_tag(tag: str) -> None:
         nonlocal depth
         depth -= 1
         if tag == "testcase" and case:
             result = "failed" if "failed" in outcomes else outcomes[0] if outcomes else "passed"
-            why = ": ".join(messages[:2]) if result == "failed" else ""
+            why = ": ".join(messages[:2]) if result in {"failed", "skipped"} else ""
             reported.append(ReportedTest(case.pop(), result, why=why))
 
     def reject_doctype(*_: object) -> None:

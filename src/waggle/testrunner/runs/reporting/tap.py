@@ -37,6 +37,7 @@ _TEST_LINE = re.compile(
 )
 _TEST_START = re.compile(rb"\n *+(?:not )?ok\s")
 """Counts tests much faster than parsing them does."""
+_SKIP_REASON = re.compile(r"(?<!\\)#\s*+skip\S*+(.*)", re.IGNORECASE)
 _SUBTEST = re.compile(r"( *)# Subtest: (.+)")
 _YAML_START = re.compile(r"(\s+)---\s*")
 _DIAGNOSTIC = re.compile(
@@ -82,7 +83,8 @@ def parse_tap(report: bytes) -> Iterator[ReportedTest]:
             name, directive = _split_description(match["rest"])
             full_name = _prefix_name(parents, len(match["indent"]), name or "(without a name)")
             outcome = _determine_outcome(directive, failed=bool(match["not"]))
-            tests.append(ReportedTest(full_name, outcome))
+            reason = _SKIP_REASON.search(match["rest"]) if outcome == "skipped" else None
+            tests.append(ReportedTest(full_name, outcome, why=reason[1].strip() if reason else ""))
         elif tests and tests[-1].result == "failed" and (comment := _DIAGNOSTIC.match(line)):
             why = f"{tests[-1].why} {comment[1].strip()}".strip()
             tests[-1] = structs.replace(tests[-1], why=why[:MESSAGE_CHARS_MAX])

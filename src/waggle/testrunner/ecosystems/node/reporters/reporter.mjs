@@ -26,7 +26,8 @@ const recordEvent = reporting.guard(({type, data}) => {
   // A plain script that fails is itself a test.
   const printed = isFile && error ? printedErrors.get(data.file) : '';
   const unloaded = printed && nodeTest.isTest(data.file) ? printed : '';
-  reporting.recordResult(test, result, data.file, unloaded, printed || (error && (error.cause || error)));
+  const skipReason = typeof data.skip === 'string' && data.skip;
+  reporting.recordResult(test, result, data.file, unloaded, skipReason || printed || (error && (error.cause || error)));
 });
 
 export default async function* report(source) {

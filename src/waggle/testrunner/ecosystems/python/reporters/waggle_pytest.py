@@ -85,6 +85,13 @@ def extract_failure_message(report):
     return str(getattr(crash, "message", "") or report.longrepr or "").strip().split("\n")[0]
 
 
+def extract_skip_reason(report):
+    """Return the reason for which a test or a file was skipped, or ""."""
+    is_located = isinstance(report.longrepr, (tuple, list))  # a path, a line and the reason
+    reason = str(report.longrepr[-1]) if is_located else ""
+    return reason.partition("Skipped: ")[2]
+
+
 def is_canary_report(report):
     """Return whether `report`, which may also be a warning, is about a canary test."""
     return is_canary(getattr(report, "nodeid", None) or "")
@@ -182,6 +189,7 @@ class Reporter:
         self.phases = PhaseTracker()
         self.outcomes = {}
         self.failure_messages = {}
+        self.skip_reasons = {}
         self.unloaded = set()
 
     @pytest.hookimpl(hookwrapper=True)
@@ -223,14 +231,22 @@ class Reporter:
             self.outcomes.setdefault(report.nodeid, []).append(outcome)
             if outcome == "failed":
                 self.failure_messages.setdefault(report.nodeid, extract_failure_message(report))
+            elif outcome == "skipped":
+                self.skip_reasons[report.nodeid] = extract_skip_reason(report)
         is_finished = self.phases.add_report(report)
         if is_finished:
-            failure_message = self.failure_messages.pop(report.nodeid, "")
+            skip_reason = self.skip_reasons.pop(report.nodeid, "")
+            message = self.failure_messages.pop(report.nodeid, skip_reason)
             outcomes = self.outcomes.pop(report.nodeid)
-            report_outcome(self.directory + report.nodeid, outcomes, message=failure_message)
+            report_outcome(self.directory + report.nodeid, outcomes, message=message)
 
     def pytest_collectreport(self, report):
-        """Report each file that fails to load once, although every xdist worker reports it."""
+        """Report each file that fails or skips itself as it loads, once for all xdist workers."""
+        if report.skipped and report.nodeid not in self.unloaded:
+            self.unloaded.add(report.nodeid)
+            with guard():
+                reason = extract_skip_reason(report)
+                report_outcome(self.directory + report.nodeid, ["skipped"], "skipped", reason)
         if report.failed and report.nodeid not in self.unloaded:
             self.unloaded.add(report.nodeid)
             with guard():

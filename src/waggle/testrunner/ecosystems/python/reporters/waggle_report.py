@@ -110,7 +110,7 @@ def is_selected(name, prefixes):
 def report_outcome(test, outcomes, unloaded="", message=""):
     """Append a test's worst outcome, or the reason why a file failed to load, to the report.
 
-    `message` is the failure message of a failed test.
+    `message` is the failure message of a failed test, or the reason for a skip.
     """
     record = {
         "test": test,

@@ -109,6 +109,7 @@ class OutcomeTracker:
     def __init__(self):
         self.outcomes = {}
         self.failure_messages = {}
+        self.skip_reasons = {}
         self.started_count = 0
 
     def start_test(self, test):
@@ -121,6 +122,8 @@ class OutcomeTracker:
         """Record an outcome. A test that failed to load or set up was never started."""
         rows = list_error_lines(error)
         message = f"{error[0].__name__}: {rows[0]}" if rows else ""
+        if outcome == "skipped":
+            message = str(error or "")
         if type(test).__name__ == "_FailedTest" and rows:
             self.outcomes.pop(id(test), None)
             report_outcome(get_test_name(test), [outcome], rows[-1])
@@ -128,10 +131,11 @@ class OutcomeTracker:
             self.outcomes[id(test)].append(outcome)
             if outcome == "failed":
                 self.failure_messages.setdefault(id(test), message)
+            elif outcome == "skipped":
+                self.skip_reasons[id(test)] = message
         else:
-            report_outcome(
-                get_test_name(test), [outcome], message=message if outcome == "failed" else ""
-            )
+            has_message = outcome in ("failed", "skipped")
+            report_outcome(get_test_name(test), [outcome], message=message if has_message else "")
 
     def add_subtest_outcome(self, test, _part, error):
         """Record the outcome of a subtest."""
@@ -141,7 +145,7 @@ class OutcomeTracker:
     def stop_test(self, test):
         """Report the outcome of `test`. If it has none, all its subtests passed."""
         if id(test) in self.outcomes:
-            message = self.failure_messages.pop(id(test), "")
+            message = self.failure_messages.pop(id(test), self.skip_reasons.pop(id(test), ""))
             report_outcome(
                 get_test_name(test), self.outcomes.pop(id(test)) or ["passed"], message=message
             )
