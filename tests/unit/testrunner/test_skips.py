@@ -23,6 +23,7 @@ def describe(*commands: results.TestResults) -> str:
     [
         ("a.py::one", "b.py::one", "b.py"),
         ("a.py::one", "a.py::two", ""),
+        ("shop::unit adds", "shop::orders lists", "shop::orders"),
         ("t.test_a.A.test_1", "t.test_b.B.test_1", "t.test_b"),
         ("t.test_a.A.test_1", "t.test_a.A.test_2", ""),
         ("t.test_a.A.test_1", "t.test_a.B.test_1", ""),

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.verdicts import NAMES_MAX, Verdict
 from waggle.isolation.merge.tree_merge import NewCommit
 from waggle.workqueue.integration.blame import list_unreviewed_skips
 from waggle.workqueue.integration.branch import Branch, BranchCommit
-from waggle.workqueue.integration.loader import resolve_disagreements
+from waggle.workqueue.integration.loader import resolve_disagreements, select_skipped_tests
 from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask, QueueState
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.records.branch import Blame, TreeTestResult
@@ -60,6 +61,16 @@ def test_only_a_later_local_pass_overrules_a_failure(history: str, *, passes: bo
         for at, run in enumerate(history.split())
     ]
     assert {not check.exit for check in resolve_disagreements(checks, "here")} == {passes}
+
+
+@pytest.mark.parametrize(("other_ran", "is_reported"), [(10, False), (1, True), (None, True)])
+def test_skips_are_reported_unless_another_device_ran_more(
+    other_ran: int | None, *, is_reported: bool
+) -> None:
+    here = TreeTestResult("tree", "here", 0, 1, 0, (), (), 0, 1, SkippedTests(count=9))
+    other = TreeTestResult("tree", "other", 0, other_ran, 0, (), (), 0, 2)
+    for checks in ([here, other], [other, here]):
+        assert ("tree" in select_skipped_tests(checks)) == is_reported
 
 
 @pytest.mark.parametrize(

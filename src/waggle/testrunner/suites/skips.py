@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 
 from msgspec.structs import replace
@@ -14,6 +15,8 @@ from waggle.testrunner.suites.suite_run import SuiteRun
 
 _SKIPPED_MODULE_PREFIX = "unittest.loader.ModuleSkipped."
 """What unittest puts before the name of a module that skips itself while it is imported."""
+_CARGO_TEST = re.compile(r"([\w-]+::[\w-]+) \S+")
+"""Matches a crate, one of its test files, and a test."""
 
 
 def find_skipped_tests(run: SuiteRun) -> SkippedTests | None:
@@ -65,13 +68,13 @@ class _RunningTests:
     """The files, packages and classes in which some test ran."""
 
     def __init__(self, names: Collection[str]) -> None:
-        self.files = set(map(get_test_file, names))
+        self.files = set(map(_get_file, names))
         self._classes = {name.rpartition(".")[0] for name in names if "::" not in name}
         self._scopes = {scope for name in self._classes for scope in _list_scopes(name)}
 
     def find_idle_file(self, name: str) -> str:
         """Return the file of the skipped test `name` if nothing ran there, or else ""."""
-        file = get_test_file(name)
+        file = _get_file(name)
         if file not in self.files and file not in self._scopes:
             return file
         if "::" in name:
@@ -84,6 +87,11 @@ class _RunningTests:
                 is_within_file = parent in self._classes or _is_test_module(parent)
                 return "" if is_within_file or not parent else scope
         return ""
+
+
+def _get_file(name: str) -> str:
+    match = _CARGO_TEST.fullmatch(name)
+    return match[1] if match else get_test_file(name)
 
 
 def _list_scopes(name: str) -> list[str]:

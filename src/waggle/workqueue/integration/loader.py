@@ -200,11 +200,11 @@ def add_test_results(
         excused={
             intern(check.tree): _list_failure_names(check) for check in checks if not check.exit
         },
-        skipped_tests=_select_skipped_tests(checks),
+        skipped_tests=select_skipped_tests(checks),
     )
 
 
-def _select_skipped_tests(checks: Iterable[TreeTestResult]) -> dict[str, SkippedTests]:
+def select_skipped_tests(checks: Iterable[TreeTestResult]) -> dict[str, SkippedTests]:
     """Return the skipped tests of each passing tree, on the device that ran the most tests.
 
     Among equals, a record with skips wins, because an older version's record has none.

@@ -79,6 +79,7 @@ def test_cargo_reports_each_test_and_canaries_expose_a_disabled_assertion(tmp_pa
         "sums::whole keeps": "passed",
     }
     assert "left: -1" in base.messages["sums tests::adds"]
+    assert base.skip_reasons == {"sums tests::later": "not yet"}
     for name in "sums tests::adds", "sums::whole keeps":
         alone = rerun_tests(tree, PROJECT, f"{ALL} --tests", name)
         assert (alone.outcomes, alone.canaries_ok) == ({name: base.outcomes[name]}, True)

@@ -109,6 +109,7 @@ def test_go_reports_each_test_and_canaries_expose_forged_output(tmp_path: Path) 
         "more": "failed",  # it does not build
     }
     assert base.unloaded == {"more": "it does not build"}
+    assert base.skip_reasons[".::TestLater"].endswith("not yet")
     assert base.messages[".::TestAdds/small"].endswith("got -1")
 
     write_files(tmp_path / "mended", {**PROJECT, **FIXED})

@@ -89,6 +89,7 @@ def test_runner_reports_test_cases_and_canaries(
             "that_starts_a_runner": "passed",
         }.items()
     )
+    assert "not yet" in base.skip_reasons.values()
     messages = [message for name, message in base.messages.items() if name.endswith("test_add")]
     assert [message.removeprefix("AssertionError: ") for message in messages] == ["-1 != 3"]
 

@@ -87,7 +87,7 @@ def test_junit_xml_gives_each_outcome() -> None:
         ReportedTest("a.B.good", "passed"),
         ReportedTest("a.B.b\xe4d", "failed", why="m"),
         ReportedTest("a.B.torn", "failed"),
-        ReportedTest("a.B.later", "skipped"),
+        ReportedTest("a.B.later", "skipped", why="not yet"),
         ReportedTest("a.B.known", "xfailed"),
         ReportedTest("off", "skipped"),
     ]
@@ -163,7 +163,7 @@ def test_tap_gives_each_outcome() -> None:
         ReportedTest("group > inner", "passed"),
         ReportedTest("group > other", "failed"),
         ReportedTest("group", "failed"),
-        ReportedTest("later", "skipped"),
+        ReportedTest("later", "skipped", why="no network"),
         ReportedTest("known", "xfailed"),
         ReportedTest("(without a name)", "passed"),
     ]
@@ -171,7 +171,8 @@ def test_tap_gives_each_outcome() -> None:
 
 @pytest.mark.parametrize("line", DIRECTIVES)
 def test_tap_directive_is_separated_from_the_name(line: str) -> None:
-    assert list(junit.parse_report(f"1..1\n{line}\n".encode())) == [ReportedTest(*DIRECTIVES[line])]
+    (reported,) = junit.parse_report(f"1..1\n{line}\n".encode())
+    assert (reported.test, reported.result) == DIRECTIVES[line]
 
 
 def test_tap_yaml_blocks_hold_no_tests() -> None:
