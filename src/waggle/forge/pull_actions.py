@@ -26,7 +26,7 @@ from waggle.forge.round import Round
 from waggle.isolation.merge.tree_merge import MergeConflict
 from waggle.workqueue.landing.landing import HookRejectedError
 from waggle.workqueue.records.forge_entries import ForgePull
-from waggle.workqueue.workers.branch_gate import record_hook_rejection
+from waggle.workqueue.workers.hook_checks import record_hook_rejection
 
 _REFUSED_FILE = "forge-refused-branches.json"
 

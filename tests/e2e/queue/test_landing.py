@@ -123,6 +123,24 @@ def test_hook_installed_later_stops_the_landing_with_a_working_hint(
     assert queue_project.count_marks("runs") == 3, "the good change is checked once"
 
 
+def test_the_worker_runs_the_hooks_that_land_needs_once_for_each_tree(
+    queue_project: QueueProject,
+) -> None:
+    runs = queue_project.marks / "trees"
+    add_hook(queue_project, "pre-commit", f"git write-tree >>{runs}")
+    before = queue_project.git("rev-parse", "main")
+    for content in ("a\n", "b\n"):
+        queue_project.task(f"open('{content[0]}.txt', 'w').write({content!r})")
+    queue_project.work(*TEST, "--jobs", "2")
+    checked = runs.read_text().split()
+    land(queue_project)
+    assert runs.read_text().split() == checked
+    assert len(checked) == len(set(checked))
+    landed = queue_project.git("log", "--format=%T", f"{before}..main").split()
+    assert len(landed) == 2
+    assert set(landed) <= set(checked)
+
+
 def test_landing_nothing_needs_no_valid_identity(queue_project: QueueProject) -> None:
     queue_project.json("init")
     assert "Nothing to land" in queue_project.waggle("land", env={"WAGGLE_MODEL": "padded "}).out

@@ -71,11 +71,49 @@ def test_message_hooks_see_the_signoff_and_edit_the_message_once(project: Projec
     edited = f"feat: add b [message]\n\nId: 1\n{TRAILER}"
     assert project.try_change({"b.txt": "b\n"}) == HookOutcome(message=edited)
     assert project.try_change({"b.txt": "b\n"}, edited) == HookOutcome(message=edited)
+    project.commit_unchecked({"other.txt": "another base\n"})
+    assert project.try_change({"b.txt": "b\n"}, edited) == HookOutcome(message=edited)
     assert "commit-msg hook refused" in project.try_change({"b.txt": "b\n"}, "add b\n").rejection
     assert "commit-msg" in build_commit_hook_prompt_hint(
         find_repository(str(project.repo_root), {})
     )
     project.add_hook(".git/hooks/commit-msg", "exit 1")
+    assert project.try_change({"b.txt": "b\n"}).rejection
+
+
+def test_a_new_message_does_not_repeat_pre_commit(project: Project) -> None:
+    project.sandboxed = False
+    runs = project.directory / "runs.txt"
+    project.add_hook(".git/hooks/pre-commit", f"echo ran >>{runs}")
+    project.add_hook(".git/hooks/commit-msg", 'grep -q ^feat "$1"')
+    assert project.try_change({"b.txt": "b\n"}, "add b\n").rejection
+    for message in (MESSAGE, "feat: b\n"):
+        assert project.try_change({"b.txt": "b\n"}, message) == HookOutcome(message=message)
+    assert runs.read_text() == "ran\n"
+
+
+@pytest.mark.parametrize("cause", ["tree", "helper", "program", "setting", "variable"])
+def test_a_pass_is_not_reused_once_its_inputs_change(project: Project, cause: str) -> None:
+    project.sandboxed = False
+    scripts = {
+        "tree": "./lint.sh",
+        "helper": ".git/hooks/pre-commit.d/lint",
+        "program": str(project.home / "lint"),
+    }
+    for script in scripts.values():
+        project.add_hook(script, "true")
+    project.commit({})
+    checks = [*scripts.values(), '[ -z "$STRICT$(git config hooks.strict)" ]']
+    project.add_hook(".git/hooks/pre-commit", " && ".join(checks))
+    assert not project.try_change({"b.txt": "b\n"}).rejection
+    if cause == "setting":
+        project.git("config", "hooks.strict", "true")
+    elif cause == "variable":
+        project.env["STRICT"] = "1"
+    else:
+        project.add_hook(scripts[cause], "false")
+    if cause == "tree":
+        project.commit_unchecked({})
     assert project.try_change({"b.txt": "b\n"}).rejection
 
 

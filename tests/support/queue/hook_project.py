@@ -30,6 +30,13 @@ class Project(Host):
         self.write({str(path): f"#!/bin/sh\n{script}\n"})
         (self.repo_root / path).chmod(0o755)
 
+    def commit_unchecked(self, files: dict[str, str]) -> None:
+        """Move the base to a commit that the hooks have not seen."""
+        self.write(files)
+        self.git("add", "-A")
+        self.git("-c", "core.hooksPath=/dev/null", "commit", "-q", "-m", "work")
+        self.base = self.git("rev-parse", "HEAD")
+
     def try_change(self, files: dict[str, str | None], message: str = MESSAGE) -> HookOutcome:
         self.write({path: text for path, text in files.items() if text is not None})
         for path in (path for path, text in files.items() if text is None):

@@ -169,9 +169,14 @@ def digest_hooks(repository: Repository, hooks: CommitHooks, base: str) -> str:
     for hook in hooks.configured:
         digest.update(ascii(hook).encode())
     programs = filter(is_readable_file, hooks.programs)
-    for path in (*_list_files(hooks.directory, recursive=False), *programs):
+    # A hook may run those in `pre-commit.d`, or those in `.git/hooks` from another directory.
+    paths = [*_list_files(hooks.directory, recursive=hooks.checkout_path != os.curdir), *programs]
+    paths += _list_files(os.path.realpath(f"{repository.common_dir}/hooks"), recursive=True)
+    for path in dict.fromkeys(paths):
         with open(path, "rb") as file:
             digest.update(os.fsencode(path) + hashlib.file_digest(file, "sha256").digest())
+        if not os.access(path, os.X_OK):
+            digest.update(b"not executable")
     return digest.hexdigest()
 
 
@@ -229,5 +234,6 @@ def _list_files(directory: str, *, recursive: bool) -> Iterator[str]:
     for root, subdirectories, names in os.walk(directory):
         paths = (os.path.join(root, name) for name in sorted(names) if not name.endswith(".sample"))
         yield from filter(is_readable_file, paths)
+        subdirectories.sort()
         if not recursive:
             subdirectories.clear()

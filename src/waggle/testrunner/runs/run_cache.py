@@ -12,7 +12,7 @@ import functools
 import glob
 import os
 import weakref
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 from pathlib import Path
 
@@ -40,6 +40,8 @@ _ORDINARY_FAILURES = range(1, 124)
 _SESSION_VARIABLES = frozenset({
     "_", "OLDPWD", "PWD", "SHLVL", "INVOCATION_ID", "JOURNAL_STREAM", "SYSTEMD_EXEC_PID",
     "SSH_CLIENT", "SSH_CONNECTION", "SSH_TTY", "TMUX_PANE", "XDG_SESSION_ID",
+    "GNOME_TERMINAL_SCREEN", "GPG_TTY", "ITERM_SESSION_ID", "KITTY_WINDOW_ID", "STY",
+    "TERM_SESSION_ID", "TMUX", "WEZTERM_PANE", "WINDOWID", "WT_SESSION",
 })  # fmt: skip
 """These differ between two starts of the same worker. Every other variable is part of the key."""
 
@@ -75,7 +77,7 @@ class RunCache:
             env.prepared,
             env.sandbox.name,
             env.sandbox.policy,
-            sorted(item for item in env.environ.items() if item[0] not in _SESSION_VARIABLES),
+            list_lasting_variables(env.environ),
             self._untracked_paths,
         )
         return f"{notes}-{blake2b(ascii(inputs).encode(), digest_size=16).hexdigest()}"
@@ -121,8 +123,8 @@ class RunCache:
         if stored is None or not 0 <= self._env.now_ms() - stored.started_ms < AGE_MS_MAX:
             return []
         has_logs = all(os.path.exists(test_run.log) for test_run in stored.test_runs)
-        changes_ms = map(_read_change_time_ms, self._iter_installed_paths())
-        if not has_logs or max(changes_ms, default=0) >= stored.started_ms:
+        installed_ms = read_last_install_time_ms(self._env, self._untracked_paths)
+        if not has_logs or installed_ms >= stored.started_ms:
             return []
         return stored.test_runs
 
@@ -130,17 +132,28 @@ class RunCache:
     def _untracked_paths(self) -> list[str]:
         return mounts.list_provisionable_paths(self._env.repository)
 
-    def _iter_installed_paths(self) -> Iterator[str]:
-        """Yield the untracked files that runs get, and the directories that an install changes."""
-        for directory in filter(os.path.isabs, os.get_exec_path(self._env.environ)):
-            yield directory
-            yield from glob.glob(f"{glob.escape(directory)}/../lib/*/*-packages")
-        for path in self._untracked_paths:
-            top = os.path.join(self._env.repository.work_tree or "", path)
-            yield top
-            for parent, subdirs, names in os.walk(top):
-                subdirs[:] = set(subdirs) - mounts.EXCLUDED_CACHES
-                yield from (os.path.join(parent, name) for name in (*subdirs, *names))
+
+def list_lasting_variables(environ: Mapping[str, str]) -> list[tuple[str, str]]:
+    """Return the variables of `environ` that another shell or start of the worker has too."""
+    return sorted(item for item in environ.items() if item[0] not in _SESSION_VARIABLES)
+
+
+def read_last_install_time_ms(env: TestEnvironment, untracked_paths: Sequence[str]) -> float:
+    """Return when the programs of `env`, or the `untracked_paths` that runs get, last changed."""
+    return max(map(_read_change_time_ms, _iter_installed_paths(env, untracked_paths)), default=0)
+
+
+def _iter_installed_paths(env: TestEnvironment, untracked_paths: Sequence[str]) -> Iterator[str]:
+    """Yield the untracked files that runs get, and the directories that an install changes."""
+    for directory in filter(os.path.isabs, os.get_exec_path(env.environ)):
+        yield directory
+        yield from glob.glob(f"{glob.escape(directory)}/../lib/*/*-packages")
+    for path in untracked_paths:
+        top = os.path.join(env.repository.work_tree or "", path)
+        yield top
+        for parent, subdirs, names in os.walk(top):
+            subdirs[:] = set(subdirs) - mounts.EXCLUDED_CACHES
+            yield from (os.path.join(parent, name) for name in (*subdirs, *names))
 
 
 def _is_conclusive(test_run: TestRun) -> bool:

@@ -7,6 +7,7 @@ landing_plan         decides what may land, and has it tested
 landing_holds        the conditions that stop every landing
 race_landing         does the same for a race's winner
 commit_hooks         runs the user's hooks in the sandbox
+hook_records         remembers which hooks have passed on which tree
 pull_request_branch  the branch for `land --as`
 pull_request_text    the description of a pull request
 saved_settings       the test settings for commands that run without a worker

@@ -7,24 +7,25 @@ gets: a throw-away checkout and no network. Only their decision and the message 
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import os
 import re
 import shlex
 import shutil
+import weakref
 from collections.abc import Sequence
 
-import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.git.hook_config import list_hook_names
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
-from waggle.base.utils.files import prune_cache, read_cache_file, read_file, write_private_file
+from waggle.base.utils.files import read_file
 from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_duration, sanitize_line
-from waggle.isolation.sandbox import host_tools
+from waggle.isolation.sandbox import host_tools, mounts
 from waggle.isolation.sandbox.process import ProcessEnd
+from waggle.isolation.sandbox.variables import filter_variables
 from waggle.isolation.worktree import agent_home, commits, run_dirs
 from waggle.isolation.worktree.hooks import (
     CommitHooks,
@@ -40,6 +41,7 @@ from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.command_paths import expand_home_in_command
 from waggle.testrunner.runs.command_results import OUTPUT_LINES_MAX
+from waggle.testrunner.runs.run_cache import list_lasting_variables, read_last_install_time_ms
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.workqueue.integration.commit_message import (
@@ -47,14 +49,17 @@ from waggle.workqueue.integration.commit_message import (
     clean_message,
     list_waggle_trailers,
 )
+from waggle.workqueue.landing.hook_records import HookRecords, MessageEdit
 from waggle.workqueue.settings.git_policy import find_required_signoff_trailer
 
 HOOKS_TIMEOUT_S = 600.0
 """The time limit for all hooks of one commit together."""
 _OUTPUT_LINES = 30
 _DIFF_BYTES_MAX = 2000
-_REMEMBERED_MAX = 2000
-"""How many accepted changes a device remembers."""
+_PRE_COMMIT = "pre-commit"
+_RUN_LOCKS = weakref.WeakValueDictionary[str, asyncio.Lock]()
+_ABSOLUTE_PATH = re.compile(r"(?<![\w.}$)])/[\w.+@/-]+")
+_COMMAND_NAME = re.compile(r"\w[\w.+-]*")
 _MISSING_TOOL = re.compile(
     r"^([\w./]\S*: ((line )?\d+: )?\S+: (command )?not found"
     r"|\S*env: \S+: No such file or directory"
@@ -110,6 +115,8 @@ class HookOutcome(Struct, frozen=True, kw_only=True):
     """Why the hooks cannot run on this machine. That is not the candidate's fault."""
     next_step: str = ""
     """What the user can do about `blocker`."""
+    has_passed_pre_commit: bool = False
+    """Whether `pre-commit` passed in the run that this describes, even if a later hook did not."""
 
 
 def build_commit_hook_prompt_hint(repository: Repository) -> str:
@@ -143,52 +150,108 @@ async def run_commit_hooks(
     signoff = await asyncio.to_thread(
         find_required_signoff_trailer, repository, base, test_env.environ
     )
-    accepted = await asyncio.to_thread(_AcceptedChange, repository, hooks, base, commit, signoff)
-    text = accepted.get_edited_message(clean_message(message))
-    if text is None:
-        if environments is not None:
-            test_env = await environments.prepare(commit)
-        signed_off = append_trailers(message, [signoff] if signoff else [])
-        try:
-            outcome = await _run_hooks(test_env, hooks, base, commit, signed_off, directory, log)
-        finally:
-            await asyncio.to_thread(run_dirs.remove_run_dir, directory)
-        if outcome.rejection or outcome.blocker:
-            return msgspec.structs.replace(outcome, message=message)
-        lines = outcome.message.split("\n")
-        if signoff and signoff not in message.split("\n"):  # the sign-off is added at landing
-            lines = [line for line in lines if line != signoff]
-        text = clean_message("\n".join(lines))
-        accepted.record_accepted_message(clean_message(message), text)
-    if text == clean_message(message):
+    setup_key = await asyncio.to_thread(environments.compute_key, commit) if environments else ""
+    records = await asyncio.to_thread(
+        _open_records, test_env, hooks, base, commit, signoff, setup_key
+    )
+    given, trailers = clean_message(message), list_waggle_trailers(message)
+    # Several agents may submit the same tree at the same time.
+    async with _RUN_LOCKS.setdefault(records.key, asyncio.Lock()):
+        edit = records.find_edit(given)
+        # On another base the hooks check the original again, so that they edit nothing twice.
+        original = edit.original if edit else given
+        if due := _list_due_hooks(hooks, records, edit):
+            if environments is not None:
+                test_env = await environments.prepare(commit)
+            shown = message if original == given else append_trailers(original, trailers)
+            shown = append_trailers(shown, [signoff] if signoff else [])
+            try:
+                outcome = await _run_hooks(
+                    test_env, replace(hooks, names=due), base, commit, shown, directory, log
+                )
+            finally:
+                await asyncio.to_thread(run_dirs.remove_run_dir, directory)
+            if outcome.has_passed_pre_commit:
+                records.record_pass(None)
+            if outcome.rejection or outcome.blocker:
+                return replace(outcome, message=message)
+            if due != (_PRE_COMMIT,):
+                edit = edit or MessageEdit(given, _remove_signoff(outcome.message, given, signoff))
+                records.record_edit(edit)
+                records.record_pass(original)
+    if edit is None or edit.edited == given:
         return HookOutcome(message=message)
-    return HookOutcome(message=append_trailers(text, list_waggle_trailers(message)))
+    return HookOutcome(message=append_trailers(edit.edited, trailers))
 
 
-class _AcceptedChange:
-    """The messages with which this device's hooks have accepted one change."""
+def _list_due_hooks(
+    hooks: CommitHooks, records: HookRecords, edit: MessageEdit | None
+) -> tuple[str, ...]:
+    """Return the hooks without a stored pass. `pre-commit` never sees the message."""
+    passed = set()
+    if records.has_passed(None):
+        passed.add(_PRE_COMMIT)
+    if edit is not None and records.has_passed(edit.original):
+        passed |= {*hooks.names} - {_PRE_COMMIT}
+    return tuple(name for name in hooks.names if name not in passed)
 
-    def __init__(
-        self, repository: Repository, hooks: CommitHooks, base: str, commit: str, signoff: str
-    ) -> None:
-        self._directory = os.path.join(repository.store_dir, "hooks-passed")
-        changes = commits.list_file_changes(repository, base, commit)
-        self._key = ascii((digest_hooks(repository, hooks, base), changes, signoff))
 
-    def _build_path(self, message: str) -> str:
-        name = hashlib.sha256(f"{self._key}{message}".encode()).hexdigest()
-        return os.path.join(self._directory, name)
+def _remove_signoff(edited: str, original: str, signoff: str) -> str:
+    """Return `edited` without a `signoff` that `original` lacks, which is added at landing."""
+    lines = edited.split("\n")
+    if signoff and signoff not in original.split("\n"):
+        lines = [line for line in lines if line != signoff]
+    return clean_message("\n".join(lines))
 
-    def get_edited_message(self, message: str) -> str | None:
-        """Return `message` as the hooks edited it, or None if they have not accepted it."""
-        return read_cache_file(self._build_path(message), str)
 
-    def record_accepted_message(self, message: str, edited: str) -> None:
-        """Record that the hooks accepted `message` and turned it into `edited`."""
-        os.makedirs(self._directory, exist_ok=True)
-        for accepted in {message, edited}:
-            write_private_file(self._build_path(accepted), msgspec.json.encode(edited).decode())
-        prune_cache(os.scandir(self._directory), _REMEMBERED_MAX)
+def _open_records(
+    test_env: TestEnvironment,
+    hooks: CommitHooks,
+    base: str,
+    commit: str,
+    signoff: str,
+    setup_key: str,
+) -> HookRecords:
+    """Return the records of `commit`, under a key that has what decides the hooks' results."""
+    repository, policy = test_env.repository, test_env.sandbox.policy
+    changes = commits.list_file_changes(repository, base, commit)
+    variables = filter_variables(test_env.environ, policy.variables.__contains__, network=False)
+    inputs = (
+        commits.get_tree_id(repository, commit),  # with `changes`, that fixes the base's too
+        setup_key,
+        _read_hook_settings(repository),
+        _describe_named_programs(test_env, hooks),
+        test_env.sandbox.name,
+        [sorted(granted) for granted in (policy.readable, policy.writable, policy.ports)],
+        list_lasting_variables(variables),
+        read_last_install_time_ms(test_env, mounts.list_provisionable_paths(repository)),
+    )
+    change_key = ascii((digest_hooks(repository, hooks, base), changes, signoff))
+    return HookRecords(repository, change_key, ascii(inputs))
+
+
+def _read_hook_settings(repository: Repository) -> dict[str, str]:
+    settings = run_dirs.read_git_config(repository).items()
+    return {name: value for name, value in settings if _HOOK_SETTING.fullmatch(f"{name}={value}")}
+
+
+def _read_scripts(test_env: TestEnvironment, hooks: CommitHooks) -> list[str]:
+    """Return the text of each hook file, and of each configured command and its program."""
+    hook_files = [(hooks.directory, name) for name in hooks.names]
+    hook_files += [os.path.split(os.path.realpath(path)) for path in hooks.programs]
+    scripts = [os.fsdecode(agent_home.read_small_file(*place) or b"") for place in hook_files]
+    return scripts + [_expand_home(hook.command, test_env.home) for hook in hooks.configured]
+
+
+def _describe_named_programs(
+    test_env: TestEnvironment, hooks: CommitHooks
+) -> list[tuple[str, int]]:
+    """Return the programs that `hooks` name, by path or on PATH, with when they last changed."""
+    text = "\n".join(_read_scripts(test_env, hooks))
+    words = {*_ABSOLUTE_PATH.findall(text), *_COMMAND_NAME.findall(text)}
+    search_path = os.pathsep.join(filter(os.path.isabs, os.get_exec_path(test_env.environ)))
+    programs = filter(None, (shutil.which(word, path=search_path) for word in sorted(words)))
+    return [(program, os.stat(program).st_ctime_ns) for program in programs]
 
 
 async def _run_hooks(
@@ -223,9 +286,13 @@ async def _run_hooks(
         has_project_variables=False,  # HUSKY=0, as CI sets it, would turn the user's hooks off
     )
     changes = await asyncio.to_thread(commits.list_file_changes, repository, base, commit)
-    return _interpret_hook_run(
+    outcome = _interpret_hook_run(
         checkout, process_end, log, [change.path for change in changes if change.is_deleted]
     )
+    # The script stops at the first hook that fails, and `pre-commit` comes first.
+    reached_later_hook = _read_state(checkout, "hook").strip() in hooks.names[1:]
+    has_passed = hooks.names[0] == _PRE_COMMIT and (reached_later_hook or not process_end.exit)
+    return replace(outcome, has_passed_pre_commit=has_passed)
 
 
 def _install_hooks_and_runner(
@@ -236,8 +303,7 @@ def _install_hooks_and_runner(
     visible_paths = install_hooks(repository, hooks, checkout)
     settings = "".join(
         f"{shlex.join(['git', 'config', name, value])}\n"
-        for name, value in run_dirs.read_git_config(repository).items()
-        if _HOOK_SETTING.fullmatch(f"{name}={value}")
+        for name, value in _read_hook_settings(repository).items()
     )
     commands = [_expand_home(hook.command, test_env.home) for hook in hooks.configured]
     runner_script = settings + _build_hook_configuration(test_env, hooks, commands)
@@ -249,11 +315,8 @@ def _install_hooks_and_runner(
     for name, data in files.items():
         agent_home.create_if_missing(checkout.tmp, f"hooks/{name}", data, 0o600)
     # Installed hooks name their interpreter by its absolute path, which need not be on PATH.
-    hook_files = [(hooks.directory, name) for name in hooks.names]
-    hook_files += [os.path.split(os.path.realpath(path)) for path in hooks.programs]
-    scripts = [os.fsdecode(agent_home.read_small_file(*place) or b"") for place in hook_files]
-    for script in (*scripts, *commands):
-        programs = re.findall(r"(?<![\w.}$)])/[\w.+@/-]+", script)
+    for script in _read_scripts(test_env, hooks):
+        programs = _ABSOLUTE_PATH.findall(script)
         visible_paths += host_tools.find_command_installations(
             programs, checkout.tree, test_env.home
         )
@@ -316,16 +379,17 @@ def _share_pre_commit_cache(test_env: TestEnvironment, checkout: Worktree) -> li
     return [cache]
 
 
+def _read_state(checkout: Worktree, name: str, bytes_max: int = agent_home.FILE_BYTES_MAX) -> str:
+    data = agent_home.read_file_start(checkout.tmp, f"hooks/{name}", bytes_max) or b""
+    return data.decode(errors="replace")
+
+
 def _interpret_hook_run(
     checkout: Worktree, process_end: ProcessEnd, log: str, deleted: Sequence[str]
 ) -> HookOutcome:
     """Interpret a finished run on a change that removes the files `deleted`."""
-
-    def read_state(name: str, bytes_max: int = agent_home.FILE_BYTES_MAX) -> str:
-        data = agent_home.read_file_start(checkout.tmp, f"hooks/{name}", bytes_max) or b""
-        return data.decode(errors="replace")
-
-    hook, message = sanitize_line(read_state("hook").strip(), 20), read_state("message")
+    hook = sanitize_line(_read_state(checkout, "hook").strip(), 20)
+    message = _read_state(checkout, "message")
     if not process_end.exit:
         rejection = "" if clean_message(message) else "the commit hooks left an empty message"
         return HookOutcome(message=message, rejection=rejection)
@@ -334,7 +398,7 @@ def _interpret_hook_run(
     cause = (
         missing[0] if missing else output if process_end.exit in {126, 127} or not hook else None
     )
-    if diff := read_state("diff", _DIFF_BYTES_MAX):
+    if diff := _read_state(checkout, "diff", _DIFF_BYTES_MAX):
         rejection = f"the {hook} hook rewrote files; make these edits part of the change"
         output += _quote_output(diff)
     elif process_end.timed_out:

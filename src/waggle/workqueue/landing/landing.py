@@ -156,6 +156,17 @@ async def rewrite_with_hooks_and_signing(
     return parent
 
 
+async def run_hooks_on_commits(
+    test_env: TestEnvironment, base: str, tip: str, directory: str, environments: EnvironmentCache
+) -> None:
+    """Run the hooks on `base..tip` as a landing would, which then reuses their passes.
+
+    Raise `failed` if a hook refuses, and `environment` if one cannot run.
+    """
+    for commit in await asyncio.to_thread(_read_commits, test_env.repository, base, tip):
+        await _run_hooks_and_get_message(test_env, commit, directory, environments)
+
+
 def _needs_hooks_or_signing(
     repository: Repository, base: str, tip: str, environ: Mapping[str, str]
 ) -> bool:

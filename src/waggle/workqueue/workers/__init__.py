@@ -38,6 +38,7 @@ unjudged_tasks      when finished work that could not be judged is tried again
 idle_refresh        skips a rebuild of the branches that would change nothing
 background_sync     syncs quietly beside a worker, a race or a landing
 branch_gate         keeps the branch tested
+hook_checks         runs the commit hooks that `land` will need
 target_pace         notices a target that moves faster than its tests run
 claim_order         which worker gets a task that several have claimed
 reservations        reserves its tasks in the ledger

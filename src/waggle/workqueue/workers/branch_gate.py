@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from functools import partial
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
@@ -24,8 +23,7 @@ from waggle.core.events import EventName
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.votes.skipped_tests import append_skipped_count
-from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict
-from waggle.testrunner.verdicts.gate import record_verdict
+from waggle.core.votes.verdicts import REASON_CHARS_MAX
 from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.workqueue.integration.bisection import (
     Culprit,
@@ -35,7 +33,7 @@ from waggle.workqueue.integration.bisection import (
 )
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.loader import read_tree_test_results
-from waggle.workqueue.integration.model import GATE_VERSION, QueueState
+from waggle.workqueue.integration.model import GATE_VERSION
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
 from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.landing.host_notices import HostNotice
@@ -57,6 +55,7 @@ from waggle.workqueue.records.branch import (
 )
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.background import run_in_background
+from waggle.workqueue.workers.hook_checks import HookChecks, record_hook_rejection
 from waggle.workqueue.workers.target_pace import TargetPace
 from waggle.workqueue.workers.transfers import SyncBarrier, Transfers
 from waggle.workqueue.workers.tree_claims import TreeClaims
@@ -110,17 +109,6 @@ def assess_urgency(
     )
 
 
-def record_hook_rejection(space: LocalSpace, queue: QueueState, error: HookRejectedError) -> bool:
-    """Fail the candidate that a hook rejected. Return False if the operator has approved it."""
-    candidate = queue.candidates[error.candidate]
-    if candidate.approved:
-        return False
-    reason = error.rejection[:REASON_CHARS_MAX]
-    verdict = replace(candidate.verdict or Verdict(kind="failed"), kind="failed", reason=reason)
-    record_verdict(space, candidate.id, verdict)
-    return True
-
-
 class BranchTester:
     """Tests the branch on this device, one tree at a time, and lands it."""
 
@@ -159,6 +147,7 @@ class BranchTester:
         self._sync_barrier = SyncBarrier(transfers)
         self._wakeup = wakeup
         self._pace = TargetPace(space.repository)
+        self.hooks = HookChecks()
         self._due_baselines: dict[QueueTests, Snapshot] = {}
         """The target to test with each configuration. Running attempts may have an older one."""
         self.has_first_baseline = False
@@ -288,6 +277,24 @@ class BranchTester:
         if self.active_job is None and (due := self._find_due_baseline()):
             tests, self._pace.tested = due
             self.active_job = asyncio.create_task(self._update_baseline(tests, self._pace.tested))
+        # A landing runs the hooks itself. Otherwise they come last, because nothing waits for them.
+        has_time = self.active_job is None and environ is None and not urgency.next_may_wait
+        if has_time and testable is snapshot and self.hooks.is_due(self.tests, snapshot):
+            self.active_job = asyncio.create_task(self._check_hooks(snapshot))
+
+    async def _check_hooks(self, snapshot: Snapshot) -> None:
+        rejection = await self.hooks.run(self.tests, snapshot)
+        if rejection and not self._fail_rejected_candidate(snapshot, rejection):
+            self._warn(f"{shorten_id(rejection.candidate)} cannot land: {rejection.rejection}")
+        self._wakeup.set()
+
+    def _fail_rejected_candidate(self, snapshot: Snapshot, error: HookRejectedError) -> bool:
+        """Fail the candidate that a hook rejected, and say so. Return False if it is approved."""
+        if not record_hook_rejection(self.space, snapshot.queue, error):
+            return False
+        message = f"{shorten_id(error.candidate)} cannot land: {error.rejection[:REASON_CHARS_MAX]}"
+        self._notify("unfit", message, snapshot.queue.candidates[error.candidate].task)
+        return True
 
     def _collect_finished_landing(self) -> None:
         """Raise the error of a landing that has ended, even if it was set aside."""
@@ -541,12 +548,9 @@ class BranchTester:
                 environments=runner.environments,
             )
         except WaggleError as error:
-            if isinstance(error, HookRejectedError) and record_hook_rejection(
-                self.space, snapshot.queue, error
+            if isinstance(error, HookRejectedError) and self._fail_rejected_candidate(
+                snapshot, error
             ):
-                reason = error.rejection[:REASON_CHARS_MAX]
-                message = f"{shorten_id(error.candidate)} cannot land: {reason}"
-                self._notify("unfit", message, snapshot.queue.candidates[error.candidate].task)
                 self._wakeup.set()
                 return
             self._report_cannot_land(snapshot, f"{error.message}. {error.next_step}")

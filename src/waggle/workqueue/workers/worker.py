@@ -456,6 +456,13 @@ class Worker:
         if may_start and self._starter.has_pending_task(snapshot):
             return False
         testable = self.branch_tester.find_testable_branch(snapshot)
+        tester = self.branch_tester
+        if (
+            testable is snapshot
+            and not self.options.land
+            and tester.hooks.is_due(tester.tests, snapshot)
+        ):
+            return False
         return testable is not None and self._is_branch_settled(testable)
 
     def _is_branch_settled(self, snapshot: Snapshot) -> bool:

@@ -1,0 +1,69 @@
+"""Remember on this device which commit hooks have passed, so that none runs twice on one tree."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+
+import msgspec
+from msgspec import Struct
+
+from waggle.base.git.locate import Repository
+from waggle.base.utils.files import prune_cache, read_cache_file, write_private_file
+
+_RECORDS_MAX = 4000
+"""How many records a device keeps. A commit has up to four."""
+
+
+class MessageEdit(Struct, frozen=True):
+    """A commit message before and after the hooks."""
+
+    original: str
+    edited: str
+
+
+class HookRecords:
+    """The stored results for one commit. A missing record means that the hook has to run."""
+
+    def __init__(self, repository: Repository, change_key: str, inputs_key: str) -> None:
+        """Use the records of one commit.
+
+        `change_key` identifies the hooks and the change, on whatever base. `inputs_key` identifies
+        everything else that decides their result, except the message.
+        """
+        self._directory = os.path.join(repository.store_dir, "hooks-passed")
+        self._change_key = change_key
+        self.key = f"{change_key}{inputs_key}"
+
+    def has_passed(self, message: str | None) -> bool:
+        """Return whether the message hooks have accepted `message`, or with None, `pre-commit`."""
+        return read_cache_file(self._build_pass_path(message), bool) is True
+
+    def record_pass(self, message: str | None) -> None:
+        """Record that the message hooks have accepted `message`, or with None, `pre-commit`."""
+        self._write(self._build_pass_path(message), True)  # noqa: FBT003 - it is the content
+
+    def find_edit(self, message: str) -> MessageEdit | None:
+        """Return the edit that has `message` as its input or its result, on any base."""
+        stored = read_cache_file(self._build_path(f"{self._change_key}{message}"), MessageEdit)
+        return stored or self._find_edit_of_earlier_version(message)
+
+    def _find_edit_of_earlier_version(self, message: str) -> MessageEdit | None:
+        edited = read_cache_file(self._build_path(f"{self._change_key}{message}"), str)
+        return None if edited is None else MessageEdit(message, edited)
+
+    def record_edit(self, edit: MessageEdit) -> None:
+        """Record how the hooks have edited a message, so that no later run edits it again."""
+        for message in {edit.original, edit.edited}:
+            self._write(self._build_path(f"{self._change_key}{message}"), edit)
+
+    def _build_pass_path(self, message: str | None) -> str:
+        return self._build_path(ascii((self.key, message)))
+
+    def _build_path(self, key: str) -> str:
+        return os.path.join(self._directory, hashlib.sha256(key.encode()).hexdigest())
+
+    def _write(self, path: str, value: object) -> None:
+        os.makedirs(self._directory, exist_ok=True)
+        write_private_file(path, msgspec.json.encode(value).decode())
+        prune_cache(os.scandir(self._directory), _RECORDS_MAX)
