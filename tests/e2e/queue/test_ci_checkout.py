@@ -95,3 +95,14 @@ def test_each_tree_is_tested_in_one_environment(workspace, setup, runs):
     output = run_queue(workspace, EXTEND)
     assert "phone" in workspace.git("show", "main:schema.def"), output
     assert log.read_text().split() == runs.split()
+
+
+def test_a_test_that_runs_only_with_the_users_packages_keeps_running(workspace):
+    optional = (
+        "import unittest\ntry: import client_pb\nexcept ImportError: raise unittest.SkipTest\n"
+    )
+    base = commit_schema(
+        workspace, "true", optional + READS_SCHEMA + "assert 'email' in open('schema.def').read()\n"
+    )
+    assert "because without it" in run_queue(workspace, RENAME)
+    assert workspace.git("rev-parse", "main") == base

@@ -71,9 +71,10 @@ def test_each_command_has_its_own_reads(host: Host, choice: SandboxChoice) -> No
             tracked=frozenset({"a.js", "tests/a.csv"}),
             prebuilt=frozenset({"dist"}),
             generated=frozenset({"dist", "local.js"}),
+            may_have_built=False,
         ),
-        FileReads(),
-        FileReads(tracked=frozenset({"b.js"})),
+        FileReads(may_have_built=False),
+        FileReads(tracked=frozenset({"b.js"}), may_have_built=True),
         FileReads(),
     ]
     assert (host.repo_root / "dist/a.js").stat().st_mtime_ns == before

@@ -494,14 +494,21 @@ def test_a_command_without_tests_proves_nothing_beside_one_with_tests(checker: s
 
 
 @pytest.mark.parametrize(
-    ("count", "read", "kind"),
-    [(2, "a.py", "verified"), (1, "a.py", "needs_review"), (2, "b.py", "needs_review")],
+    ("count", "skips", "read", "kind"),
+    [
+        (2, 0, "a.py", "verified"),
+        (1, 0, "a.py", "needs_review"),
+        (2, 1, "a.py", "needs_review"),
+        (2, 0, "b.py", "needs_review"),
+    ],
 )
 def test_a_file_ran_if_a_runner_without_names_read_it_and_counted_more(
-    count: int, read: str, kind: str
+    count: int, skips: int, read: str, kind: str
 ) -> None:
     reads = (FileReads(tracked=frozenset({read})),)
-    result = replace(make_summary_suite(count).commands["test"], reads=reads)
+    result = CommandResult(
+        exit=0, results=TestResults(tests=count, unnamed_skips=skips), reads=reads
+    )
     base, own = make_summary_suite(1), build_suite_run({"test": result})
     runs = {"base": base, "own": own, "old": base, "probe": make_summary_suite(2, "Half#test")}
     assert run_gate(Evidence(change=CODE_AND_EDIT), **runs)[0].kind == kind

@@ -13,7 +13,11 @@ import weakref
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_test_names
 from waggle.testrunner.setup.environments import SetupError
-from waggle.testrunner.suites.suite_run import SuiteRun, find_broken_or_missing_tests
+from waggle.testrunner.suites.suite_run import (
+    SuiteRun,
+    find_broken_or_missing_tests,
+    format_command_as_test_name,
+)
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 
 RETRY_DELAY_MS = 3_600_000
@@ -104,9 +108,14 @@ def _warn_of_ignored_code(runner: SuiteRunner, obstacle: str) -> None:
     )
 
 
-def _list_gaps(suite: SuiteRun) -> frozenset[str]:
-    """Return the tests that fail or do not run, as they might for lack of a package."""
-    return suite.failing | suite.not_run
+def _list_gaps(suite: SuiteRun) -> set[str]:
+    """Return what fails or does not run in `suite`, as it might for lack of a package."""
+    gaps = {*suite.failing, *suite.not_run}
+    for command, result in suite.commands.items():
+        gaps.update(result.results.list_skipped())
+        if count := result.results.unnamed_skips:
+            gaps.add(f"{command}: {count}")
+    return gaps
 
 
 async def _compare_on_target(runner: SuiteRunner, clean: SuiteRunner, target: str) -> str:
@@ -120,6 +129,9 @@ async def _compare_on_target(runner: SuiteRunner, clean: SuiteRunner, target: st
     failing = suite.failing - usual.failing_cases
     lost = {name for name in failing if not runner.settings.excuses.is_listed(name)}
     lost |= find_broken_or_missing_tests(usual, suite)
+    for command, result in suite.commands.items():
+        if result.results.unnamed_skips > usual.commands[command].results.unnamed_skips:
+            lost.add(format_command_as_test_name(command))
     if not lost:
         return ""
     clean.forget_result(target)
