@@ -48,7 +48,7 @@ class ChangeSummary(Struct, frozen=True, kw_only=True):
     edited_tests: tuple[str, ...] = ()
     """Existing test files that are edited or deleted, but not those that only moved."""
     extended_tests: tuple[str, ...] = ()
-    """Those of them that only gained tests. This changes their description, but no verdict."""
+    """Those of them that only gained tests. They are judged like the others."""
     edited_cases: Mapping[str, tuple[str, ...]] = {}
     """For each of those files that declares tests, the names of the tests that lose a line."""
     opened_tests: tuple[str, ...] = ()

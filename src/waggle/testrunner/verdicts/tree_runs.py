@@ -259,7 +259,12 @@ class TreeRuns:
             commands=add_earlier_builds(suspects, [base]),
             reuse=Reuse(),
         )
-        rejected = {test_run.command for test_run in control.test_runs if test_run.ended.exit}
+        rejected = {
+            command
+            for command in suspects
+            if control.suite.setup_error
+            or format_command_as_test_name(command) in control.suite.failing
+        }
         kept = {
             command: result
             for command, result in probe.suite.commands.items()
