@@ -198,3 +198,24 @@ def test_workspace_tests_are_named_from_the_root_and_never_replayed(
     status, output, alone = run_tests(tree, command, [name], **environ)
     assert alone is not None, output
     assert (status, alone.outcomes, alone.canaries_ok) == (0, {name: "passed"}, True), output
+
+
+@pytest.mark.parametrize(
+    ("selected", "ran"),
+    [("test/cart.js::adds", "test/cart.js::adds"), ("lib/shared.js", "lib/shared.js::holds")],
+)
+def test_node_runs_only_the_files_that_declare_or_import_a_selected_test(
+    tmp_path: Path, selected: str, ran: str
+) -> None:
+    require_program("node")
+    files = {
+        "src/cart.js": "",
+        "lib/index.js": "require('./shared');",
+        "lib/shared.js": "require('node:test')('holds', () => {});",
+        "test/cart.js": "require('node:test')('adds', () => {});",
+        "test/order.js": "require('../src/cart.js'); require('node:test')('ships', () => {});",
+        "test/rules.js": "require('node:test'); require('../lib');",
+    }
+    write_files(tmp_path, files)
+    status, output, results = run_tests(tmp_path, "node --test", [selected])
+    assert (status, results and list(results.outcomes)) == (0, [ran]), output
