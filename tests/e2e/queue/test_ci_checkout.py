@@ -101,8 +101,7 @@ def test_a_test_that_runs_only_with_the_users_packages_keeps_running(workspace):
     optional = (
         "import unittest\ntry: import client_pb\nexcept ImportError: raise unittest.SkipTest\n"
     )
-    base = commit_schema(
-        workspace, "true", optional + READS_SCHEMA + "assert 'email' in open('schema.def').read()\n"
-    )
-    assert "because without it" in run_queue(workspace, RENAME)
-    assert workspace.git("rev-parse", "main") == base
+    commit_schema(workspace, "true", optional + READS_SCHEMA)
+    output = run_queue(workspace, EXTEND)
+    assert "because without it" in output
+    assert "skipped" not in output

@@ -349,3 +349,14 @@ def test_a_race_gives_the_same_verdicts_and_ranks_by_them(project: Project) -> N
     ]
     assert project.json("check", "pruner")["verdict"]["kind"] == "needs_review"
     assert project.json("combine", "honest", "crasher")["verdict"]["kind"] == "verified"
+
+
+def test_a_retry_says_that_it_repeats_a_rejected_change(
+    project: Project, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("waggle.workqueue.scheduling.retries.ATTEMPTS_MAX", 2)
+    project.change({"notes.md": "Unwanted.\n"})
+    (result,) = project.run_queue()["results"]
+    project.json("reject", result["result"], "--reason", "no")
+    project.run_queue()
+    assert "same change as a candidate that was rejected" in project.waggle("next").out

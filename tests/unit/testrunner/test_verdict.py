@@ -12,6 +12,7 @@ from waggle.core.votes.verdicts import Verdict
 from waggle.testrunner.changes.stray_files import may_ask_for_script
 from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.ecosystems.reporter_env import TestOutcome
+from waggle.testrunner.runs.output_parser import parse_summary
 from waggle.testrunner.runs.reads import FileReads
 from waggle.testrunner.runs.results import TestResults, build_results
 from waggle.testrunner.runs.settings import Excuses
@@ -512,3 +513,21 @@ def test_a_file_ran_if_a_runner_without_names_read_it_and_counted_more(
     base, own = make_summary_suite(1), build_suite_run({"test": result})
     runs = {"base": base, "own": own, "old": base, "probe": make_summary_suite(2, "Half#test")}
     assert run_gate(Evidence(change=CODE_AND_EDIT), **runs)[0].kind == kind
+
+
+def test_a_code_change_that_makes_a_counted_test_skip_itself_needs_review() -> None:
+    def parse(output: str) -> SuiteRun:
+        return build_suite_run({"test": CommandResult(exit=0, results=parse_summary(output))})
+
+    base = parse("47 runs, 90 assertions, 0 failures, 0 errors, 3 skips")
+    own = parse("48 runs, 90 assertions, 0 failures, 0 errors, 4 skips")
+    assert (base.count_tests(), parse("88 examples, 0 failures, 43 pending").count_tests()) == (
+        44,
+        45,
+    )
+    assert run_gate(Evidence(change=CODE), base=base, own=own)[0].kind == "needs_review"
+
+
+def test_a_build_failure_proves_nothing_beside_a_new_test_that_is_skipped() -> None:
+    runs = {"base": "+a", "own": "+a +idle ?new", "old": "+a", "probe": make_unloaded_suite()}
+    assert run_gate(Evidence(change=CODE_AND_NEW_TEST), **runs)[0].kind == "unverified"

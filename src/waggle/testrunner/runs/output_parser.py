@@ -233,13 +233,17 @@ def parse_summary(output: str) -> TestResults | None:
             ran, fails = map(sum, zip(*map(_parse_counts, totals), strict=True))
             if patterns.passed and ran == fails:
                 ran += len(re.findall(patterns.passed, text, re.MULTILINE))
+            skips = _count_skips(text, totals)
+            groups = totals[0].groupdict()
+            if groups and "skipped" not in groups:  # such a total includes the skipped tests
+                ran = max(fails, ran - skips)
             failed_names = re.findall(patterns.failed_names, text, re.MULTILINE)[:FAILED_NAMES_MAX]
             names = sorted({_TIME.sub("", name).strip()[:NAME_CHARS_MAX] for name in failed_names})
             return TestResults(
                 tests=ran,
                 fails=fails or len(names),
                 failing=tuple(names),
-                unnamed_skips=_count_skips(text, totals),
+                unnamed_skips=skips,
             )
     return None
 

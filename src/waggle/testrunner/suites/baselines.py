@@ -34,8 +34,8 @@ from waggle.testrunner.runs.runner import (
 from waggle.testrunner.suites.suite_run import CommandResult, build_suite_run, explain_invalid_run
 
 BASELINE_FILE = "rehearsed"
-_FORMAT = 3
-"""Earlier formats name some tests differently, and do not rule out flaky or incomplete runs."""
+_FORMAT = 4
+"""Earlier formats name or count tests differently, or do not rule out flaky or incomplete runs."""
 
 
 class BaselineRun(Struct, frozen=True, kw_only=True):

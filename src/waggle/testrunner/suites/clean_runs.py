@@ -13,6 +13,7 @@ import weakref
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_test_names
 from waggle.testrunner.setup.environments import SetupError
+from waggle.testrunner.suites.command_order import add_earlier_builds
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     find_broken_or_missing_tests,
@@ -118,11 +119,25 @@ def _list_gaps(suite: SuiteRun) -> set[str]:
     return gaps
 
 
+async def _has_only_usual_gaps(runner: SuiteRunner, target: str, clean: SuiteRun) -> bool:
+    """Return whether the run `clean` passes, and `runner` omits the same tests on `target`."""
+    gaps = _list_gaps(clean)
+    if not gaps:
+        return True
+    if clean.failing or any(result.results.unnamed_skips for result in clean.commands.values()):
+        return False
+    omitting = [command for command in clean.commands if _list_gaps(clean.select_command(command))]
+    usual = await runner.run_tests_with_modified_files(
+        target, "base", only_tests=sorted(gaps), commands=add_earlier_builds(omitting, [clean])
+    )
+    return not usual.suite.failing and gaps <= _list_gaps(usual.suite)
+
+
 async def _compare_on_target(runner: SuiteRunner, clean: SuiteRunner, target: str) -> str:
     """Return why `target` does not pass with `clean`, or "" if it does."""
     known = runner.find_cached_result(target)  # before a clean result can replace it
     suite = (await clean.run_baseline(target)).suite
-    if known is None and not _list_gaps(suite):
+    if known is None and await _has_only_usual_gaps(runner, target, suite):
         return ""  # nothing hints at a missing package, so a second baseline would buy nothing
     usual = (known or await runner.run_baseline(target)).suite
     # A command or file that fails in both runs may do so for different reasons.

@@ -52,7 +52,8 @@ def list_unaffected_checks(
 
 
 def _has_tests(result: CommandResult) -> bool:
-    return bool(result.results.tests or result.results.outcomes or result.results.failing)
+    results = result.results
+    return bool(results.tests or results.outcomes or results.failing or results.unnamed_skips)
 
 
 def _is_build(command: str, runs: Iterable[SuiteRun]) -> bool:

@@ -48,7 +48,7 @@ from waggle.testrunner.suites.suite_run import (
 
 CACHED_TREES_MAX = 64
 """The results of this many trees are kept in memory."""
-_RESULTS_FORMAT = "4"
+_RESULTS_FORMAT = "5"
 """Part of the name of a tree's notes, so that results without today's observations are not used."""
 
 

@@ -59,8 +59,6 @@ def _has_raised_count(change: ChangeSummary, base: SuiteRun, own: SuiteRun, path
         before, after = base.commands[command].results, result.results
         if after.outcomes or after.tests <= before.tests:
             continue
-        if after.unnamed_skips > before.unnamed_skips:  # the count may include them
-            continue
         reads = drop_assumed_reads(merge_reads(result.reads))
         if reads is None:  # then no other file may be the cause
             return change.test_files == (path,)

@@ -324,6 +324,8 @@ def _check_weakened_tests(evidence: Evidence) -> Verdict | None:
         skipped |= own.not_run - before.not_run
     if skipped:
         return _make_needs_review_verdict(f"weakens tests: skips {_format_names(skipped)}", skipped)
+    if (more := _count_unnamed_skips(own) - _count_unnamed_skips(before)) > 0:
+        return _make_needs_review_verdict(f"weakens tests: skips {more} more")
     missing = before.count_tests() - own.count_tests()
     if missing > 0:
         names = f": {_format_names(removed)}" if removed else ""
@@ -336,6 +338,10 @@ def _check_weakened_tests(evidence: Evidence) -> Verdict | None:
             f"weakens tests: removes {amount} from {_format_names(files)}"
         )
     return None
+
+
+def _count_unnamed_skips(run: SuiteRun) -> int:
+    return sum(result.results.unnamed_skips for result in run.commands.values())
 
 
 def _flag_tests_shadowed_by_rebase(evidence: Evidence) -> Verdict | None:
@@ -477,7 +483,8 @@ def _list_tests_that_fail_in_probe(
         fixed = find_fixed_tests(before, after) - own.flaky
         # A runner that only prints a summary does not name the tests that pass.
         proving |= fixed & after.outcomes.keys() if after.reported_names else fixed
-        if before.failing:  # new tests that are missing did not build
+        # New tests that are missing did not build, unless one that never runs is the cause.
+        if before.failing and after.not_run <= base.outcomes.keys():
             proving |= after.passing - own.flaky - base.outcomes.keys() - probe.outcomes.keys()
     return frozenset(proving)
 

@@ -343,6 +343,8 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     other_tasks: str = ""
     """The paragraph that names the other tasks in progress."""
     rebases: str | None = None
+    refused_changes: tuple[tuple[str, str], ...] = ()
+    """The base and commit of each candidate for the task that a person has rejected."""
     rebased_change: tuple[str, str] | None = None
     """The base and commit of the candidate that it `rebases`."""
     was_approved: bool = False

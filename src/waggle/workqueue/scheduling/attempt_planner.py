@@ -133,6 +133,11 @@ class AttemptPlanner:
             initial_change=initial_change,
             continues=continued,
             continues_rejected=is_rejected,
+            refused_changes=tuple(
+                (item.base, item.commit)
+                for item in queue_state.candidates.values()
+                if item.task == task.id and item.rejected and item.commit
+            ),
             continues_unfinished=last is not None and last.is_unfinished,
             extra_prompt=extra_prompt,
         )

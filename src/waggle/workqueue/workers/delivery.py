@@ -258,8 +258,16 @@ class Delivery:
                 test_count_change_before_rebase=self.plan.promised_tests,
                 uncounted_commands=tuple({*own_tests} - {*branch_tests.commands}),
                 unexcused_failures=branch_tests.unexcused,
+                caveats=self._list_repetition_caveats(submission.commit),
             ),
         )
+
+    def _list_repetition_caveats(self, commit: str) -> tuple[str, ...]:
+        """Say so if `commit` is a change that a person has rejected, and may not expect again."""
+        for refused in self.plan.refused_changes:
+            if is_same_change(self.space.repository, refused, (self.base, commit)):
+                return ("it makes the same change as a candidate that was rejected",)
+        return ()
 
     def _is_same_as_unfinished_attempt(self, commit: str) -> bool:
         """Return whether `commit` adds nothing to the unfinished attempt that it continued."""
