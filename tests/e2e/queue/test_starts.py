@@ -77,7 +77,7 @@ def test_a_checker_runs_once_for_a_change_and_a_build_before_every_test(project:
     uses_build = write_test("self.assertEqual(out.built.total([-1]), 1)", "sign", "out.built")
     project.commit({".gitignore": "out\n"})
     project.change({"app.py": ABSOLUTE, "tests/test_2.py": uses_build})
-    project.run_queue("--test", TEST, "--test", check, test=build)
+    project.run_queue("--test", build, "--test", TEST, "--setup", "touch ~/x", test=check)
     assert project.list_kinds() == ["verified"]
     assert not project.list_verdicts()[0].get("proves_only_build")
 
