@@ -531,3 +531,13 @@ def test_a_code_change_that_makes_a_counted_test_skip_itself_needs_review() -> N
 def test_a_build_failure_proves_nothing_beside_a_new_test_that_is_skipped() -> None:
     runs = {"base": "+a", "own": "+a +idle ?new", "old": "+a", "probe": make_unloaded_suite()}
     assert run_gate(Evidence(change=CODE_AND_NEW_TEST), **runs)[0].kind == "unverified"
+
+
+def test_an_incomplete_test_has_not_run() -> None:
+    results = parse_summary("Tests: 22, Assertions: 40, Skipped: 1, Incomplete: 1.")
+    assert results == TestResults(tests=20, unnamed_skips=2)
+
+
+def test_a_failure_names_the_packages_that_the_setup_may_not_install() -> None:
+    evidence = Evidence(change=CODE, added_packages=("is-odd",))
+    assert "is-odd" in run_gate(evidence, base="+a", own="-a")[0].reason

@@ -328,6 +328,8 @@ class Ecosystem:
 
     expected_value_finder: ExpectedValueFinder | None = None
     test_script_format: TestScriptFormat | None = None
+    skipped_module_prefix: str = ""
+    """What a runner puts before the name of a module that skips itself while it is imported."""
     has_independent_test_files: bool = False
     """Whether a test file runs and fails alone. A compile error would fail all the others too."""
     probe_language: Language | None = None

@@ -203,12 +203,13 @@ _COUNT = re.compile(
     r"(\d+) (?:tests? )?(passed|failed|passing|failing|errors?)\b|\b(pass|fail) +(\d+)"
 )
 _SKIP_COUNT = re.compile(
-    r"\b(\d+) (?:skipped|skips|pending|ignored)\b|(?i:skip(?:ped)?)[:=] *(\d+)"
+    r"\b(\d+) (?:skipped|skips|pendings?|omissions|ignored)\b"
+    r"|(?i:skip(?:ped)?|incomplete)[:=] *(\d+)"
 )
 _SKIP_COUNT_LINE = re.compile(
     r"^ +(\d+) (?:pending|tests? skipped)$|^(?:#|\u2139) skipped (\d+)$", re.MULTILINE
 )
-"""Mocha, AVA and Node print that number on a line of its own."""
+"""Some runners print that number on a line of its own."""
 _SKIPPED_TEST_LINE = re.compile(
     r"^(?:ok \d+\b.*# *(?i:skip)|--- SKIP: |\t *\d+ - \S+ \(Skipped\)$)", re.MULTILINE
 )

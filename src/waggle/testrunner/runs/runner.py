@@ -334,9 +334,16 @@ async def _run_test_command(
         reads=reads,
         failed_connections=_count_failed_connections(counters),
     )
+    _log_problems(test_run, plan)
+    return test_run
+
+
+def _log_problems(test_run: TestRun, plan: TestPlan) -> None:
+    """Add to the log of `test_run` why its results do not count."""
+    reported = test_run.results
     if reported and reported.refusal:
         append_log_message(test_run, reported.refusal)
-    if process_end.timed_out:
+    if test_run.ended.timed_out:
         append_log_message(
             test_run,
             f"the command timed out after {plan.timeout_s:g} s; raise the limit with --timeout or "
@@ -344,7 +351,6 @@ async def _run_test_command(
         )
     elif reported and reported.incomplete:
         append_log_message(test_run, f"the tests did not finish: {reported.incomplete}")
-    return test_run
 
 
 def _count_failed_connections(counters_path: str) -> int:

@@ -75,7 +75,7 @@ async def find_clean_runner(runner: SuiteRunner, target: str, commit: str) -> Su
 async def _has_no_new_gap(runner: SuiteRunner, target: str, previous: SuiteRun) -> bool:
     try:
         tested = await runner.run_baseline(target)
-    except SetupError:
+    except SetupError:  # the comparison with the ignored code reports it
         return False
     return _list_gaps(tested.suite) <= _list_gaps(previous)
 

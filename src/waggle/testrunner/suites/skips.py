@@ -10,11 +10,10 @@ from msgspec.structs import replace
 from waggle.base.utils.text import sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes.skipped_tests import FILES_MAX, TEXT_CHARS_MAX, SkippedFile, SkippedTests
+from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.suites.excuses import get_test_file
 from waggle.testrunner.suites.suite_run import SuiteRun
 
-_SKIPPED_MODULE_PREFIX = "unittest.loader.ModuleSkipped."
-"""What unittest puts before the name of a module that skips itself while it is imported."""
 _CARGO_TEST = re.compile(r"([\w-]+::[\w-]+) \S+")
 """Matches a crate, one of its test files, and a test."""
 
@@ -38,7 +37,7 @@ def find_skipped_tests(run: SuiteRun) -> SkippedTests | None:
         return None
     reason_by_file: dict[str, str] = {}
     for name, reason in sorted(reasons.items()):
-        if file := running.find_idle_file(name.removeprefix(_SKIPPED_MODULE_PREFIX)):
+        if file := running.find_idle_file(_remove_runner_prefix(name)):
             reason_by_file[file] = reason_by_file.get(file) or reason
     files = tuple(
         SkippedFile(name=_limit_text(file), reason=_limit_text(reason_by_file[file]))
@@ -58,6 +57,12 @@ def remove_secret_skips(space: LocalSpace, skipped: SkippedTests | None) -> Skip
         is_reason_secret = space.scan_for_secrets(file.reason, place="reason")
         files.append(replace(file, reason="") if is_reason_secret else file)
     return replace(skipped, files=tuple(files))
+
+
+def _remove_runner_prefix(name: str) -> str:
+    for ecosystem in ECOSYSTEMS:
+        name = name.removeprefix(ecosystem.skipped_module_prefix)
+    return name
 
 
 def _limit_text(text: str) -> str:
@@ -80,7 +85,7 @@ class _RunningTests:
         if "::" in name:
             return ""
         # A dotted name does not say where its file ends. `file` is only a package if the name is
-        # that of a skipped module or class, or if each class has a file of its own, as in Java.
+        # that of a skipped module or class, or if each class has a file of its own.
         for scope in _list_scopes(name):
             if scope not in self._scopes:
                 parent = scope.rpartition(".")[0]

@@ -222,7 +222,11 @@ def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
             return _make_verdict("failed", result.results.refusal)
     if failures := _list_own_failures(evidence, base, own):
         reason = explain_unfinished_run(own, failures) or format_failing(failures)
-        reason += f". {evidence.missing_setup}" if evidence.missing_setup else ""
+        if evidence.missing_setup:
+            reason += f". {evidence.missing_setup}"
+        elif evidence.added_packages:  # waggle cannot tell whether a setup command installs them
+            packages = _format_names(evidence.added_packages)
+            reason += f". Check that the setup installs what the change adds: {packages}"
         if evidence.missing_setup and evidence.lacks_installer:
             return _make_untested_verdict(f"could not be tested here: {reason}")
         is_shared = not evidence.required_commands and failures <= base.failing - base.passed_alone

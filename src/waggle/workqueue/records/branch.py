@@ -13,6 +13,7 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta, Struct
 
+from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.format.entry import (
     Agent,
     Body,
@@ -281,7 +282,7 @@ def list_tree_test_results(
             flaky=decode_json_strings(flaky),
             duration_ms=duration_ms,
             at=at,
-            skipped_tests=msgspec.json.decode(skipped, type=SkippedTests) if skipped else None,
+            skipped_tests=_decode_skipped_tests(skipped) if skipped else None,
         )
         for tree, replica, status, ran, fails, failing, flaky, duration_ms, at, skipped in rows
     ]
@@ -420,3 +421,7 @@ def filter_landed_or_landing(view: ViewSnapshot, candidates: Iterable[str]) -> s
     """Return those of `candidates` that have landed, or whose landing has no outcome yet."""
     records = read_landing_records(view, candidates=candidates)
     return {candidate for candidate, in_force in records.items() if in_force}
+
+
+def _decode_skipped_tests(text: str) -> SkippedTests:
+    return msgspec.json.decode(text, type=prepare_type(SkippedTests))

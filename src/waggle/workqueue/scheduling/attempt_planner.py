@@ -77,9 +77,8 @@ class AttemptPlanner:
     ) -> AttemptPlan:
         """Plan an attempt that starts at `start` and uses one of the `available` agents.
 
-        `busy` lists the agent of each local run, so that the load is spread evenly. If
-        `joined_attempt` is given, the new attempt runs alongside it, from scratch and with another
-        client if possible.
+        `busy` lists the agent of each local run, to spread the load. With `joined_attempt`, the new
+        attempt runs alongside that one, from scratch and with another client if possible.
         """
         queue_state, task = snapshot.queue, snapshot.queue.tasks[scheduled.task]
         earlier_attempts = [earlier for earlier in queue_state.attempts if earlier.task == task.id]
@@ -133,11 +132,7 @@ class AttemptPlanner:
             initial_change=initial_change,
             continues=continued,
             continues_rejected=is_rejected,
-            refused_changes=tuple(
-                (item.base, item.commit)
-                for item in queue_state.candidates.values()
-                if item.task == task.id and item.rejected and item.commit
-            ),
+            refused_changes=_list_refused_changes(queue_state.candidates.values(), task.id),
             continues_unfinished=last is not None and last.is_unfinished,
             extra_prompt=extra_prompt,
         )
@@ -365,6 +360,13 @@ def _has_failed(candidate: QueuedCandidate) -> bool:
     if candidate.verdict is None:  # older versions recorded only whether it passed
         return not (candidate.accepted or candidate.awaits_choice)
     return candidate.verdict.kind == "failed"
+
+
+def _list_refused_changes(
+    candidates: Iterable[QueuedCandidate], task: str
+) -> tuple[tuple[str, str], ...]:
+    refused = (item for item in candidates if item.task == task and item.rejected)
+    return tuple((item.base, item.commit) for item in refused if item.commit)
 
 
 def _find_outdated_candidate(

@@ -454,6 +454,9 @@ class BranchTester:
             names = format_test_names(check.failing, 3) or format_count(check.fails, "test")
             claim = f"no new failures; already failing on the target: {names}"
             return append_skipped_count(claim, check.skipped_tests)
+        slow = {*self.tests.branch_commands} - {*self.tests.commands}
+        if check.ran == 0 and self.tests.baseline.count_tests(slow):
+            return "no test was reported"
         if check.skipped_tests:
             return append_skipped_count("the tests that ran pass", check.skipped_tests)
         return "all tests pass" if self.tests.branch_commands else "there are no tests to run"

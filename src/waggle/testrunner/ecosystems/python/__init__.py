@@ -295,6 +295,7 @@ class _Python(Ecosystem):
 
     expected_value_finder = EXPECTED_VALUE_FINDER
     test_script_format = TEST_SCRIPT_FORMAT
+    skipped_module_prefix = "unittest.loader.ModuleSkipped."
     has_independent_test_files = True
     probe_language = INPUTS
 
