@@ -7,7 +7,7 @@ import sys
 import pytest
 from tests.support.queue.gate_project import APP, TEST, Project, project, write_test
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.workqueue.workers import delivery, task_runner
 
 __all__ = ["project"]
@@ -106,3 +106,10 @@ def test_a_hidden_suite_still_runs_with_the_old_tests(project: Project) -> None:
     project.change({"app.py": source, "tests/test_2.py": changed})
     project.run_queue("--test", hidden)
     assert project.list_kinds() == ["needs_review"]
+
+
+def test_a_certain_failure_is_rerun_three_times(project: Project) -> None:
+    project.change({"app.py": APP.replace("return", "return 10 *")})
+    project.run_queue(status=EXIT_FAILED)
+    assert project.list_kinds() == ["failed"]
+    assert project.list_test_runs().count("rerun") == 3

@@ -541,3 +541,25 @@ def test_an_incomplete_test_has_not_run() -> None:
 def test_a_failure_names_the_packages_that_the_setup_may_not_install() -> None:
     evidence = Evidence(change=CODE, added_packages=("is-odd",))
     assert "is-odd" in run_gate(evidence, base="+a", own="-a")[0].reason
+
+
+@pytest.mark.parametrize(
+    "output",
+    [
+        "a .. ok\nfuzz ... skipped: no afl-fuzz\nFiles=2, Tests=1,  0 wallclock secs",
+        "1..2\nok - a\nok - big # SKIP no disk",
+        "100% tests passed, 0 tests failed out of 2\n\t  2 - b (Skipped)",
+    ],
+)
+def test_a_summary_with_one_pass_and_one_skip(output: str) -> None:
+    assert parse_summary(output) == TestResults(tests=1, unnamed_skips=1)
+
+
+def test_a_test_file_may_be_read_by_the_build_before_its_runner() -> None:
+    def add_build(count: int) -> SuiteRun:
+        build = CommandResult(exit=0, reads=(FileReads(tracked=frozenset({"a.py"})),))
+        tests = replace(make_summary_suite(count).commands["test"], reads=(FileReads(),))
+        return build_suite_run({"make": build, "test": tests})
+
+    verdict, _ = run_gate(Evidence(change=EDIT), base=add_build(1), own=add_build(2))
+    assert verdict.kind == "no_code_change"

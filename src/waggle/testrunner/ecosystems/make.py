@@ -141,7 +141,7 @@ class _Make(Ecosystem):
     summaries = (
         RunnerSummary(
             r"tests passed, (?P<failed>\d+) tests? failed out of (?P<ran>\d+)",
-            r"^\t *\d+ - (\S+) \(",
+            r"^\t *\d+ - (\S+) \((?!Skipped|Disabled)",
         ),
         RunnerSummary(  # Automake
             r"^# TOTAL: +(?P<ran>\d+)\n# PASS: .*\n# SKIP: +(?P<skipped>\d+)\n# XFAIL: .*\n"

@@ -211,9 +211,11 @@ _SKIP_COUNT_LINE = re.compile(
 )
 """Some runners print that number on a line of its own."""
 _SKIPPED_TEST_LINE = re.compile(
-    r"^(?:ok \d+\b.*# *(?i:skip)|--- SKIP: |\t *\d+ - \S+ \(Skipped\)$)", re.MULTILINE
+    r"^(?:ok\b.*# *(?i:skip)|--- SKIP: |\t *\d+ - \S+ \(Skipped\)$)", re.MULTILINE
 )
 """TAP, Go and CTest print no such number."""
+_SKIPPED_FILE_LINE = re.compile(r"^\S+ \.{2,} skipped: ", re.MULTILINE)
+"""A TAP harness prints this for a file that skips itself, which is not part of its total."""
 _NOISE = re.compile(r"\r|^\S+ test\S*: ", re.MULTILINE)
 """Carriage returns, and the package names that some tools print before each line."""
 _ENDLESS_NUMBER = re.compile(r"\d{100,}")
@@ -244,7 +246,7 @@ def parse_summary(output: str) -> TestResults | None:
                 tests=ran,
                 fails=fails or len(names),
                 failing=tuple(names),
-                unnamed_skips=skips,
+                unnamed_skips=skips + len(_SKIPPED_FILE_LINE.findall(text)),
             )
     return None
 

@@ -288,18 +288,17 @@ class SuiteRunner:
         commit: str,
         purpose: str,
         expected_failures: AbstractSet[str] = frozenset(),
-        intended: IntendedFailures | None = None,
+        *,
+        for_verdict: flaky.Expectation | None = None,
     ) -> TestedTree:
         """Return the result of testing `commit`; `purpose` names the run in logs.
 
-        The failures in `expected_failures` are not rerun. `intended` is given for the runs behind a
-        verdict. A worker takes those from its run cache, which also compares the environment.
+        The failures in `expected_failures` are not rerun. The runs behind a verdict pass
+        `for_verdict` instead. A worker takes those from its run cache, which compares environments.
         """
-        expectation = flaky.Expectation(
-            failures=expected_failures, intended=intended or IntendedFailures()
-        )
+        expectation = for_verdict or flaky.Expectation(failures=expected_failures)
         reuse = None
-        if intended and self.commands and self.environments.run_cache:
+        if for_verdict and self.commands and self.environments.run_cache:
             reuse = Reuse(expectation.foresees)
         async with self._get_lock(commit):
             cached = self.find_cached_result(commit)

@@ -108,7 +108,7 @@ class TreeRuns:
         expectation = plan_reruns(name, evidence, edits)
         spared = await asyncio.to_thread(self._list_spared_commands, commit, evidence)
         tested = await self._runner.without_commands(spared).test_commit(
-            commit, name.removesuffix("_start"), expectation.failures, expectation.intended
+            commit, name.removesuffix("_start"), for_verdict=expectation
         )
         if commit == self._commits.candidate:
             self._on_candidate = tested.suite

@@ -12,7 +12,7 @@ from waggle.testrunner.ecosystems.inspection.runners import (
     is_named_like_test_case,
 )
 from waggle.testrunner.runs.reads import drop_assumed_reads, merge_reads
-from waggle.testrunner.suites.command_order import list_test_commands
+from waggle.testrunner.suites.command_order import add_earlier_builds, list_test_commands
 from waggle.testrunner.suites.suite_run import SuiteRun
 
 _DOCUMENT = re.compile(r"(?i)(?:^|/)readme[^/]*$")
@@ -59,7 +59,9 @@ def _has_raised_count(change: ChangeSummary, base: SuiteRun, own: SuiteRun, path
         before, after = base.commands[command].results, result.results
         if after.outcomes or after.tests <= before.tests:
             continue
-        reads = drop_assumed_reads(merge_reads(result.reads))
+        # A build before the runner reads the tests of a compiled language.
+        readers = (own.commands[name] for name in add_earlier_builds([command], [own]))
+        reads = drop_assumed_reads(merge_reads([item for run in readers for item in run.reads]))
         if reads is None:  # then no other file may be the cause
             return change.test_files == (path,)
         if path in reads.tracked:
