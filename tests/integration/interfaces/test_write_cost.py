@@ -397,6 +397,9 @@ def test_other_tasks_add_no_work(projects, tmp_path, monkeypatch, case, rebuilds
         # It ranks the result, by a window of recent candidates that the small project must fill.
         monkeypatch.setattr(track_records, "CANDIDATES_MAX", FEW)
     case = case.format(**projects.names)
+    if rebuilds:
+        # The stored status expires with time, and deriving it again would count as a rebuild.
+        case = f"next; {case}"
     larger = projects.more_finished if rebuilds else projects.large
     concerned = set(projects.names.values())
 
