@@ -332,7 +332,11 @@ def test_a_change_that_is_added_later_gets_a_baseline_before_its_agent(team):
     add_task = f"{sys.executable} -m waggle task add later"
     script = f'if [ -n "$WAGGLE_ANSWER" ]; then {add_task}; else echo > later.txt; fi'
     worked = run(team, "work", "--land", f"--agent=ann=sh -c {shlex.quote(script)}")
-    events = [item["event"] for item in worked.events if item["event"] in {"started", "target"}]
+    events = [
+        item["event"]
+        for item in worked.events
+        if item["event"] == "started" or "running the baseline" in item.get("message", "")
+    ]
     assert events[:3] == ["started", "target", "started"]
     assert team.list_changes() == {"later"}
 
