@@ -27,7 +27,7 @@ from waggle import __version__
 from waggle.agents.steps.step_agents import StepAgent
 from waggle.core.winners.step_result import DecidedStep, OpenQuestionError
 from waggle.interfaces.api.space import Space
-from waggle.isolation.clients.reply_schemas import REASONING_KEY, VALUE_KEY
+from waggle.isolation.clients.reply_schemas import EXPLANATION_KEY, VALUE_KEY
 
 SEEDS_PER_STEP = 100
 SILENCE_S_MAX = 600
@@ -59,7 +59,7 @@ async def build_examples(space: Space, form: PromptForm) -> list[tuple[str, str]
 def _format_example(step: Step, *, explain: bool) -> str:
     if explain:
         # After examples with spaces, the model wants two in a row, which Ollama's grammar forbids.
-        reply = {REASONING_KEY: step.working, VALUE_KEY: step.total}
+        reply = {EXPLANATION_KEY: step.working, VALUE_KEY: step.total}
         return json.dumps(reply, separators=(",", ":"))
     return json.dumps({VALUE_KEY: step.total})
 

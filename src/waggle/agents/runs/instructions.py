@@ -9,6 +9,7 @@ from waggle.agents import command_lines
 from waggle.agents.runs.task_text import describe_answer_terms, find_text_before_answers
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
+from waggle.core.votes.explanations import EXPLANATION_REQUEST
 from waggle.core.votes.markers import ANSWER_MARKER
 from waggle.isolation.clients.output.final_message import (
     CHANGES_MARKER,
@@ -18,7 +19,7 @@ from waggle.isolation.clients.output.final_message import (
 )
 from waggle.isolation.clients.reply_schemas import (
     CONFIDENCE_KEY,
-    REASONING_KEY,
+    EXPLANATION_KEY,
     VALUE_KEY,
     build_reply_schema,
     is_record,
@@ -61,8 +62,8 @@ _MARKED_FORMAT = (
 _JSON_FORMAT = "\n\nReply with only JSON that fits this schema:\n\n{}"
 _VALUE_FORMAT = f'\n\nReply with only a JSON object whose "{VALUE_KEY}" fits this schema:\n\n{{}}'
 """A small model makes more mistakes if it is shown the schema of the whole object."""
-_JSON_REASONING = (
-    f'\n\nFirst reason step by step in "{REASONING_KEY}". Then give your answer in "{VALUE_KEY}".'
+_JSON_EXPLANATION = (
+    f'\n\n{EXPLANATION_REQUEST} in "{EXPLANATION_KEY}". Then give your answer in "{VALUE_KEY}".'
 )
 _JSON_CONFIDENCE = f'\n\nIn "{CONFIDENCE_KEY}", say from 0 to 100 how sure you are of your answer.'
 _CONFIDENCE_LINE = " On a last line, write `CONFIDENCE:` and how sure you are, from 0 to 100."
@@ -120,7 +121,7 @@ def describe_answer_format(command: command_lines.AgentCommand, task: Task) -> s
         "question allows. Give your evidence after a blank line."
     )
     if task.body.wants_reasoning:
-        order = f"Give your reasoning and evidence before `{ANSWER_MARKER}`."
+        order = f"{EXPLANATION_REQUEST}, with your evidence, before `{ANSWER_MARKER}`."
     end = "End" if task.body.wants_confidence else "You may end"
     return f"""
 
@@ -163,7 +164,7 @@ def build_endpoint_prompt(task: Task, prompt: str) -> str:
 def _describe_json_reply(task: Task) -> str:
     """Return the request for a reply that fits `get_reply_schema(task)`."""
     if task.body.wants_reasoning:
-        return _JSON_REASONING + _JSON_FORMAT.format(get_reply_schema(task))
+        return _JSON_EXPLANATION + _JSON_FORMAT.format(get_reply_schema(task))
     if is_record(task.body.schema) and not task.body.wants_confidence:
         return _JSON_FORMAT.format(get_reply_schema(task))
     return _VALUE_FORMAT.format(task.body.schema)

@@ -16,6 +16,7 @@ from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX, ShownAnswer
 from waggle.agents.runs.prompt_parts import fence_as_data, load_prompt_with_note
 from waggle.core.log.view.registry import ExtensionPoint
 from waggle.core.state.prompts import require_whole_prompt
+from waggle.core.votes.explanations import EXPLANATION_REQUEST
 from waggle.core.votes.markers import ANSWER_MARKER
 from waggle.core.winners.chosen_answers import AnswerReader, read_bare_answer
 
@@ -41,9 +42,9 @@ Your conclusion must be JSON that fits this schema:
 
 {}"""
 
-_REASONING_REQUEST = f"""
+_EXPLAINED_FORMAT = f"""
 
-First reason step by step. Then end with a line that starts with `{ANSWER_MARKER}` and has your \
+{EXPLANATION_REQUEST}. Then end with a line that starts with `{ANSWER_MARKER}` and has your \
 bare conclusion, in as few words as the question allows."""
 
 
@@ -95,7 +96,7 @@ def describe_answer_terms(task: Task) -> str:
     """Return the end of the prompt of `task`, which says what form its answer must have."""
     text = ""
     if task.body.wants_reasoning:
-        text += _REASONING_REQUEST
+        text += _EXPLAINED_FORMAT
     if task.body.schema:
         text += _SCHEMA_REQUEST.format(task.body.schema)
     return text

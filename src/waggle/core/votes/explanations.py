@@ -5,6 +5,9 @@ from __future__ import annotations
 from waggle.core.votes.conclusions import Span
 from waggle.core.votes.markers import ANSWER_LINE, FENCE
 
+EXPLANATION_REQUEST = "First give a short explanation"
+"""What `--explain` asks for. Some models refuse to write out their reasoning, and bill for that."""
+
 
 def split_explanation(text: str, conclusion: Span | None) -> tuple[str, str]:
     """Return the reasoning in `text`, and the answer that starts with the recorded `conclusion`.

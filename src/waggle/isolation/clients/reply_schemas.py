@@ -1,7 +1,7 @@
 """A question's JSON Schema in the form in which a client or a model's API takes it. Pure.
 
 They take only an object at the root, so any other value travels in the property `VALUE_KEY`. So
-does every value that comes with reasoning or a confidence.
+does every value that comes with an explanation or a confidence.
 """
 
 from __future__ import annotations
@@ -11,7 +11,9 @@ from functools import lru_cache
 from typing import Any
 
 VALUE_KEY = "value"
+EXPLANATION_KEY = "explanation"
 REASONING_KEY = "reasoning"
+"""What earlier releases asked for in place of `EXPLANATION_KEY`. It is only read."""
 CONFIDENCE_KEY = "confidence"
 
 _COMPOSITIONS = frozenset({"$ref", "allOf", "anyOf", "oneOf", "not", "enum", "const"})
@@ -49,7 +51,7 @@ def wrap_schema(
         hoisted = {name: root.pop(name) for name in _ROOT_KEYWORDS if name in root}
     properties = {VALUE_KEY: root}
     if wants_reasoning:  # a model writes the properties in this order
-        properties = {REASONING_KEY: {"type": "string"}, **properties}
+        properties = {EXPLANATION_KEY: {"type": "string"}, **properties}
     if wants_confidence:  # some APIs refuse bounds on a number
         properties[CONFIDENCE_KEY] = {"type": "integer"}
     return {

@@ -134,16 +134,18 @@ def test_the_chosen_sample_supplies_the_fields_that_do_not_count(space):
     assert decide(space, agent, type=Verdict).value.why == "capitals", "it is another step"
 
 
-def test_reasoning_is_kept_for_people_but_neither_counted_nor_passed_on(space, server):
+@pytest.mark.parametrize("field", ["explanation", "reasoning"])
+def test_reasoning_is_kept_for_people_but_neither_counted_nor_passed_on(space, server, field):
     numbers = itertools.count()
-    server.script = lambda _: mock.text(f'{{"reasoning": "Idea {next(numbers)}", "value": 7}}')
+    server.script = lambda _: mock.text(f'{{"{field}": "Idea {next(numbers)}", "value": 7}}')
     step = decide(space, GPT, type=int, explain=True, title="The sum")
     assert (step.value, step.samples, step.text[:4]) == (7, 2, "Idea")
     request = server.requests[0]
     sent = request.body["response_format"]["json_schema"]["schema"]
-    assert list(sent["properties"]) == ["reasoning", "value"]
+    assert list(sent["properties"]) == ["explanation", "value"]
     assert json.loads(request.prompt.rpartition("\n")[2]) == sent
     assert "ANSWER:" not in request.prompt
+    assert "reason" not in request.prompt
 
     shown = [passage.text for passage in space.transcript(step.task).passages]
     assert {request.prompt, "Idea 0\n\nANSWER: 7", "Idea 1\n\nANSWER: 7"} <= set(shown)

@@ -37,8 +37,8 @@ def test_a_wrapped_schema_admits_the_same_values(schema, valid, invalid):
     assert validator.is_valid({"value": valid})
     assert not validator.is_valid({"value": invalid})
     explained = Draft202012Validator(wrap_schema(json.dumps(schema), wants_reasoning=True))
-    assert explained.is_valid({"reasoning": "", "value": valid})
-    assert not explained.is_valid({"reasoning": "", "value": invalid})
+    assert explained.is_valid({"explanation": "", "value": valid})
+    assert not explained.is_valid({"explanation": "", "value": invalid})
 
 
 def test_an_object_is_not_wrapped():

@@ -242,7 +242,7 @@ def _format_added_task(result: TaskAdded) -> Iterator[str]:
             Arg("lead", "margin to win"),
             Arg("check", "command given the answer"),
             Arg("schema", "JSON Schema"),
-            Arg("explain", "reason first"),
+            Arg("explain", "explain first"),
             Arg("vote_on", "fields that count"),
         ),
     ),

@@ -29,6 +29,7 @@ from waggle.core.state.fields import read_write_ids
 from waggle.core.state.prompts import require_whole_prompt
 from waggle.core.state.task_entries import SUPERSEDED_MAX, has_places
 from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes.explanations import EXPLANATION_REQUEST
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import (
     REQUIRED_TASK,
@@ -327,7 +328,7 @@ def _describe_answer_form(question: Task) -> Iterator[str]:
         fields = ", ".join(map(sanitize_line, body.vote_on))
         yield f"Give the whole record, although only these fields are counted: {fields}"
     if body.wants_reasoning:
-        yield "Give your reasoning first, and end with the line `ANSWER: CONCLUSION`"
+        yield f"{EXPLANATION_REQUEST}, and end with the line `ANSWER: CONCLUSION`"
     elif body.lead or body.margin or body.schema:
         yield (
             "Give only your bare conclusion, or start with `ANSWER: CONCLUSION` and give "

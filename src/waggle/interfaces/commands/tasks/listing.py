@@ -269,7 +269,7 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
         if text and text != result.task.title:
             yield from (f"{name}: {sanitize_line(line)}" for line in text.splitlines())
     if result.task.explain:
-        yield "explain: agents reason first, and only their answers count"
+        yield "explain: agents explain first, and only their answers count"
     is_shown_below = result.answers or (result.verdict and result.result == result.best_candidate)
     if result.result and not is_shown_below:
         yield f"completed by candidate {shorten_id(result.result)}"

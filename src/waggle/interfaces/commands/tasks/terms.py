@@ -29,7 +29,7 @@ CheckOpt = Annotated[
 SchemaOpt = Annotated[
     str | None, opt("a JSON Schema, or its file, that an answer's conclusion must fit", "FILE")
 ]
-ExplainOpt = Annotated[bool, opt("ask for reasoning before the answer, and count only the answer")]
+ExplainOpt = Annotated[bool, opt("ask for a short explanation first, and count only the answer")]
 VoteOnOpt = Annotated[
     tuple[str, ...],
     opt("count only this field of the schema's record (repeatable)", "FIELD"),

@@ -6,6 +6,7 @@ reply to only a part of the prompt. The response is untrusted.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -44,6 +45,8 @@ _OLLAMA_FINGERPRINT = "fp_ollama"
 _NORMAL_ENDS = frozenset({"stop", "eos", "eos_token", "end_turn", "stop_sequence"})
 """What servers call the end of a whole reply. With any other word, a reply does not count."""
 _REFUSED_ENDS = ("content_filter", "refusal")
+_REASONING_FIELD = re.compile(r'"(reasoning|thinking|trace)"\s*:')
+"""A request for such a field makes some of Anthropic's models refuse."""
 
 
 class EndpointFailure(Struct, frozen=True, kw_only=True):
@@ -137,7 +140,7 @@ def read_completion(
     (choice,) = completion.choices
     usage = completion.usage or TokenUsage()
     failure = _detect_cut_prompt(endpoint, prompt, completion, context_size)
-    failure = failure or _detect_unfinished_reply(endpoint, choice)
+    failure = failure or _detect_unfinished_reply(endpoint, prompt, choice)
     return EndpointReply(
         text=_read_text(choice.message or _Message()),
         model=sanitize_line(completion.model or "", NAME_CHARS_MAX) or None,
@@ -196,16 +199,21 @@ def _count_fewest_tokens(prompt: str) -> int:
     return max(by_words, sum(map(str.isalnum, prompt)) // TOKEN_LETTERS_MAX)
 
 
-def _detect_unfinished_reply(endpoint: ModelEndpoint, choice: _Choice) -> EndpointFailure | None:
+def _detect_unfinished_reply(
+    endpoint: ModelEndpoint, prompt: str, choice: _Choice
+) -> EndpointFailure | None:
     reason = (choice.finish_reason or "missing").lower()
     refusal = choice.message.refusal if choice.message else None
     if refusal or reason.startswith(_REFUSED_ENDS):
         detail = sanitize_line(refusal or reason, SERVER_MESSAGE_CHARS_MAX)
-        return EndpointFailure(
-            kind="refused",
-            message=f"the model refused to reply ({detail})",
-            next_step="Reword the prompt, or use another model.",
-        )
+        next_step = "Reword the prompt, or use another model."
+        if field := _REASONING_FIELD.search(prompt):
+            next_step = (
+                f'Some models refuse to fill a field named "{field[1]}". Call it "explanation", '
+                "or use another model."
+            )
+        message = f"the model refused to reply ({detail})"
+        return EndpointFailure(kind="refused", message=message, next_step=next_step)
     if reason in _NORMAL_ENDS:
         return None
     next_step = "Raise the server's limit on a reply, or ask for a shorter one."

@@ -22,6 +22,7 @@ from waggle.isolation.clients.output.answer_text import ParsedAnswer
 from waggle.isolation.clients.output.reply import ReplyMessage
 from waggle.isolation.clients.reply_schemas import (
     CONFIDENCE_KEY,
+    EXPLANATION_KEY,
     REASONING_KEY,
     VALUE_KEY,
     is_record,
@@ -101,7 +102,8 @@ def _unwrap_json(text: str, wrapped: TaskAdd | None) -> _Unwrapped | None:
     if not (isinstance(reply, dict) and _is_wrapper(reply, wrapped)):
         return None
     value = json_values.format_json(reply[VALUE_KEY])
-    reasoning = str(reply.get(REASONING_KEY) or "").strip()
+    explanation = reply.get(EXPLANATION_KEY) if wrapped.wants_reasoning else None
+    reasoning = str(explanation or reply.get(REASONING_KEY) or "").strip()
     stated = reply.get(CONFIDENCE_KEY)
     if wrapped.wants_confidence and type(stated) is int and 0 <= stated <= 100:
         return _Unwrapped(value, reasoning, stated)
@@ -119,6 +121,8 @@ def _is_wrapper(reply: dict[str, object], task: TaskAdd) -> bool:
     if not _fits(reply, schema):
         return True
     wrapper_keys = {VALUE_KEY, REASONING_KEY}
+    if task.wants_reasoning:
+        wrapper_keys.add(EXPLANATION_KEY)
     if task.wants_confidence:
         wrapper_keys.add(CONFIDENCE_KEY)
     if reply.keys() - wrapper_keys:

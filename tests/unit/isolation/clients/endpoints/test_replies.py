@@ -102,6 +102,11 @@ def test_prompt_that_ollama_has_cut_never_counts(words, cuts_to_half, is_loaded,
         assert failure is None
 
 
+def test_refusal_names_the_field_that_may_have_caused_it():
+    prompt = 'Fit {"properties":{"reasoning":{"type":"string"}}}'
+    assert '"reasoning"' in ask(OpenAI(), GPT, mock.content_filter(), prompt=prompt).failure.text
+
+
 def test_any_server_that_counts_far_too_few_tokens_has_cut_the_prompt():
     choice = {"message": {"content": "ANSWER: 42"}, "finish_reason": "stop"}
     script = mock.raw(200, {"choices": [choice], "usage": {"prompt_tokens": 700}})

@@ -51,8 +51,9 @@ def test_a_value_counts_with_or_without_its_wrapper(text, schema, value, explain
     assert read_value(text, schema, explain=explain) == value
 
 
-def test_a_wrapper_around_a_wrong_value_is_no_record():
-    assert read_value('{"reasoning": "", "value": {"a": "x"}}', OPTIONAL, explain=True) is None
+@pytest.mark.parametrize("field", ["explanation", "reasoning"])
+def test_a_wrapper_around_a_wrong_value_is_no_record(field):
+    assert read_value(json.dumps({field: "", "value": {"a": "x"}}), OPTIONAL, explain=True) is None
 
 
 @given(HOSTILE_TEXTS, HOSTILE_TEXTS)
