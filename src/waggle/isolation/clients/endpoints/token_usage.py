@@ -9,9 +9,13 @@ from waggle.core.log.format.entry import Count
 from waggle.isolation.clients.endpoints.spec import PRICE_USD_MAX, ModelEndpoint
 from waggle.isolation.clients.output.events import dollars_to_microusd
 
+CACHE_WRITE_SURCHARGE = 0.25
+"""The share of the input price that OpenAI adds for a token that it writes to its cache."""
+
 
 class _PromptDetails(Struct, frozen=True):
     cached_tokens: Count | None = None
+    cache_write_tokens: Count | None = None
 
 
 class TokenUsage(Struct, frozen=True):
@@ -31,6 +35,10 @@ class TokenUsage(Struct, frozen=True):
         return (self.prompt_tokens_details or _PromptDetails()).cached_tokens or 0
 
     @property
+    def cache_write_tokens(self) -> int:
+        return (self.prompt_tokens_details or _PromptDetails()).cache_write_tokens or 0
+
+    @property
     def billed_tokens(self) -> int:
         """All tokens, including those for thinking, which Gemini counts only in the total."""
         itemized = (self.prompt_tokens or 0) + (self.completion_tokens or 0)
@@ -47,7 +55,8 @@ def compute_cost_microusd(endpoint: ModelEndpoint, usage: TokenUsage) -> int | N
         return reported
     input_tokens = usage.prompt_tokens or 0
     output_tokens = usage.billed_tokens - input_tokens
-    microusd = round(input_tokens * price.input + output_tokens * price.output)
+    weighted_input = input_tokens + usage.cache_write_tokens * CACHE_WRITE_SURCHARGE
+    microusd = round(weighted_input * price.input + output_tokens * price.output)
     return min(microusd, dollars_to_microusd(PRICE_USD_MAX))  # it must fit into the log
 
 

@@ -246,6 +246,11 @@ def test_thinking_tokens_in_the_total_are_priced_as_output():
         ("openai:m --price 0/0", {"prompt_tokens": 5}, 0),
         ("openai:m --price 1/1", {"prompt_tokens": 5, "cost": 0}, 5),
         ("openrouter:m --price 1/1", {"prompt_tokens": 5, "cost": 0}, 0),
+        (
+            "openai:m --price 2/1",
+            {"prompt_tokens": 100, "prompt_tokens_details": {"cache_write_tokens": 80}},
+            20 * 2 + 80 * 2.5,
+        ),
         ("openai:m", {"cost": 0.25}, 250_000),
         ("openai:m", {"cost": {"total": 1}}, None),
         ("openrouter:m", {"cost": -1}, None),
