@@ -232,6 +232,12 @@ class OpenRouter:
         return Reply({"choices": [choice], "usage": usage})
 
 
+def stop_through_litellm(native_reason: str) -> Reply:
+    """From `Choices` and `map_finish_reason` in litellm 1.115, for a reason that becomes "stop"."""
+    fields = {"provider_specific_fields": {"native_finish_reason": native_reason}}
+    return Reply({"choices": [{"message": {"content": "42"}, "finish_reason": "stop", **fields}]})
+
+
 AGENTS = {
     "anthropic": f"anthropic:{Anthropic.model}",
     "google": f"google:{Google.model}",

@@ -21,6 +21,7 @@ from waggle.isolation.clients.output.transcript_parser import sanitize_line
 SERVER_MESSAGE_CHARS_MAX = 300
 CLASSIFIED_CHARS_MAX = 4096
 _UPSTREAM_FAILURE = {"code": "server_error", "message": "finish_reason is error"}
+_FAILED_NATIVE_ENDS = frozenset({"error", "network_error"})
 
 
 class ServerError(Struct, frozen=True, kw_only=True):
@@ -53,7 +54,16 @@ def find_error(document: object) -> object:
     choice = _get_first(get_nested(document, "choices"))
     if error := get_nested(document, "error") or get_nested(choice, "error"):
         return error
-    return _UPSTREAM_FAILURE if get_nested(choice, "finish_reason") == "error" else None
+    native_end = read_native_end(get_nested(choice, "provider_specific_fields"))
+    if get_nested(choice, "finish_reason") == "error" or native_end in _FAILED_NATIVE_ENDS:
+        return _UPSTREAM_FAILURE
+    return None
+
+
+def read_native_end(provider_fields: object) -> str:
+    """Return the finish reason that a LiteLLM proxy has replaced in a choice, or else ""."""
+    reason = get_nested(provider_fields, "native_finish_reason")
+    return reason.lower() if isinstance(reason, str) else ""
 
 
 def read_error(status: int, body: bytes) -> ServerError:

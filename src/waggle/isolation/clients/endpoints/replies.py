@@ -42,7 +42,9 @@ USUAL_CONTEXT_SIZES = tuple(2**exponent for exponent in range(8, 21))
 """The sizes to assume if Ollama no longer lists a model, because it has unloaded it."""
 _OLLAMA_KEPT_TOKENS = 4
 _OLLAMA_FINGERPRINT = "fp_ollama"
-_NORMAL_ENDS = frozenset({"stop", "eos", "eos_token", "end_turn", "stop_sequence"})
+_NORMAL_ENDS = frozenset(
+    {"stop", "eos", "eos_token", "end_turn", "stop_sequence", "complete", "completed"}
+)
 """What servers call the end of a whole reply. With any other word, a reply does not count."""
 _REFUSED_ENDS = ("content_filter", "refusal")
 _REASONING_FIELD = re.compile(r'"(reasoning|thinking|trace)"\s*:')
@@ -90,6 +92,7 @@ class _Choice(Struct, frozen=True):
     message: _Message | None = None
     """A reply that a filter has blocked may have none."""
     finish_reason: str | None = None
+    provider_specific_fields: object = None
 
 
 class ChatCompletion(Struct, frozen=True):
@@ -203,6 +206,8 @@ def _detect_unfinished_reply(
     endpoint: ModelEndpoint, prompt: str, choice: _Choice
 ) -> EndpointFailure | None:
     reason = (choice.finish_reason or "missing").lower()
+    if reason == "stop":  # LiteLLM says so for every end that it has no other word for
+        reason = error_responses.read_native_end(choice.provider_specific_fields) or reason
     refusal = choice.message.refusal if choice.message else None
     if refusal or reason.startswith(_REFUSED_ENDS):
         detail = sanitize_line(refusal or reason, SERVER_MESSAGE_CHARS_MAX)

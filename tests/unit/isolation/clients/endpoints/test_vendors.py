@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.support import model_server as mock
+from tests.support import model_vendors
 from tests.support.model_vendors import AGENTS, FAKES, KEYS, Anthropic, Google, OpenRouter
 
 from waggle.agents.command_lines import resolve_agent_spec
@@ -154,6 +155,8 @@ def test_openrouter_may_not_shorten_a_prompt():
         (OpenRouter.broken_choice("ANSWER: 4"), "busy", None),
         (OpenRouter.broken_choice("ANSWER: 4", "stop"), "busy", None),
         (complete(finish_reason="error"), "busy", None),
+        (model_vendors.stop_through_litellm("ERROR"), "busy", None),
+        (model_vendors.stop_through_litellm("MALFORMED_RESPONSE"), "cut_off", None),
         (mock.raw(200, {"error": {"type": "overloaded_error"}}), "busy", None),
         (mock.raw(200, {"error": "Connection reset"}), "lost", None),
         (mock.raw(200, {"page": "Log in again to see your billing"}), "failed", None),
@@ -219,9 +222,10 @@ def test_reply_with_any_error_never_counts(error):
     assert read(mock.raw(200, {**complete().body, "error": error})).failure
 
 
-@pytest.mark.parametrize("reason", ["eos", "eos_token", "end_turn", "STOP"])
+@pytest.mark.parametrize("reason", ["eos", "eos_token", "end_turn", "STOP", "COMPLETE"])
 def test_other_word_for_a_normal_end_counts(reason):
     assert read(complete(finish_reason=reason)).failure is None
+    assert read(model_vendors.stop_through_litellm(reason)).failure is None
 
 
 def test_thinking_parts_are_not_the_reply():
