@@ -214,6 +214,13 @@ class OpenRouter:
         return cls.make_error(403, "Key limit exceeded (total limit).")
 
     @classmethod
+    def too_many_in_flight(cls, wait_s: int) -> Reply:
+        """From NousResearch/hermes-agent, issue 102517, where the wait is 120 s."""
+        message = "This request would exceed your available credits given your current in-flight"
+        reply = cls.make_error(402, f"{message} requests.", reason="in_flight_budget_exhausted")
+        return replace(reply, headers={"retry-after": str(wait_s)})
+
+    @classmethod
     def moderation(cls) -> Reply:
         """The metadata is from https://www.developersdigest.tech's list of OpenRouter's errors."""
         return cls.make_error(403, "Your input was flagged", reasons=["hate"], flagged_input="x")

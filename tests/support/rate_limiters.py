@@ -59,6 +59,7 @@ class Batch:
     """The requests that the server never serves."""
     models: int = 1
     """How many endpoints share the limiter without knowing it."""
+    limits_in_flight: bool = False
     seed: int = 0
     now_s: float = 0
     refused: int = 0
@@ -112,7 +113,9 @@ class Batch:
             return
         self.refused += 1
         asked_s = math.ceil(round(wait_s, 6)) if self.names_wait else None
-        after = self._paces[model].note_refusal(request, asked_s, self.now_s)
+        pace = self._paces[model]
+        note = pace.note_too_many_in_flight if self.limits_in_flight else pace.note_refusal
+        after = note(request, asked_s, self.now_s)
         if after is AfterRefusal.REPEAT:
             self._schedule(request.repeat_s, partial(self._queues[model].append, request))
             return

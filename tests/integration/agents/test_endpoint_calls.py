@@ -12,6 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from tests.support import model_server as mock
 from tests.support.model_server import Held, LlamaServer, run_model_server
+from tests.support.model_vendors import OpenRouter
 from tests.support.sync.hosts import write_self_signed_certificate
 
 from waggle.agents.command_lines import resolve_agent_spec
@@ -106,6 +107,12 @@ def test_outage_ends_waiting_calls_and_a_reply_ends_the_pause(
     assert (caller.pause, Caller(server, "openai:other").pause) == (kind, None)
     reply_first_with(server)
     assert (caller.ask(), caller.pause) == ("42", None)
+
+
+def test_call_outlasts_a_long_wait_for_requests_in_flight(server, monkeypatch):
+    monkeypatch.setattr(endpoint_pace, "SHORT_WAIT_MS_MAX", -1)  # every wait is a long one
+    reply_first_with(server, OpenRouter.too_many_in_flight(0))
+    assert Caller(server).ask() == "42"
 
 
 def test_pause_lasts_until_the_servers_time_or_for_the_usual_length(server, monkeypatch):

@@ -48,6 +48,8 @@ _BACKOFF_S = (1.0, 2.0, 4.0, 8.0)
 _WAITS_MIN = 3
 """How often a server's wait is observed before its refusal is final."""
 _SINGLED_OUT_MAX = 10
+_WAITS_PER_NEW_PLACE = 4
+"""One request too many in flight costs a whole wait, so that is risked only after this many."""
 
 
 class AfterRefusal(Enum):
@@ -115,6 +117,8 @@ class EndpointPace:
         self._next_s = -math.inf
         self._resume_s = -math.inf
         self._probe_end_s = -math.inf
+        self._places = math.inf
+        self._new_place_s = 0.0
 
     def find_start_time(self, request: PacedRequest) -> float:
         """Return when `request` may be sent, or infinity if another one must end first."""
@@ -123,13 +127,16 @@ class EndpointPace:
         start_s = max(self._next_s, self._resume_s)
         if self._running:
             start_s = max(start_s, self._probe_end_s)
+        if self._running >= self._places:
+            new_places = self._running + 1 - self._places
+            start_s = max(start_s, self._resume_s + new_places * self._new_place_s)
         if request.requests_per_minute:
             start_s = max(start_s, self._sent_s + 60 / request.requests_per_minute)
         return start_s
 
     def start_request(self, now_s: float) -> None:
         """Take a place for a request that is sent at `now_s`."""
-        if not self._running and now_s > self._ended_s + _MEMORY_S:
+        if not self._running and now_s > max(self._ended_s, self._resume_s) + _MEMORY_S:
             self._forget_limit()
         if self._round.refused_prompts:
             self._begin_next_round(now_s)
@@ -185,6 +192,23 @@ class EndpointPace:
         if self._is_hopeless(streak, now_s):
             return self._give_up()
         self._delay_all(request, asked_wait_s, now_s)
+        return AfterRefusal.REPEAT
+
+    def note_too_many_in_flight(
+        self, request: PacedRequest, asked_wait_s: float | None, now_s: float
+    ) -> AfterRefusal:
+        """Do as `note_refusal`, but send fewer requests at a time, and keep their rate."""
+        self._round.accepted -= 1
+        streak = self._streak = self._streak or _RefusalStreak(now_s)
+        if self._is_hopeless(streak, now_s):
+            return self._give_up()
+        wait_s = max(asked_wait_s or 0, _BACKOFF_S[0])
+        if now_s >= self._resume_s:  # the refusals of one burst share a wait
+            streak.waits += 1
+        self._resume_s = max(self._resume_s, now_s + wait_s)
+        self._places = max(self._running, 1)
+        self._new_place_s = _WAITS_PER_NEW_PLACE * wait_s
+        request.repeat_s = self._resume_s
         return AfterRefusal.REPEAT
 
     def _delay_request(

@@ -156,6 +156,8 @@ class EndpointQueue:
             self._failed_prompts.add(request.prompt_hash)
             is_outage = len(self._failed_prompts) >= OUTAGE_PROMPTS_MIN
         is_overloaded = failure.kind == "busy" and (is_outage or outcome.asked_wait_s is not None)
+        if failure.kind == "limit" and outcome.status == 402:
+            return self._pace.note_too_many_in_flight(request, outcome.asked_wait_s, self._clock())
         if failure.kind == "limit" or is_overloaded:
             return self._pace.note_refusal(request, outcome.asked_wait_s, self._clock())
         return AfterRefusal.END_ALL_CALLS if is_outage else None

@@ -85,6 +85,20 @@ def test_server_that_refuses_everything_ends_all_and_recovers(served, patience_s
     assert batch.now_s < ended_s + 5
 
 
+def test_limit_on_requests_in_flight_costs_few_long_waits():
+    places = Window(4, 7, slides=True)
+    batch = Batch(lambda now_s: places(now_s) and 120, reply_s=10, limits_in_flight=True).run(600)
+    assert not batch.failed_s
+    assert batch.now_s <= 1.4 * 600 * 10 / 4
+
+
+@pytest.mark.parametrize("wait_s", [120, 300])
+def test_limit_on_requests_in_flight_that_never_clears_ends_all(wait_s):
+    batch = Batch(lambda _: wait_s, limits_in_flight=True).run(600)
+    assert len(batch.failed_s) == 600
+    assert 3 * wait_s <= batch.now_s < 4 * wait_s
+
+
 def test_long_wait_ends_all_at_the_first_refusal():
     batch = Batch(lambda _: 3600).run(600)
     assert (len(batch.failed_s), batch.refused) == (600, 1)

@@ -20,6 +20,8 @@ from waggle.isolation.clients.output.transcript_parser import sanitize_line
 
 SERVER_MESSAGE_CHARS_MAX = 300
 CLASSIFIED_CHARS_MAX = 4096
+IN_FLIGHT_WAIT_MS_MAX = 300_000
+"""A 402 that asks for a longer wait is about credit. OpenRouter usually asks for two minutes."""
 _UPSTREAM_FAILURE = {"code": "server_error", "message": "finish_reason is error"}
 _FAILED_NATIVE_ENDS = frozenset({"error", "network_error"})
 
@@ -36,7 +38,7 @@ class ServerError(Struct, frozen=True, kw_only=True):
     is_about_rate: bool = False
     """Whether the server files it under its rate limits, even if waiting does not help."""
     wait_ms: int | None = None
-    """The wait that the body asks for."""
+    """The wait that the headers or the body ask for."""
 
 
 def parse_json(body: bytes) -> object:
@@ -66,8 +68,8 @@ def read_native_end(provider_fields: object) -> str:
     return reason.lower() if isinstance(reason, str) else ""
 
 
-def read_error(status: int, body: bytes) -> ServerError:
-    """Return the error in a response with `status` and `body`, which is no chat completion."""
+def read_error(status: int, body: bytes, wait_ms: int | None = None) -> ServerError:
+    """Return the error in a response with `status` and `body`, whose headers ask for `wait_ms`."""
     document = parse_json(body)
     error = find_error(document)
     if error is None and status >= 400:  # some servers have the error's fields at the top
@@ -82,13 +84,19 @@ def read_error(status: int, body: bytes) -> ServerError:
     if not is_from_api and (status < 400 or status == 404):
         classified = ""  # the page at a wrong address can mention anything
     kind = classify_error(classified, status=None if status == 200 else status, codes=codes)
+    if wait_ms is None:
+        wait_ms = _read_retry_delay_ms(error)
+    # OpenRouter reserves credit for the requests in flight. A proxy may have dropped its header.
+    is_temporary = wait_ms is not None or "in_flight_budget_exhausted" in codes
+    if status == 402 and is_temporary and (wait_ms or 0) <= IN_FLIGHT_WAIT_MS_MAX:
+        kind = "limit"
     return ServerError(
         kind=kind or "failed",
         status=status,
         message=message,
         is_from_api=is_from_api,
         is_about_rate=status == 429 or "rate_limit_exceeded" in codes,
-        wait_ms=_read_retry_delay_ms(error),
+        wait_ms=wait_ms,
     )
 
 
@@ -109,7 +117,8 @@ def _read_message(error: object) -> str:
 def _list_codes(error: object) -> set[str]:
     """Return the machine-readable names that `error` gives to its cause."""
     metadata = get_table(error, "metadata")
-    codes = [get_nested(error, "code"), get_nested(error, "type"), metadata.get("error_type")]
+    codes = [get_nested(error, "code"), get_nested(error, "type")]
+    codes += [metadata.get("error_type"), metadata.get("reason")]
     for detail in _as_list(get_nested(error, "details")):
         codes += [get_nested(detail, "reason"), get_nested(detail, "error_code")]
     if metadata.keys() & {"reasons", "flagged_input"}:  # OpenRouter's moderation

@@ -259,15 +259,12 @@ def read_failure(
     now_ms: int,
 ) -> EndpointFailure:
     """Return why `server` has sent no chat completion, and when it wants the next request."""
-    error = error_responses.read_error(status, body)
+    error = error_responses.read_error(status, body, read_retry_after_ms(headers, now_ms))
     problem, next_step = error_responses.describe_error(error, endpoint, server)
-    wait_ms = read_retry_after_ms(headers, now_ms)
-    if wait_ms is None:
-        wait_ms = error.wait_ms
     until_ms = None
     # Groq names a wait even for a request that will never fit its limit.
-    if wait_ms is not None and error.kind in PAUSING_ERROR_KINDS:
-        until_ms = now_ms + max(0, wait_ms)
+    if error.wait_ms is not None and error.kind in PAUSING_ERROR_KINDS:
+        until_ms = now_ms + max(0, error.wait_ms)
     return EndpointFailure(
         kind=error.kind,
         message=f"{server.label} {problem} ({error_responses.quote_error(error, server)})",
