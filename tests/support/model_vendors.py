@@ -87,6 +87,12 @@ class Anthropic:
         return cls.make_error(400, "invalid_request_error", message)
 
     @classmethod
+    def no_workspace(cls) -> Reply:
+        """From cloudflare/cloudflare-os, issue 402."""
+        message = "anthropic-workspace-id is required when authenticating with an identity-linked"
+        return cls.make_error(400, "invalid_request_error", f"{message} API key")
+
+    @classmethod
     def spending_limit(cls) -> Reply:
         """The status is from /api/errors, and the text is quoted."""
         message = (

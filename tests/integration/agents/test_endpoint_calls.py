@@ -149,6 +149,28 @@ def test_cancelled_calls_free_their_places_and_waiting_is_not_timed(server):
     assert (caller.ask(), len(server.requests)) == ("42", 2)
 
 
+@pytest.mark.parametrize(
+    ("agent", "expected"),
+    [
+        ("anthropic:m", "Basic é:b"),
+        ("anthropic:m --api-key-env=", None),
+        ("anthropic:m --api-key-env OTHER", "Bearer other"),
+        ("openai:m", None),
+    ],
+)
+def test_custom_headers_go_only_where_the_vendors_key_goes(server, agent, expected):
+    caller = Caller(server, agent)
+    headers = "no header\n\n authorization : Basic é:b\r\n"
+    caller.environ = {
+        "ANTHROPIC_API_KEY": "k",
+        "OTHER": "other",
+        "ANTHROPIC_CUSTOM_HEADERS": headers,
+    }
+    caller.ask()
+    sent = server.requests[0].headers.get("authorization")
+    assert (sent and sent.encode("latin-1").decode()) == expected
+
+
 def list_schema_uses(server):
     return ["response_format" in request.body for request in server.requests]
 

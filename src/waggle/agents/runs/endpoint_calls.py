@@ -129,7 +129,7 @@ def _explain_unusable_setting(error: WaggleError) -> EndpointFailure:
 
 def _find_queue(endpoint: ModelEndpoint, server: ServerAddress) -> EndpointQueue:
     thread = get_endpoint_thread()
-    key = EndpointQueue, server.completions_url, server.key, endpoint.model
+    key = EndpointQueue, server.completions_url, server.key, server.headers, endpoint.model
     return thread.share(key, partial(EndpointQueue, thread))
 
 

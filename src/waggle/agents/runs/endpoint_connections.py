@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import ssl
 from collections import deque
 from collections.abc import Mapping
@@ -57,10 +58,14 @@ class ServerConnections:
     Each connection has its own client, because httpx checks a client's whole pool for each request.
     """
 
-    def __init__(self, key: str, context: ssl.SSLContext, proxy: httpx.Proxy | None) -> None:
-        self._headers = {**http_clients.CLIENT_HEADERS, "Content-Type": "application/json"}
-        if key:
-            self._headers["Authorization"] = f"Bearer {key}"
+    def __init__(
+        self, server: ServerAddress, context: ssl.SSLContext, proxy: httpx.Proxy | None
+    ) -> None:
+        self._headers = httpx.Headers(http_clients.CLIENT_HEADERS)
+        self._headers["Content-Type"] = "application/json"
+        if server.key:
+            self._headers["Authorization"] = f"Bearer {server.key}"
+        self._headers.update([(name.encode(), os.fsencode(text)) for name, text in server.headers])
         self._context = context
         self._proxy = proxy
         self._idle: deque[tuple[float, httpx.AsyncClient]] = deque()
@@ -166,7 +171,7 @@ def find_connections(
     )
 
     def create_connections() -> ServerConnections:
-        return ServerConnections(server.key, context, http_clients.find_proxy(url, environ, _PEER))
+        return ServerConnections(server, context, http_clients.find_proxy(url, environ, _PEER))
 
     route = http_clients.select_proxy(url, environ, _PEER)
     return thread.share((ServerConnections, server, context, route), create_connections)

@@ -21,6 +21,8 @@ FILE_BYTES_MAX = 64 * 1024
 """Only this much of a `.env` file is read."""
 FILES_MAX = 32
 """The most `.env` files that are read, starting with those at the root of the working tree."""
+HEADERS_SUFFIX = "_CUSTOM_HEADERS"
+"""A variable with such a name holds HTTP headers for a model's server, which may be credentials."""
 
 _SECRET_SUFFIXES = (
     "KEY", "TOKEN", "SECRET", "PASSWORD", "PASSWD", "PASSPHRASE", "PASS", "PWD", "CREDENTIAL",
@@ -149,10 +151,20 @@ def parse_env_file(text: str) -> Iterator[tuple[str, str]]:
             )
 
 
+def parse_headers(text: str) -> dict[str, str]:
+    """Return the `Name: value` lines of `text`. Like Anthropic's SDK, ignore other lines."""
+    lines = (line.partition(":") for line in text.split("\n"))
+    return {name.strip().lower(): value.strip() for name, colon, value in lines if colon}
+
+
 def _select_secrets(variables: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
     """Yield `(value, name)` for each variable that holds a secret."""
     for name, value in variables:
-        if "://" in value:
+        if name.endswith(HEADERS_SUFFIX):
+            for header, text in parse_headers(value).items():
+                if not header.upper().endswith((*_HARMLESS_SUFFIXES, "BETA")):
+                    yield from ((word, name) for word in text.split() if looks_random(word))
+        elif "://" in value:
             _, _, password = value.partition("://")[2].rpartition("@")[0].partition(":")
             if looks_random(password):
                 yield password, name

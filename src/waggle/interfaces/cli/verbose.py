@@ -23,7 +23,7 @@ ARGUMENT_CHARS_MAX = 1_000
 """A longer argument, such as an agent's prompt, is truncated."""
 SECRET_CHARS_MIN = 6
 """A shorter value is a setting such as `1` or `true`, which would match all over the log."""
-_SECRET_NAME = r"key|token|secret|passw|passphrase|credential|auth(?!or_)|cookie"  # noqa: S105
+_SECRET_NAME = r"key|token|secret|passw|passphrase|credential|auth(?!or_)|cookie|_headers"  # noqa: S105
 _VALUE = r"""(?:"[^"]*"|'[^']*'|\S+)"""
 _CREDENTIAL_PATTERNS = (
     re.compile(r"(://)\S*(?=@)"),  # the user and password of a URL

@@ -5,13 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 
+from waggle.base.secretscan.local_values import HEADERS_SUFFIX
 from waggle.isolation.catalog.tools import TOOLS
 from waggle.isolation.sandbox import redaction
 
 ENGINE_VARIABLES = ("DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST", "CONTAINER_CONNECTION")
 """The variables that select a container engine."""
 _SECRET_NAME = re.compile(
-    r"TOKEN|SECRET|PASSW|PASSPHRASE|_KEY|CREDENTIAL|COOKIE|_AUTH$|_AUTH_IDENT$", re.IGNORECASE
+    rf"TOKEN|SECRET|PASSW|PASSPHRASE|_KEY|CREDENTIAL|COOKIE|_AUTH$|_AUTH_IDENT$|{HEADERS_SUFFIX}$",
+    re.IGNORECASE,
 )
 _HARMLESS_NAME = re.compile(r"COREPACK_INTEGRITY_KEYS|\w+_KEYRING_(?:PROVIDER|BACKEND)")
 _SESSION_NAME = re.compile(

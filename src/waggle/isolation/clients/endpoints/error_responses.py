@@ -23,6 +23,7 @@ CLASSIFIED_CHARS_MAX = 4096
 IN_FLIGHT_WAIT_MS_MAX = 300_000
 """A 402 that asks for a longer wait is about credit. OpenRouter usually asks for two minutes."""
 _UPSTREAM_FAILURE = {"code": "server_error", "message": "finish_reason is error"}
+_WORKSPACE_HEADER = "anthropic-workspace-id"
 _FAILED_NATIVE_ENDS = frozenset({"error", "network_error"})
 
 
@@ -172,6 +173,9 @@ def describe_error(
     if kind == "no_model" and provider == OLLAMA:
         pull = f"ollama pull {shlex.quote(endpoint.model)}"
         return problem, f"Run `{pull}`, or name a model from `ollama list`."
+    if provider.headers_variable and _WORKSPACE_HEADER in error.message:
+        next_step = f"Set {provider.headers_variable} to `{_WORKSPACE_HEADER}: ID`."
+        return "needs the ID of a workspace for this key", next_step
     if kind == "login" and not server.key:
         return "needs a key", next_step
     if kind == "too_long" and error.is_about_rate:

@@ -6,6 +6,7 @@ user has set, because servers ignore or refuse each other's parameters.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from functools import lru_cache
 from urllib.parse import urlsplit, urlunsplit
@@ -13,6 +14,7 @@ from urllib.parse import urlsplit, urlunsplit
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.secretscan.local_values import parse_headers
 from waggle.base.utils.parsing import get_nested
 from waggle.isolation.clients import closed_schemas, reply_schemas
 from waggle.isolation.clients.endpoints.spec import OLLAMA, ModelEndpoint, is_http_url
@@ -22,6 +24,7 @@ from waggle.isolation.clients.strict_schemas import StrictMode
 _OLLAMA_PORT = 11434
 _COMPRESSION_PLUGIN = "context-compression"
 _SEEDS = 2**31
+_HEADER = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+:[^\x00-\x08\n-\x1f\x7f]*")
 _SECRET_CHARS_MIN = 8
 """A shorter key is a placeholder such as "x", and hiding it would garble a message."""
 
@@ -33,9 +36,11 @@ class ServerAddress(Struct, frozen=True, kw_only=True):
     key: str
     key_variable: str = ""
     """Where the key is from."""
+    headers: tuple[tuple[str, str], ...] = ()
+    """The user's own headers, which replace those of the same name."""
 
     def __repr__(self) -> str:
-        """Leave out the key."""
+        """Leave out the key and the headers."""
         return f"ServerAddress({self.label})"
 
     @property
@@ -60,9 +65,11 @@ class ServerAddress(Struct, frozen=True, kw_only=True):
         return urlunsplit(parts._replace(path=f"{root}/api/ps"))
 
     def remove_secrets(self, text: str) -> str:
-        """Return `text` without the key and the private parts of the URL."""
+        """Return `text` without the key, the headers' values and the private parts of the URL."""
         parts = urlsplit(self.base_url)
-        for secret in (self.key, parts.password, parts.query):
+        # A server may quote a token without the scheme before it.
+        words = [word for _, value in self.headers for word in (value, *value.split())]
+        for secret in (*words, self.key, parts.password, parts.query):
             if secret and len(secret) >= _SECRET_CHARS_MIN:
                 text = text.replace(secret, "[secret]")
         return text
@@ -104,7 +111,27 @@ def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAd
             f"the key in {variable} has a character that no key can have, so nothing was sent",
             "Copy the key again.",
         )
-    return ServerAddress(base_url=url, key=key, key_variable=variable)
+    headers = _read_headers(endpoint, environ)
+    return ServerAddress(base_url=url, key=key, key_variable=variable, headers=headers)
+
+
+def _read_headers(
+    endpoint: ModelEndpoint, environ: Mapping[str, str]
+) -> tuple[tuple[str, str], ...]:
+    """Return the user's headers for `endpoint`, unless its options keep the vendor's key away."""
+    provider = endpoint.provider
+    is_other_account = endpoint.base_url and endpoint.key_variable not in provider.variables
+    if is_other_account or not (endpoint.key_variable and provider.headers_variable):
+        return ()
+    headers = parse_headers(environ.get(provider.headers_variable, ""))
+    # The HTTP library's own error would quote the header.
+    if not all(_HEADER.fullmatch(f"{name}:{value}") for name, value in headers.items()):
+        raise WaggleError(
+            "environment",
+            f"{provider.headers_variable} has a line that is no HTTP header, so nothing was sent",
+            "Write one `Name: value` on each line.",
+        )
+    return tuple(headers.items())
 
 
 def _append_api_path(url: str, endpoint: ModelEndpoint) -> str:

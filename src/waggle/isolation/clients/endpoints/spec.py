@@ -28,6 +28,8 @@ class EndpointProvider(Struct, frozen=True, kw_only=True):
     """The part of the API's address that the vendor's tools leave out of `url_variable`."""
     key_variable: str
     fallback_key_variables: tuple[str, ...] = ()
+    headers_variable: str = ""
+    """The variable with further headers for each request, which are as secret as the key."""
     max_tokens_field: str
     """The field that limits a reply. Ollama ignores OpenAI's current one."""
     strict_mode: StrictMode = OPENAI_STRICT_MODE
@@ -70,6 +72,7 @@ ANTHROPIC = EndpointProvider(
     api_path="/v1",
     key_variable="ANTHROPIC_API_KEY",
     fallback_key_variables=("ANTHROPIC_AUTH_TOKEN",),
+    headers_variable="ANTHROPIC_CUSTOM_HEADERS",
     max_tokens_field="max_tokens",
     strict_mode=ANTHROPIC_STRICT_MODE,
     takes_seed=False,

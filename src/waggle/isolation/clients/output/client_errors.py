@@ -59,7 +59,8 @@ _STATEMENTS: Mapping[ClientErrorKind, str] = {
     "credit": r"credit balance is too low|credits are depleted|key limit exceeded"
     r"|insufficient (credit|funds|balance)|reached your specified (\w+ ){0,2}usage limit"
     r"|(reached|exceeded) (your|its) (\w+ ){0,2}spend(ing)? (cap|limit)",
-    "login": r"(incorrect|invalid|pass a valid) api key|api key (is )?(not valid|invalid|expired)",
+    "login": r"(incorrect|invalid|pass a valid) api key|api key (is )?(not valid|invalid|expired)"
+    r"|api key is not scoped to a workspace|anthropic-workspace-id (is required|header must)",
 }
 """Causes for which vendors have no code, and whose status is misleading."""
 _OPENING = r"\s*([a-z]+ ){0,4}"

@@ -15,6 +15,8 @@ from tests.support.model_vendors import AGENTS, FAKES, KEYS, Anthropic, Google, 
 
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.base.errors import WaggleError
+from waggle.base.secretscan.local_values import LocalSecrets
+from waggle.interfaces.cli.verbose import list_secret_values
 from waggle.isolation.clients.endpoints import replies
 from waggle.isolation.clients.endpoints.requests import (
     build_request_body,
@@ -23,6 +25,7 @@ from waggle.isolation.clients.endpoints.requests import (
 )
 from waggle.isolation.clients.output.client_errors import classify_error
 from waggle.isolation.clients.output.transcript_parser import TranscriptReader
+from waggle.isolation.sandbox.variables import filter_variables
 
 ANSWER = mock.text("ANSWER: 42", reasoning="It is not 41")
 
@@ -91,6 +94,24 @@ def test_address_is_read_as_the_vendor_writes_it(spec, environ, url):
 def test_vendor_needs_its_own_key(spec):
     with pytest.raises(WaggleError, match="contains no key"):
         find_server(parse(spec), {"OPENAI_API_KEY": "openai"})
+
+
+def test_key_without_a_workspace_gets_the_name_of_the_variable():
+    failure = ask("anthropic", script=Anthropic.no_workspace()).failure
+    assert failure.kind == "login"
+    assert "ANTHROPIC_CUSTOM_HEADERS" in failure.next_step
+
+
+def test_custom_headers_are_secret():
+    variable = "ANTHROPIC_CUSTOM_HEADERS"
+    environ = {variable: "anthropic-beta: context-1m\nX-Gateway: Bearer gw-5f1c9a27"}
+    server = find_server(parse("anthropic:m"), KEYS | environ)
+    assert server.remove_secrets("gw-5f1c9a27 has expired") == "[secret] has expired"
+    assert LocalSecrets(None, environ).get_variable_names_by_secret() == {"gw-5f1c9a27": variable}
+    assert not filter_variables(environ, lambda _: False, network=True)
+    assert list_secret_values(environ)
+    with pytest.raises(WaggleError, match=f"{variable} has a line that is no HTTP header"):
+        find_server(parse("anthropic:m"), KEYS | {variable: "X-Gateway: a\rb"})
 
 
 def test_second_key_variable_is_used_only_by_default():
