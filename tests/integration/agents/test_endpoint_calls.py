@@ -291,6 +291,7 @@ def test_connection_is_not_lent_to_a_call_that_does_not_trust_it(tls_server):
     assert caller.ask() == "1"
     caller.environ = {}
     assert caller.ask() == "lost"
+    assert "SSL_CERT_FILE" in find_pause(caller.endpoint, {}).next_step
 
 
 PROGRAM = """

@@ -302,7 +302,9 @@ def explain_missing_server(
 ) -> EndpointFailure:
     """Return the failure for a `server` that could not be reached, because of `reason`."""
     start = "Start it"
-    if endpoint.provider == OLLAMA:
+    if "CERTIFICATE_VERIFY_FAILED" in reason:
+        start = "Set SSL_CERT_FILE to the certificate of the authority that it or your proxy uses"
+    elif endpoint.provider == OLLAMA:
         start = "Start it with `ollama serve`"
     elif server.host in ALL_HOSTS:
         start = "Check your network and proxy"
