@@ -10,8 +10,10 @@ The estimate is never stored or shown as a cost.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, time, timedelta
+from fnmatch import fnmatchcase
+from itertools import chain
 
 from waggle.agents import command_lines
 from waggle.agents.records.query_costs import list_query_usage
@@ -20,8 +22,15 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.local_time import find_last_time, find_next_time, read_local_clock
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.isolation.clients import get_client
+from waggle.isolation.clients.endpoints.requests import find_server
+from waggle.isolation.clients.endpoints.spec import ANTHROPIC, GOOGLE, OLLAMA
+from waggle.isolation.clients.providers import ALL_HOSTS, CLOUD_HOSTS, HOSTS_BY_KEY_PREFIX
 
 WINDOW_START = time(12)
+_VENDOR_HOSTS = (*ALL_HOSTS, *chain.from_iterable(CLOUD_HOSTS.values()), "ollama.com")
+"""`{}` stands for any region or resource."""
+_OLLAMA_CLOUD_SUFFIXES = (":cloud", "-cloud")
+"""A local Ollama forwards the requests for such a model to ollama.com."""
 
 
 def find_window_start_ms(now_ms: int) -> int:
@@ -44,6 +53,27 @@ def is_free(agent: str) -> bool:
     endpoint = command_lines.resolve_agent_spec(agent).endpoint
     price = endpoint.price if endpoint else None
     return price is not None and price.input == price.output == 0
+
+
+def is_uncounted(agent: str, environ: Mapping[str, str]) -> bool:
+    """Return whether `agent` is an endpoint that a vendor bills, at a price that is unknown here.
+
+    Any other server without a price may be the user's own, and cost nothing.
+    """
+    endpoint = command_lines.resolve_agent_spec(agent).endpoint
+    if endpoint is None or endpoint.can_count_cost:
+        return False
+    if endpoint.provider in (ANTHROPIC, GOOGLE):  # another address is a gateway to them
+        return True
+    if endpoint.provider == OLLAMA and endpoint.model.endswith(_OLLAMA_CLOUD_SUFFIXES):
+        return True
+    try:
+        host = find_server(endpoint, environ).host
+    except WaggleError:  # nothing will be sent, and the call reports why
+        return False
+    if host in HOSTS_BY_KEY_PREFIX["OPENROUTER"]:  # it reports its cost to `openai:` too
+        return False
+    return any(fnmatchcase(host, pattern.format("*")) for pattern in _VENDOR_HOSTS)
 
 
 def compute_budget_use(view: ViewSnapshot, *, since_ms: int = 0, task: str | None = None) -> int:
