@@ -49,6 +49,7 @@ def list_device_items(
     )
     return [
         *(replace(item, blocks=startable) for item in _iter_start_obstacles(facts)),
+        *_iter_budget_items(facts),
         *_iter_sync_items(facts),
         *_iter_device_items(facts),
         *_iter_unresponsive_agents(facts),
@@ -102,6 +103,18 @@ def _find_agent_item(agent: ClientBackoff) -> AttentionItem | None:
     cause = f"{name} cannot work: {agent.why}"
     item = build_item("agent", subject, f"Agent {name}", cause, action, agent.since_ms)
     return replace(item, since_ms=agent.since_ms, device=agent.device)
+
+
+def _iter_budget_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    """Yield the endpoints that a worker here pays without a limit, although it has a budget."""
+    for name in sorted({name for plans in facts.plans for name in plans.uncounted}):
+        cause = f"the worker's budget does not count {name}, which reports no cost"
+        action = (
+            "start the worker again with `--price INPUT/OUTPUT`, in dollars per million tokens, "
+            "among that agent's own options; `--price 0/0` declares it free"
+        )
+        item = build_item("budget", f"{facts.replica}/{name}", f"Agent {name}", cause, action)
+        yield replace(item, device=facts.replica)
 
 
 def _iter_sync_items(facts: AttentionFacts) -> Iterator[AttentionItem]:

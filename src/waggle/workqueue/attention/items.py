@@ -22,7 +22,7 @@ AttentionKind = Literal[
     "tie", "failed", "stopped", "review", "answer", "on hold", "answer conflict", "dependency",
     "effect", "in doubt", "landing", "objection", "winner", "file conflict", "task conflict",
     "fact conflict", "unresponsive", "fork", "invalid log", "untrusted", "ignored decision",
-    "secret", "unpushed", "upgrade",
+    "secret", "unpushed", "upgrade", "budget",
 ]  # fmt: skip
 
 
@@ -39,6 +39,7 @@ KINDS: dict[str, KindTraits] = {
     "blocked": KindTraits("Blocked", is_problem=True),
     "worker": KindTraits("Worker blocked", is_problem=True),
     "agent": KindTraits("Agent unavailable", is_problem=True),
+    "budget": KindTraits("Not in budget"),
     "sync": KindTraits("Sync failed", is_problem=True),
     "goal": KindTraits("Goal", is_problem=True),
     "routine": KindTraits("Routine", is_problem=True),

@@ -95,7 +95,7 @@ class Worker:
         self._snapshots = SnapshotSource(context)
         self._states = StateRecorder()
         self._plans = PlanPublisher(
-            self._starter, self._sources, self.transfers, context.check_attention
+            self._starter, self._sources, self.transfers, context.check_attention, context.environ
         )
         self._exit_barrier = SyncBarrier(self.transfers)
         self._announced_ends = 0
@@ -135,7 +135,8 @@ class Worker:
         """Start and stop what `snapshot` calls for."""
         self.running.forget_finished_tasks(snapshot)
         self.running.raise_fatal_error()
-        self._plans.publish(snapshot, self.conditions, self._waits.block_reason)
+        reviewer = self.attempts.delivery.reviewers.named
+        self._plans.publish(snapshot, self.conditions, self._waits.block_reason, reviewer)
         await self._remove_old_environments(snapshot)
         if self.options.land or not self._has_finished_its_tasks(snapshot):
             push_environ = self.context.environ if self.options.land else None
