@@ -81,6 +81,24 @@ def test_agent_with_an_outage_is_passed_over(team, server, command, outage):
     assert "--resume" not in outcome.out
     assert team.json("choose", task)["answers"]["chosen"]["text"] == "42"
     assert sorted(request.body["model"] for request in server.requests) == ["a", "b", "c"]
+    assert not team.json("choose", task)["answers"].get("self_agreement")
+
+
+@pytest.mark.parametrize("command", ["race", "work"])
+def test_result_says_that_the_remaining_model_agreed_with_itself(team, server, command):
+    outage = mock.insufficient_quota()
+    server.script = lambda request: outage if request.body["model"] == "a" else ANSWER
+    task = team.add_task("Which?", "--answer", "--lead=2")
+    selection = ["--task", task] if command == "race" else []
+    assert "one model agreed with itself" in team.waggle(command, *selection, *AGENTS[:2]).out
+    assert "only b" in team.json("choose", task)["answers"]["self_agreement"]
+
+
+@pytest.mark.parametrize(("second", "is_reported"), [("ann", True), ("bob", False)])
+def test_programs_are_one_model_only_under_one_name(team, second, is_reported):
+    agents = "--agent=ann=echo 42", f"--agent={second}=echo 42"
+    raced = team.waggle("race", "--answer", "Which?", "--lead=2", *agents, "--json").result
+    assert ("only ann" in raced["answers"].get("self_agreement", "")) is is_reported
 
 
 @pytest.mark.usefixtures("server")

@@ -211,3 +211,26 @@ def _is_author(voter: str, conclusion: Conclusion) -> bool:
         if voter == answer.author or name == agent + JUDGE_SUFFIX:
             return True
     return False
+
+
+def describe_self_agreement(tally: Tally, chosen: BallotCandidate | None) -> str:
+    """Say so if several samples have reached the `chosen` answer, and all are from one model."""
+    for conclusion in tally.conclusions:
+        ids = {answer.id for answer in conclusion.answers}
+        if chosen and conclusion.samples > 1 and chosen.id in ids:
+            sources = set(map(_identify_source, conclusion.answers))
+            if len(sources) == 1:
+                [(_, name)] = sources
+                return f"one model agreed with itself: only {name} gave the chosen answer"
+    return ""
+
+
+def _identify_source(answer: BallotCandidate) -> tuple[str, str]:
+    """Return the voter group and the name of what has given `answer`, as the log records them."""
+    group, name = answer.group.key, get_writer_name(answer.author)
+    kind, _, model = group.partition(":")
+    if kind == "model":
+        return group, model
+    if kind == "vendor":  # no model was named, and different agents can run the same program
+        return group, _RUN_NUMBER.sub("", name)
+    return group, answer.author  # such as a function, which may call another model each time

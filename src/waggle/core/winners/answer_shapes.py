@@ -82,6 +82,8 @@ class TaskAnswers(Model, frozen=True, kw_only=True):
     """How to supply the check or the samples that the count still needs, if it needs any."""
     ignored_decisions: tuple[str, ...] = ()
     """A sentence for each operator whose decisions on the task do not count on this device."""
+    self_agreement: str = ""
+    """A sentence, if several samples have reached the chosen answer and all are from one model."""
 
     @property
     def ranked(self) -> tuple[AnswerShape, ...]:

@@ -29,6 +29,8 @@ class DecidedStep(Struct, Generic[T_co], frozen=True, kw_only=True):
     """Identifies the chain that the step belongs to."""
     conflict: str = ""
     """How another device has decided the same step differently, if one has."""
+    self_agreement: str = ""
+    """A sentence, if several samples have reached the answer and all are from one model."""
 
 
 class OpenQuestionError(FailedError):

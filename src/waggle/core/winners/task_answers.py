@@ -20,7 +20,7 @@ from waggle.core.votes import votes
 from waggle.core.votes.answer_choice import AnswerDecision, is_answer
 from waggle.core.votes.answer_ranking import classify_exclusion
 from waggle.core.votes.answer_rule import QuestionAction
-from waggle.core.votes.answer_tally import Conclusion
+from waggle.core.votes.answer_tally import Conclusion, describe_self_agreement
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.conclusions import (
     list_readings,
@@ -78,6 +78,7 @@ def build_task_answers(
         samples=len(decision.tally.authors),
         next_step=_describe_next_step(space, task, decision, render_command),
         ignored_decisions=describe_ignored_decisions(space, [task.id]),
+        self_agreement=describe_self_agreement(decision.tally, decision.chosen),
     )
 
 

@@ -53,6 +53,33 @@ def test_models_and_functions_count_together_and_are_asked_only_once(space, serv
     assert OpenAI.key not in log
 
 
+def test_a_model_that_confirms_itself_for_a_failed_one_is_reported_also_on_replay(space, server):
+    agents = [GPT, f"openai:gone --base-url http://127.0.0.1:{find_free_port()}/v1"]
+    with pytest.warns(UserWarning, match="gave no answer|agreed with itself"):
+        step = decide(space, agents)
+    assert "one model agreed with itself: only gpt-5-mini" in step.self_agreement
+    with pytest.warns(UserWarning, match="agreed with itself"):
+        assert decide(space, agents) == step
+    assert len(server.requests) == 2
+
+
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize(
+    ("agents", "lead", "is_reported"),
+    [
+        (GPT, 2, True),
+        (GPT, 1, False),
+        ([GPT, lambda _: "42"], 2, False),
+        ([lambda _: "42", lambda _: "42"], 2, False),
+    ],
+    ids=["one agent", "one sample", "two agents", "functions of one name"],
+)
+def test_self_agreement_is_claimed_only_if_observed_and_one_agent_gets_no_warning(
+    space, agents, lead, is_reported
+):
+    assert bool(decide(space, agents, lead=lead).self_agreement) is is_reported
+
+
 def test_the_prompt_for_a_plain_value_names_the_field_that_the_server_enforces(space, server):
     server.script = lambda _: mock.text('{"value": 7}')
     assert decide(space, type=int, lead=1).value == 7

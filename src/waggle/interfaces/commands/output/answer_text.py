@@ -57,6 +57,8 @@ def format_answers(result: TaskAnswers, limits: AnswerLimits = SUMMARY) -> Itera
         yield from _format_answer(answer, lines_max, limits)
     if omitted := len(result.ranked) - len(shown):
         yield f"… {format_count(omitted, 'more answer')}: `waggle show {shorten_id(result.task)}`"
+    if result.self_agreement:
+        yield sanitize_line(result.self_agreement, 1000)
     if result.hold:
         yield f"on hold: {result.hold}"
     if result.conflict:
