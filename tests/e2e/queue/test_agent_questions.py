@@ -12,8 +12,8 @@ from tests.support.race.timeouts import expire_timeout_after_output
 from tests.support.race.workspace import InProcessWorkspace
 
 from waggle.agents.reviews import reviewer
+from waggle.agents.runs import availability
 from waggle.base.errors import EXIT_FAILED
-from waggle.workqueue.scheduling import usage_limits
 
 __all__ = ["queue_project"]
 
@@ -119,7 +119,7 @@ def test_a_reviewer_that_times_out_is_billed_and_approves_nothing(
     client.write_text(STALLING_REVIEWER)
     client.chmod(0o755)
     queue_project.task("open('new.py', 'w').write('x = 1')")
-    monkeypatch.setattr(usage_limits, "QUICK_RETRIES_MS", ())
+    monkeypatch.setattr(availability, "QUICK_RETRIES_MS", ())
     ran = queue_project.work(*TEST, "--reviewer", str(client), status=EXIT_FAILED)
     assert "it ran out of time" in ran.result["branch"]["notices"][0]["why"]
     assert len(queue_project.entries("ask.end")) == 1

@@ -14,8 +14,8 @@ from tests.support.queue.reviewers import (
 )
 
 from waggle.agents.reviews.pair_review import review_pairs
+from waggle.agents.runs import availability
 from waggle.base.errors import EXIT_FAILED
-from waggle.workqueue.scheduling import usage_limits
 from waggle.workqueue.workers import delivery
 
 pytestmark = pytest.mark.usefixtures("without_sandbox")
@@ -36,7 +36,7 @@ def list_unreviewed(team):
 
 @pytest.mark.usefixtures("without_remote")
 def test_a_reviewer_that_goes_on_is_asked_for_its_final_decision(team, monkeypatch):
-    monkeypatch.setattr(usage_limits, "QUICK_RETRIES_MS", ())
+    monkeypatch.setattr(availability, "QUICK_RETRIES_MS", ())
     install_claude(team)
     add_afterword(team, "Careful: this leaks the API key", final="As I said.")
     team.add_task("first")
@@ -52,7 +52,7 @@ def test_a_reviewer_that_goes_on_is_asked_for_its_final_decision(team, monkeypat
 
 @pytest.mark.usefixtures("without_remote")
 def test_each_reviewer_without_a_decision_keeps_its_own_log(team, monkeypatch):
-    monkeypatch.setattr(usage_limits, "QUICK_RETRIES_MS", ())
+    monkeypatch.setattr(availability, "QUICK_RETRIES_MS", ())
     install_claude(team)
     add_afterword(team, "Careful: this leaks the API key", final="As I said.")
     team.add_task("first")

@@ -16,7 +16,7 @@ from tests.support.model_vendors import OpenRouter
 from tests.support.sync.hosts import write_self_signed_certificate
 
 from waggle.agents.command_lines import resolve_agent_spec
-from waggle.agents.runs import endpoint_calls, endpoint_pace, endpoint_queue
+from waggle.agents.runs import availability, endpoint_calls, endpoint_pace
 from waggle.agents.runs.endpoint_calls import EndpointCall, call_endpoint, find_pause
 from waggle.agents.runs.endpoint_thread import stop_endpoint_thread
 
@@ -116,7 +116,7 @@ def test_call_outlasts_a_long_wait_for_requests_in_flight(server, monkeypatch):
 
 
 def test_pause_lasts_until_the_servers_time_or_for_the_usual_length(server, monkeypatch):
-    monkeypatch.setattr(endpoint_queue, "PAUSE_S", 0)
+    monkeypatch.setattr(availability, "PAUSE_S", 0)
     reply_first_with(server, mock.insufficient_quota(), mock.rate_limit(3600))
     caller = Caller(server)
     assert (caller.ask(), caller.pause) == ("credit", None)

@@ -5,8 +5,7 @@ from __future__ import annotations
 import os
 import sys
 
-from waggle.workqueue.scheduling import usage_limits
-from waggle.workqueue.workers import question_retries
+from waggle.agents.runs import availability
 
 FAULTS = {
     "crash": "sys.exit(1)",
@@ -78,9 +77,8 @@ emit(type="result", subtype="success", result=text)
 
 def skip_waits(monkeypatch):
     """Make in-process workers repeat a failed review or vote immediately."""
-    monkeypatch.setattr(usage_limits, "QUICK_RETRIES_MS", (0, 0))
-    monkeypatch.setattr(usage_limits, "VENDOR_BACKOFF_MS_MIN", 0)
-    monkeypatch.setattr(question_retries, "QUICK_RETRIES_MS", (0,))
+    monkeypatch.setattr(availability, "QUICK_RETRIES_MS", (0, 0))
+    monkeypatch.setattr(availability, "PAUSE_S_MIN", 0)
 
 
 class Critic:

@@ -13,6 +13,7 @@ from msgspec import Struct
 from waggle.agents import command_lines
 from waggle.agents.reviews import reviewer
 from waggle.agents.reviews.judge_material import load_judge_material
+from waggle.agents.runs.availability import is_outage
 from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
 from waggle.agents.runs.run_context import prepare_for_agents
 from waggle.agents.runs.submission import format_exit_status
@@ -26,7 +27,6 @@ from waggle.core.votes import votes
 from waggle.core.votes.answer_tally import Conclusion
 from waggle.core.winners.chosen_answers import read_answer_text
 from waggle.isolation.clients.output.answer_text import AnswerVote, find_vote_mark, parse_votes
-from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.testrunner.setup.environments import EnvironmentCache
 
 APPROVAL, ABSTENTION, REJECTION = 100, 50, 0
@@ -199,10 +199,9 @@ def _describe_failure(name: str, error: WaggleError, reply: ClientAnswer | None)
     cause = reply.summary.error if reply else None
     if cause is None:
         return JudgeFailure(name=name, problem=error.message, next_step=error.next_step)
-    is_outage = cause.kind in PAUSING_ERROR_KINDS
     return JudgeFailure(
         name=name,
         problem=sanitize_line(cause.message, PROBLEM_CHARS_MAX).removesuffix("."),
         next_step=error.next_step,
-        outage_until_ms=(cause.until_ms or 0) if is_outage else None,
+        outage_until_ms=(cause.until_ms or 0) if is_outage(cause.kind) else None,
     )

@@ -3,6 +3,7 @@
 attempt             runs one agent, and records the outcome
 endpoint_attempt    the same for a model that is called directly
 endpoint_calls      sends the requests to such a model
+availability        which failure pauses an agent, and for how long
 endpoint_faults     tells an outage of its server from a fault of one task
 endpoint_queue      the calls that wait for it, and its outages
 endpoint_pace       when it gets its next request

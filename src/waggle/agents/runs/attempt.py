@@ -17,6 +17,7 @@ from waggle.agents.runs import (
     uncaptured_files,
 )
 from waggle.agents.runs.agent_run import SUCCESS, AgentRun
+from waggle.agents.runs.availability import find_outage
 from waggle.agents.runs.change_warnings import iter_change_warnings
 from waggle.agents.runs.checkpointer import NotSavedError
 from waggle.agents.runs.publish import publish_commit
@@ -41,7 +42,6 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
 from waggle.core.winners.publishing import AuthorKind, Claims, hash_task_prompt
 from waggle.isolation.clients.output import answer_reader, answer_text, final_message
-from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
 from waggle.isolation.clients.output.reply import ModelReply
 from waggle.isolation.clients.output.transcript_parser import MESSAGE_CHARS_MAX, sanitize_line
 from waggle.isolation.sandbox import process, split_output
@@ -100,15 +100,11 @@ class AttemptRunner(AgentRun):
             full_commit = await self._divide_work(tree, full_commit)
         for loss in self.shared_file_losses:
             self._warn(f"not all its edits to shared files are kept: {loss}")
-        if (
-            summary.error is not None
-            and summary.error.kind in PAUSING_ERROR_KINDS
-            and not self.is_stopped
-        ):
+        outage = find_outage(summary.error)
+        if outage and not self.is_stopped:
             self.keep_reason = "the agent can be resumed"
-            self.run_context.logins.record_pause(tree.home, summary.error.kind)
-            error = summary.error
-            self._record_run_end("paused", process_end, error.message, request_error=error.kind)
+            self.run_context.logins.record_pause(tree.home, outage.kind)
+            self._record_run_end("paused", process_end, outage.message, request_error=outage.kind)
             return
         if self.is_stopped and not self.submits_when_stopped:
             self.keep_reason = "the agent can be resumed"

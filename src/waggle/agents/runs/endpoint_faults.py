@@ -13,15 +13,8 @@ from enum import Enum, auto
 from msgspec import Struct
 
 from waggle.agents.records.runs import PlannedRun
+from waggle.agents.runs.availability import REMEDIES_BY_ACCOUNT_ERROR, SHORT_WAIT_MS_MAX, is_outage
 from waggle.base.utils.clock import timestamp_to_millis
-from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS
-
-SHORT_WAIT_MS_MAX = 60_000
-"""A server that asks for a longer wait has announced an outage, such as a daily limit."""
-_UNKNOWN_REFUSAL = "failed"
-_AMBIGUOUS_KINDS = PAUSING_ERROR_KINDS | {_UNKNOWN_REFUSAL}
-_ACCOUNT_KINDS = frozenset({"credit", "login", "no_model"})
-"""These seldom depend on the task, so each attempt that they use needs evidence of its own."""
 
 
 class FailureCause(Enum):
@@ -49,7 +42,7 @@ class RunResponse(Struct, frozen=True, kw_only=True, gc=False):
 def read_outcome(run: PlannedRun) -> RunResponse | None:
     """Return the outcome of an endpoint's `run`, or None if it shows nothing about the server."""
     was_served = run.status in {"done", "empty"}
-    if not was_served and run.error_kind not in _AMBIGUOUS_KINDS:
+    if not was_served and not is_outage(run.error_kind, is_repeated=True):
         return None
     ended_ms = timestamp_to_millis(run.ended_at)
     return RunResponse(
@@ -82,16 +75,16 @@ class EndpointHistory:
 
     def attribute_failure(self, task: str, error_kind: str, wait_ms: int = 0) -> FailureCause:
         """Return the cause of a new error on `task`, after which the server wants `wait_ms`."""
-        if error_kind not in _AMBIGUOUS_KINDS:
+        if not is_outage(error_kind, is_repeated=True):
             return FailureCause.REQUEST
         if wait_ms > SHORT_WAIT_MS_MAX:
             return FailureCause.ENDPOINT
         if self._is_task_at_fault(task, error_kind):
             return FailureCause.TASK
         is_repeated = bool(self._outcomes) and self._outcomes[-1].error_kind == error_kind
-        if error_kind == _UNKNOWN_REFUSAL and not is_repeated:
-            return FailureCause.REQUEST
-        return FailureCause.ENDPOINT
+        if is_outage(error_kind, is_repeated=is_repeated):
+            return FailureCause.ENDPOINT
+        return FailureCause.REQUEST
 
     def _is_task_at_fault(self, task: str, error_kind: str) -> bool:
         earlier = self.find_failure(task)
@@ -99,8 +92,9 @@ class EndpointHistory:
             return False
         if self.has_served_since(earlier):
             return True
-        # Otherwise the last task of a queue would be sent again all night.
-        return earlier.task_at_fault and error_kind not in _ACCOUNT_KINDS
+        # Otherwise the last task of a queue would be sent again all night. An error of the account
+        # seldom depends on the task, so each attempt that it uses needs evidence of its own.
+        return earlier.task_at_fault and error_kind not in REMEDIES_BY_ACCOUNT_ERROR
 
     def _may_be_down(self) -> bool:
         """Return whether there is a failure since the last reply that no task accounts for."""

@@ -12,7 +12,7 @@ from enum import Enum, auto
 
 from msgspec import Struct
 
-from waggle.agents.runs.endpoint_faults import SHORT_WAIT_MS_MAX
+from waggle.agents.runs.availability import SHORT_WAIT_MS_MAX
 
 CONCURRENCY = 64
 """How many requests an endpoint has at a time, unless the user sets that."""

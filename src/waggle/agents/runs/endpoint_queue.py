@@ -11,17 +11,16 @@ from weakref import WeakValueDictionary
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from waggle.agents.runs import availability
 from waggle.agents.runs.endpoint_pace import AfterRefusal, EndpointPace, PacedRequest
 from waggle.agents.runs.endpoint_thread import EndpointThread
 from waggle.isolation.clients.endpoints.replies import EndpointFailure, EndpointReply
-from waggle.isolation.clients.output.client_errors import PAUSE_S, PAUSE_S_MIN, PAUSING_ERROR_KINDS
 
 UNKNOWN_REFUSALS_MAX = 2
 """An endpoint is paused once it has refused this many prompts in a row for an unknown reason."""
 OUTAGE_PROMPTS_MIN = 8
 """If this many prompts in a row get a server error or no response, the server is at fault."""
 _WARNING_INTERVAL_S = 60
-_ACCOUNT_ERROR_KINDS = frozenset({"credit", "login", "no_model"})
 _SERVER_ERROR_KINDS = frozenset({"busy", "lost", "silent"})
 
 
@@ -149,7 +148,7 @@ class EndpointQueue:
             self._refused_prompts.clear()
             self._pause = (None, 0)
             return None
-        if failure.kind in _ACCOUNT_ERROR_KINDS:
+        if failure.kind in availability.REMEDIES_BY_ACCOUNT_ERROR:
             return AfterRefusal.END_ALL_CALLS
         is_outage = False
         if failure.kind in _SERVER_ERROR_KINDS:
@@ -163,18 +162,15 @@ class EndpointQueue:
         return AfterRefusal.END_ALL_CALLS if is_outage else None
 
     async def _note_failed_call(self, call: QueuedCall, outcome: ExchangeOutcome) -> None:
-        kind = outcome.reply.failure and outcome.reply.failure.kind
-        if kind in PAUSING_ERROR_KINDS:
-            self._start_pause(outcome)
-        elif kind == "failed":
+        kind = outcome.reply.failure.kind if outcome.reply.failure else None
+        if kind == availability.UNKNOWN_REFUSAL:
             self._refused_prompts.add(call.request.prompt_hash)
-            if len(self._refused_prompts) >= UNKNOWN_REFUSALS_MAX:
-                self._start_pause(outcome)
+        is_repeated = len(self._refused_prompts) >= UNKNOWN_REFUSALS_MAX
+        if availability.is_outage(kind, is_repeated=is_repeated):
+            self._start_pause(outcome)
 
     def _start_pause(self, outcome: ExchangeOutcome) -> None:
-        length_s: float = PAUSE_S
-        if outcome.asked_wait_s is not None:
-            length_s = max(outcome.asked_wait_s, PAUSE_S_MIN)
+        length_s = availability.choose_pause_s(outcome.asked_wait_s)
         self._pause = (outcome.reply.failure, self._clock() + length_s)
 
     def _end_group(self, group: _CallGroup, outcome: ExchangeOutcome) -> None:

@@ -16,11 +16,12 @@ from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.records.query_costs import AskEnd
 from waggle.agents.runs import answer_copies
+from waggle.agents.runs.availability import find_outage
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
 from waggle.agents.runs.session_files import read_session_files
 from waggle.agents.runs.streams import read_stream
 from waggle.base.utils.files import remove_if_present, write_file
-from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS, ClientFailure
+from waggle.isolation.clients.output.client_errors import ClientFailure
 from waggle.isolation.clients.output.erasures import apply_erasures
 from waggle.isolation.clients.output.final_message import (
     MESSAGE_CHARS_MAX,
@@ -72,8 +73,7 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
     @property
     def outage(self) -> ClientFailure | None:
         """The client's error, if it is one for which an agent is paused."""
-        error = self.summary.error
-        return error if error and error.kind in PAUSING_ERROR_KINDS else None
+        return find_outage(self.summary.error)
 
     def build_cost_entry(self, name: str, task: str | None = None) -> AskEnd:
         """Return the log entry for this query's cost and outage. `name` is the agent's role."""

@@ -6,7 +6,7 @@ import os
 
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.records.query_costs import SAMPLE_QUERY, AskEnd
-from waggle.agents.runs.endpoint_calls import EndpointCall, find_pause
+from waggle.agents.runs.endpoint_calls import EndpointCall
 from waggle.agents.runs.instructions import build_endpoint_prompt, get_reply_schema
 from waggle.agents.runs.task_text import list_answer_files
 from waggle.agents.runs.time_limits import choose_request_timeout_s
@@ -25,12 +25,6 @@ from waggle.isolation.clients.endpoints.requests import list_warnings
 
 _CODES_BY_FAILURE = {"no_model": "not_found", "too_long": "limit", "failed": "invalid"}
 """Any other failure lies with the server or the environment."""
-
-
-def find_agent_pause(spec: str) -> EndpointFailure | None:
-    """Return why other calls in this process have lately had no answer from the endpoint `spec`."""
-    endpoint = resolve_agent_spec(spec).endpoint
-    return find_pause(endpoint, os.environ) if endpoint else None
 
 
 def build_agent_error(spec: str, failure: EndpointFailure) -> WaggleError:

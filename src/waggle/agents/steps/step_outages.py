@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence
 
-from waggle.agents.command_lines import is_endpoint
+from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.steps.step_agents import StepAgent
 from waggle.base.errors import WaggleError
 from waggle.core.winners.step_result import OpenQuestionError
@@ -46,13 +47,13 @@ class AgentOutages:
 
 def find_pauses(agents: Sequence[StepAgent]) -> dict[str, WaggleError]:
     """Return those endpoints among `agents` that have lately failed in other calls."""
-    specs = [agent for agent in agents if isinstance(agent, str) and is_endpoint(agent)]
-    if not specs:
-        return {}
-    from waggle.agents.steps import step_models  # httpx is slow to load
-
     paused = {}
-    for spec in dict.fromkeys(specs):
-        if failure := step_models.find_agent_pause(spec):
-            paused[spec] = step_models.build_agent_error(spec, failure)
+    for spec in agents:
+        if isinstance(spec, str) and (endpoint := resolve_agent_spec(spec).endpoint):
+            # httpx is slow to load, and functions do not need it.
+            from waggle.agents.runs.endpoint_calls import find_pause
+            from waggle.agents.steps.step_models import build_agent_error
+
+            if failure := find_pause(endpoint, os.environ):
+                paused[spec] = build_agent_error(spec, failure)
     return paused

@@ -28,15 +28,6 @@ if TYPE_CHECKING:
     from waggle.core.state.facts import Fact
     from waggle.core.state.registers import Register
 
-OUTAGE_MS_MAX = 3_600_000
-"""An agent's outage of unknown length is expected to end by itself within this time."""
-_REMEDIES_BY_ERROR_KIND = {
-    "login": "log in to it again, or correct its key,",
-    "credit": "add credit to the account that it uses",
-    "no_model": "install its model, or name another,",
-}
-"""The errors of an agent that only a person can end."""
-
 
 def list_device_items(
     facts: AttentionFacts, task_items: Sequence[AttentionItem]
@@ -89,11 +80,12 @@ def _iter_start_obstacles(facts: AttentionFacts) -> Iterator[AttentionItem]:
 
 def _find_agent_item(agent: ClientBackoff) -> AttentionItem | None:
     """Return the item for the paused `agent`, unless its pause is expected to end by itself."""
-    remedy = _REMEDIES_BY_ERROR_KIND.get(agent.error_kind)
-    has_lasted = agent.last_ms - agent.since_ms >= OUTAGE_MS_MAX
-    if remedy is None and (agent.until or not has_lasted):
+    from waggle.agents.runs.availability import find_remedy  # slow to load, and a pause is rare
+
+    lasted_ms = agent.last_ms - agent.since_ms
+    remedy = find_remedy(agent.error_kind, lasted_ms, has_named_end=bool(agent.until))
+    if remedy is None:
         return None
-    remedy = remedy or "run it by hand to find out why"
     action = (
         f"{remedy} on device {format_device(agent.device)}; a running worker tries it again "
         "within minutes"

@@ -14,6 +14,7 @@ from waggle.agents.records import query_costs, runs, steering
 from waggle.agents.records.agent_questions import list_questions
 from waggle.agents.records.file_drafts import has_edited_shared_files, map_latest_edit_commits
 from waggle.agents.records.runs import PlannedRun
+from waggle.agents.runs.availability import OUTAGE_MS_MAX
 from waggle.agents.runs.endpoint_faults import read_outcome
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.grouping import group_by
@@ -70,8 +71,6 @@ from waggle.workqueue.records.branch import TreeTestResult
 EARLY_EXIT_MS = 60_000
 FLAKY_REPORT_MS = 7 * 24 * 3600 * 1000
 """How long a test is listed as flaky after it was last reported."""
-OUTAGE_AGE_MS_MAX = 3_600_000
-"""No agent rests longer than this after an outage whose end it did not name."""
 DURATION_SAMPLES = 12
 """The longest of this many recent test runs is taken as the duration of the next one."""
 RECENT_RESULTS = 64
@@ -163,7 +162,7 @@ def _load_queue_state(
         revisions=compute_revisions(records, queued_candidates, attempts),
         paused=_get_pause_reason(view.db),
         failed_reviews=group_by(failed_reviews, lambda failure: failure.task),
-        outages=query_costs.list_outages(view.db, now_ms - OUTAGE_AGE_MS_MAX),
+        outages=query_costs.list_outages(view.db, now_ms - OUTAGE_MS_MAX),
         duplicates=duplicates,
         expected_failures=list_expected_failures(space),
     )

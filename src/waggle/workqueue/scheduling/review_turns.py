@@ -11,8 +11,8 @@ from msgspec import Struct
 
 from waggle.agents.command_lines import abbreviate_home
 from waggle.agents.records.query_costs import FailedReview
+from waggle.agents.runs.availability import list_retry_delays_ms
 from waggle.base.utils.clock import timestamp_to_millis
-from waggle.workqueue.scheduling import usage_limits
 from waggle.workqueue.scheduling.usage_limits import AgentBackoff
 
 
@@ -37,9 +37,7 @@ def find_review_turn(
     `failures` are this device's earlier tries at the same review. `started_ms` is when the worker
     was started, and `has_end_time` whether it would run on anyway.
     """
-    delays_ms: tuple[int, ...] = usage_limits.QUICK_RETRIES_MS
-    if has_end_time:
-        delays_ms += usage_limits.VENDOR_BACKOFF_MS
+    delays_ms = list_retry_delays_ms(can_wait=has_end_time)
     turns = []
     for preference, agent in enumerate(agents):
         command = abbreviate_home(agent)

@@ -12,16 +12,12 @@ from msgspec import Struct
 
 from waggle.agents import command_lines
 from waggle.agents.records.query_costs import AgentOutage
-from waggle.isolation.clients.output.client_errors import PAUSE_S, PAUSE_S_MIN, describe_outage
+from waggle.agents.runs.availability import BACKOFF_MS, find_pause_end_ms, get_delay_ms
+from waggle.isolation.clients.output.client_errors import describe_outage
 from waggle.workqueue.integration.model import Attempt
 
-QUICK_RETRIES_MS = (5_000, 20_000)
-"""The first delays after a judge, a reviewer or a check has given no result."""
-VENDOR_BACKOFF_MS = (PAUSE_S * 1000, 600_000, 1_200_000, 2_400_000, 3_600_000)
-"""Increasing delays for a client whose runs keep ending immediately without changes."""
-VENDOR_BACKOFF_MS_MIN = PAUSE_S_MIN * 1000
 EARLY_EXITS_MAX = 2
-"""After this many such runs in a row, the client is assumed to be at a usage limit."""
+"""A client whose runs end immediately without changes so often in a row may be at a limit."""
 
 
 class AgentBackoff(Struct, frozen=True):
@@ -29,6 +25,9 @@ class AgentBackoff(Struct, frozen=True):
 
     until_ms: int
     reason: str
+
+
+_NO_BACKOFF = AgentBackoff(0, "")
 
 
 def get_agent_backoffs(
@@ -55,9 +54,9 @@ def get_agent_backoffs(
         if outage.replica == replica and outage.at_ms >= started_ms:
             name = command_lines.resolve_logged_spec(outage.command).name
             reason = f"{name} was paused: {describe_outage(outage.kind)}"
-            backoff = _back_off_after_pause(outage.at_ms, outage.until_ms, reason, None)
-            earlier = backoffs.get(outage.command, backoff)
-            backoffs[outage.command] = max(earlier, backoff, key=lambda item: item.until_ms)
+            until_ms = find_pause_end_ms(outage.at_ms, outage.until_ms)
+            if until_ms > backoffs.get(outage.command, _NO_BACKOFF).until_ms:
+                backoffs[outage.command] = AgentBackoff(until_ms, reason)
     return {agent: backoff for agent, backoff in backoffs.items() if backoff.until_ms > now_ms}
 
 
@@ -70,12 +69,13 @@ def _back_off_after_attempts(attempts: Iterable[Attempt]) -> dict[str, AgentBack
         if attempt.prompt_too_long:
             continue  # the task is at fault, so this neither starts nor ends a backoff
         if attempt.outcome == "paused":
-            if attempt.at_limit:
+            until_ms = find_pause_end_ms(attempt.ended_ms, attempt.until_ms)
+            # A pause that gives no time must not shorten the backoff of one that did.
+            may_replace = attempt.until_ms or until_ms >= backoffs.get(agent, _NO_BACKOFF).until_ms
+            if attempt.at_limit and may_replace:
                 reason = f"{attempt.agent} was paused: {attempt.note}"
-                backoffs[agent] = _back_off_after_pause(
-                    attempt.ended_ms, attempt.until_ms, reason, backoffs.get(agent)
-                )
-            continue  # otherwise its worker stopped it, which says nothing about the client
+                backoffs[agent] = AgentBackoff(until_ms, reason)
+            continue  # that its worker stopped it says nothing about the client
         early_exits[agent] = early_exits[agent] + 1 if attempt.ended_early else 0
         if early_exits[agent] >= EARLY_EXITS_MAX:
             backoffs[agent] = _back_off_after_early_exits(attempt, early_exits[agent])
@@ -94,21 +94,10 @@ def _is_outdated_pause(attempt: Attempt, started_ms: int) -> bool:
     return command_lines.is_endpoint(attempt.command)
 
 
-def _back_off_after_pause(
-    paused_ms: int, named_until_ms: int, reason: str, earlier: AgentBackoff | None
-) -> AgentBackoff:
-    until_ms = named_until_ms or paused_ms + VENDOR_BACKOFF_MS[0]
-    until_ms = max(until_ms, paused_ms + VENDOR_BACKOFF_MS_MIN)
-    # A pause that gives no time must not shorten the backoff of one that did.
-    if earlier and earlier.until_ms > until_ms and not named_until_ms:
-        return earlier
-    return AgentBackoff(until_ms, reason)
-
-
 def _back_off_after_early_exits(attempt: Attempt, count: int) -> AgentBackoff:
-    step = min(count - EARLY_EXITS_MAX, len(VENDOR_BACKOFF_MS) - 1)
+    delay_ms = get_delay_ms(BACKOFF_MS, count - EARLY_EXITS_MAX)
     reason = (
         f"{attempt.agent} exited immediately without changes {count} times in a row, as a client "
         "does at a usage limit"
     )
-    return AgentBackoff(attempt.ended_ms + VENDOR_BACKOFF_MS[step], reason)
+    return AgentBackoff(attempt.ended_ms + delay_ms, reason)

@@ -6,12 +6,8 @@ from collections import Counter
 from collections.abc import Iterable
 
 from waggle.agents.reviews.answer_jury import QuestionStalledError
+from waggle.agents.runs import availability
 from waggle.base.errors import WaggleError
-from waggle.workqueue.scheduling.usage_limits import (
-    QUICK_RETRIES_MS,
-    VENDOR_BACKOFF_MS,
-    VENDOR_BACKOFF_MS_MIN,
-)
 
 
 class QuestionRetries:
@@ -19,6 +15,7 @@ class QuestionRetries:
 
     def __init__(self, *, has_end_time: bool) -> None:
         self._has_end_time = has_end_time
+        self._delays_ms = availability.list_retry_delays_ms(can_wait=True)
         self._failures: Counter[str] = Counter()
         self._outages: Counter[str] = Counter()
         self._due_ms: dict[str, int] = {}
@@ -32,18 +29,18 @@ class QuestionRetries:
             return self._record_outage(task, error, now_ms)
         earlier = self._failures[task]
         self._failures[task] += 1
-        if earlier >= len(QUICK_RETRIES_MS) and not self._has_end_time:
+        if self.has_kept_failing(task) and not self._has_end_time:
             self.abandoned[task] = WaggleError(error.code, error.message, error.next_step)
             return None
-        self._due_ms[task] = now_ms + _get_delay_ms(earlier)
+        self._due_ms[task] = now_ms + availability.get_delay_ms(self._delays_ms, earlier)
         return self._due_ms[task]
 
     def _record_outage(self, task: str, error: QuestionStalledError, now_ms: int) -> int:
         """Pause the judges of `error`. As with an author, that is expected to end and is no try."""
-        due_ms = now_ms + _get_delay_ms(self._outages[task])
+        due_ms = now_ms + availability.get_delay_ms(self._delays_ms, self._outages[task])
         self._outages[task] += 1
         if error.outage_until_ms:
-            due_ms = max(error.outage_until_ms, now_ms + VENDOR_BACKOFF_MS_MIN)
+            due_ms = availability.find_pause_end_ms(now_ms, error.outage_until_ms)
         self._due_ms[task] = due_ms
         for judge in error.paused_judges:
             self._judge_due_ms[judge] = max(due_ms, self._judge_due_ms.get(judge, 0))
@@ -61,13 +58,8 @@ class QuestionRetries:
 
     def has_kept_failing(self, task: str) -> bool:
         """Return whether the quick retries of `task` are used up, although slow ones may follow."""
-        return self._failures[task] > len(QUICK_RETRIES_MS)
+        return self._failures[task] > len(availability.QUICK_RETRIES_MS)
 
     def is_any_judge_paused(self, judges: Iterable[str], now_ms: int) -> bool:
         """Return whether one of `judges` has reported a limit that still lasts, on any question."""
         return any(now_ms < self._judge_due_ms.get(judge, 0) for judge in judges)
-
-
-def _get_delay_ms(earlier_tries: int) -> int:
-    delays_ms = (*QUICK_RETRIES_MS, *VENDOR_BACKOFF_MS)
-    return delays_ms[min(earlier_tries, len(delays_ms) - 1)]

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Sequence
 from waggle.agents import command_lines
 from waggle.agents.records.query_costs import FailedReview, ReviewFailure, list_outages
 from waggle.agents.reviews.reviewer import NoDecisionError, clean_reason, rank_reviewers
+from waggle.agents.runs.availability import OUTAGE_MS_MAX
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.workqueue.integration.loader import OUTAGE_AGE_MS_MAX
 from waggle.workqueue.integration.model import Attempt, QueueState
 from waggle.workqueue.scheduling.review_turns import ReviewTurn, find_review_turn
 from waggle.workqueue.scheduling.usage_limits import get_agent_backoffs
@@ -49,7 +49,7 @@ class Reviewers:
     ) -> ReviewTurn | None:
         """Return who reviews the work of `authors` after `failures`; None if nobody here does."""
         space, now_ms = self._space, self._space.runtime.now_ms()
-        outages = list_outages(space.refresh_view(), now_ms - OUTAGE_AGE_MS_MAX)
+        outages = list_outages(space.refresh_view(), now_ms - OUTAGE_MS_MAX)
         return find_review_turn(
             self.list_suitable(authors),
             [failure for failure in failures if failure.replica == space.replica],

@@ -237,19 +237,23 @@ class StartConditions(Struct, frozen=True):
 
     def explain_usage_limit(self, queue_state: QueueState, agents: Collection[str]) -> str:
         """Return until when and why all of `agents` back off, or "" if one is available."""
-        backoffs = self._find_backoffs(queue_state)
-        if not agents or any(agent not in backoffs for agent in agents):
+        first = self._find_first_return(queue_state, agents)
+        if first is None:
             return ""
-        first = min((backoffs[agent] for agent in agents), key=lambda backoff: backoff.until_ms)
         reason = sanitize_line(first.reason, NOTE_CHARS_MAX)
         return f"no agent can start before {format_local_time(first.until_ms)}: {reason}"
 
     def find_resume_ms(self, queue_state: QueueState) -> int:
         """Return when the first of the worker's agents can start again, or 0 if one can now."""
-        backoffs = self._find_backoffs(queue_state)
-        if any(agent not in backoffs for agent in self.options.agents):
-            return 0
-        return min((backoff.until_ms for backoff in backoffs.values()), default=0)
+        first = self._find_first_return(queue_state, self.options.agents)
+        return first.until_ms if first else 0
+
+    def _find_first_return(self, queue: QueueState, agents: Collection[str]) -> AgentBackoff | None:
+        """Return the backoff that ends first, if all of `agents` have one."""
+        backoffs = self._find_backoffs(queue)
+        if not agents or any(agent not in backoffs for agent in agents):
+            return None
+        return min((backoffs[agent] for agent in agents), key=lambda backoff: backoff.until_ms)
 
     def _find_backoffs(self, queue: QueueState) -> dict[str, AgentBackoff]:
         """Return the backoff of each of the worker's agents that has one."""

@@ -6,8 +6,8 @@ from collections.abc import Container
 
 from msgspec import Struct
 
+from waggle.agents.runs.availability import BACKOFF_MS
 from waggle.base.errors import WaggleError
-from waggle.workqueue.scheduling.usage_limits import VENDOR_BACKOFF_MS
 
 UNJUDGED_TASKS_MAX = 2
 """The worker stops when the work of this many tasks cannot be judged within `SPAN_MS`."""
@@ -28,7 +28,7 @@ class UnjudgedTasks:
 
     def __init__(self, *, has_end_time: bool) -> None:
         """Start without any. Only a worker that would run on anyway tries a task again."""
-        self._delays_ms = VENDOR_BACKOFF_MS if has_end_time else ()
+        self._delays_ms = BACKOFF_MS if has_end_time else ()
         self._failures: dict[str, _FailedJudgement] = {}
 
     def record_failure(self, task: str, error: WaggleError, now_ms: int) -> int | None:

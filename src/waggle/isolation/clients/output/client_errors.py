@@ -31,10 +31,6 @@ _OUTAGES = {
 }
 PAUSING_ERROR_KINDS = frozenset(_OUTAGES)
 """Errors that clear by themselves or that the user can fix, after which the agent can resume."""
-PAUSE_S = 300
-"""How long such an error pauses an agent, unless it names a time."""
-PAUSE_S_MIN = 30
-"""The shortest pause, for an agent whose limit should already have ended."""
 
 _KINDS_BY_CODE: Mapping[str, ClientErrorKind] = {
     "insufficient_quota": "credit",
