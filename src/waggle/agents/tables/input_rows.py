@@ -1,14 +1,16 @@
-"""Reads the rows of a table from CSV, JSON Lines or mappings. Pure."""
+"""Reads the rows of a table from CSV, JSON, mappings or a data frame. Pure."""
 
 from __future__ import annotations
 
 import json
 import math
+import re
 import unicodedata
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from decimal import Decimal
 from functools import partial
 from itertools import islice
+from typing import Any
 
 import msgspec
 from msgspec import Struct
@@ -19,7 +21,7 @@ from waggle.base.utils import csv_records
 from waggle.base.utils.csv_records import CsvQuoteError, CsvRecord
 from waggle.base.utils.parsing import parse_nested
 from waggle.base.utils.text import format_truncated_list, sanitize_line
-from waggle.base.utils.text_encodings import decode_saved_text
+from waggle.base.utils.text_encodings import decode_saved_text, list_decoding_warnings
 from waggle.core.votes.json_values import format_json
 
 TABLE_BYTES_MAX = 64 * 1024 * 1024
@@ -27,6 +29,10 @@ TABLE_ROWS_MAX = 200_000
 TABLE_CELLS_MAX = 5_000_000
 COLUMNS_SHOWN_MAX = 20
 JSON_LINES_SUFFIXES = (".jsonl", ".ndjson")
+_PLAIN_TEXT_SUFFIXES = (".tsv", ".tab", ".txt")
+_OBJECT_ARRAY_START = re.compile(r"\s*\[\s*\{")
+# A float would round a long number, which the output has to repeat.
+_parse_json = partial(json.loads, parse_float=Decimal, parse_constant=lambda _name: None)
 
 
 class InputRow(Struct, frozen=True, gc=False):
@@ -46,6 +52,8 @@ class InputTable(Struct, frozen=True):
     """The name of their file, or else a description."""
     columns: Sequence[str]
     rows: Sequence[InputRow]
+    warnings: Sequence[str] = ()
+    """What was guessed in reading them."""
 
     def find_column(self, name: str) -> int:
         """Return the index of the column `name`. Raise `invalid` unless exactly one has it."""
@@ -79,10 +87,19 @@ def parse_table(name: str, data: bytes, needed: Sequence[str]) -> InputTable:
 
     Raise `invalid` or `limit`.
     """
-    text, _ = decode_saved_text(name, data, binary_hint="Save it as CSV or JSON Lines.")
-    text = text.removeprefix("\ufeff")
-    start = text.lstrip()[:1]
+    hint = "Save it as CSV or JSON Lines."
+    text, encoding = decode_saved_text(name, data, binary_hint=hint, has_raw_cells=True)
+    table = _parse_text(name, text.removeprefix("\ufeff"), needed)
+    warnings = (*list_decoding_warnings(name, text, encoding), *table.warnings)
+    return msgspec.structs.replace(table, warnings=warnings)
+
+
+def _parse_text(name: str, text: str, needed: Sequence[str]) -> InputTable:
     has_json_name = name.lower().endswith((*JSON_LINES_SUFFIXES, ".json"))
+    start = text.lstrip()[:1]
+    # The header of a CSV file can start with a bracket too, as in `[id]`.
+    if start == "[" and (has_json_name or _OBJECT_ARRAY_START.match(text)):
+        return _collect_mappings(name, _iter_json_array(name, text))
     if start == "{" or has_json_name:
         return _collect_mappings(name, _iter_json_lines(name, text))
     try:
@@ -92,7 +109,9 @@ def parse_table(name: str, data: bytes, needed: Sequence[str]) -> InputTable:
 
 
 def convert_mappings(rows: Iterable[object]) -> InputTable:
-    """Return the mappings `rows` as a table. Raise `invalid` or `limit`."""
+    """Return the mappings or the data frame `rows` as a table. Raise `invalid` or `limit`."""
+    if hasattr(rows, "itertuples") or hasattr(rows, "iter_rows"):
+        return _convert_frame("Python input", rows)
     numbered = ((f"row {number}", row) for number, row in enumerate(rows, 1))
     return _collect_mappings("Python input", numbered, converts_values=True)
 
@@ -101,10 +120,12 @@ def _refuse(source: str, problem: str, next_step: str) -> WaggleError:
     return WaggleError("invalid", f"{source} {problem}; nothing was asked", next_step)
 
 
-def _build_column_error(source: str, name: str, columns: Sequence[str]) -> WaggleError:
+def _build_column_error(
+    source: str, name: str, columns: Sequence[str], advice: str = ""
+) -> WaggleError:
     names = [repr(sanitize_line(column, 40)) for column in columns if column.strip()]
     listed = format_truncated_list(names, COLUMNS_SHOWN_MAX, 600)
-    next_step = f"Its columns are {listed}." if names else "Give it a header and some rows."
+    next_step = f"Its columns are {listed}.{advice}" if names else "Give it a header and some rows."
     return _refuse(source, f"has no column {name!r}", next_step)
 
 
@@ -121,21 +142,29 @@ def _require_size(source: str, rows: int, columns: int) -> None:
             )
 
 
-# --- JSON Lines and mappings ---------------------------------------------------------------------
+# --- JSON, mappings and data frames --------------------------------------------------------------
+
+
+def _iter_json_array(source: str, text: str) -> Iterable[tuple[str, object]]:
+    try:
+        items = parse_nested(_parse_json, text)
+    except ValueError as error:
+        problem = f"is not one JSON array: {error}"
+        raise _refuse(source, problem, "Correct it, or put one object on each line.") from error
+    return ((f"item {number}", item) for number, item in enumerate(items, 1))
 
 
 def _iter_json_lines(source: str, text: str) -> Iterable[tuple[str, object]]:
-    # A float would round a long number, which the output has to repeat.
-    parse = partial(json.loads, parse_float=Decimal, parse_constant=lambda _name: None)
     # `splitlines` would also split at characters that a JSON string may contain.
     for number, line in enumerate(text.replace("\r\n", "\n").replace("\r", "\n").split("\n"), 1):
         if not line.strip():
             continue
         try:
-            yield f"line {number}", parse_nested(parse, line)
+            yield f"line {number}", parse_nested(_parse_json, line)
         except ValueError as error:
             problem = f"is not JSON Lines: line {number} is not one JSON value"
-            raise _refuse(source, problem, "Put one JSON object on each line.") from error
+            next_step = "Put one JSON object on each line, or make the file one array of them."
+            raise _refuse(source, problem, next_step) from error
 
 
 def _collect_mappings(
@@ -158,6 +187,24 @@ def _collect_mappings(
         cells.extend([None] * (len(columns) - len(cells)))
         rows.append(InputRow(cells, place))
     return InputTable(source, list(columns), rows)
+
+
+def _convert_frame(source: str, frame: Any) -> InputTable:  # noqa: ANN401 - pandas or Polars
+    _require_size(source, *frame.shape)
+    if hasattr(frame, "iter_rows"):
+        tuples = frame.iter_rows()
+    else:
+        # A named index is a column of the user's, such as the ids.
+        named = [name for name in frame.index.names if name and name not in frame.columns]
+        if named:
+            frame = frame.reset_index(named)
+        # `iterrows` and `values` would turn integers beside floats into floats.
+        tuples = frame.itertuples(index=False, name=None)
+    rows = [
+        InputRow(list(map(convert_to_json, cells)), f"row {number}")
+        for number, cells in enumerate(tuples, 1)
+    ]
+    return InputTable(source, list(map(str, frame.columns)), rows)
 
 
 def convert_to_json(value: object) -> object:
@@ -185,15 +232,15 @@ def _convert_foreign_value(value: object) -> object:
 
 def _parse_csv(source: str, text: str, needed: Sequence[str]) -> InputTable:
     header = _find_header(source, text, needed)
-    if len(header.cells) == 1:
-        header = _choose_absent_separator(text, header)
-    _require_size(source, 1, text.count(header.separator))
-    found = csv_records.iter_records(text, header.separator, header.last_line)
-    records = list(islice(found, TABLE_ROWS_MAX + 1))
+    records, warnings = _read_records(source, text, header)
     _require_size(source, len(records), len(header.cells))
     names = [name.strip() for name in header.cells]
-    # Exports that were joined repeat the header.
-    rows = [_read_record(item, len(names)) for item in records if item.cells != header.cells]
+    # Exports that were joined repeat the header. In a single column, that can be an ordinary row.
+    if len(names) > 1:
+        records = [record for record in records if record.cells != header.cells]
+    rows = [_read_record(record, len(names)) for record in records]
+    if csv_records.has_titles(text, header):
+        warnings.append(f"{source} has its header on line {header.line}; what is above was skipped")
     kept = [
         index
         for index, name in enumerate(names)
@@ -201,7 +248,47 @@ def _parse_csv(source: str, text: str, needed: Sequence[str]) -> InputTable:
     ]
     if len(kept) < len(names):  # a spreadsheet saves the empty columns around a table
         rows = [InputRow([row.cells[i] for i in kept], row.place, row.problem) for row in rows]
-    return InputTable(source, [names[index] for index in kept], rows)
+    return InputTable(source, [names[index] for index in kept], rows, warnings)
+
+
+def _read_records(source: str, text: str, header: CsvRecord) -> tuple[list[CsvRecord], list[str]]:
+    """Return the rows below `header`, and warnings. Tab-separated text often has no quoting."""
+    width = len(header.cells)
+    is_plain_column = width == 1 and source.lower().endswith(_PLAIN_TEXT_SUFFIXES)
+    if not is_plain_column and (width == 1 or header.separator != "\t"):
+        return _read_quoted_records(source, text, header), []
+    try:
+        records = _read_quoted_records(source, text, header)
+    except CsvQuoteError:
+        lines = _read_plain_lines(text, header)
+        if all(len(line.cells) == width for line in lines):
+            return lines, []
+        raise
+    joined = [record for record in records if record.last_line > record.line]
+    if not joined and all(len(record.cells) >= width for record in records):
+        return records, []
+    lines = _read_plain_lines(text, header)
+    uneven = {line.line for line in lines if len(line.cells) != width}
+    # In a single column, the lines of a quoted cell also have the header's number of tabs.
+    if not uneven and width > 1:
+        return lines, []
+    for record in joined:
+        if uneven.isdisjoint(range(record.line, record.last_line + 1)):
+            span = f"lines {record.line} to {record.last_line}"
+            return records, [f"{source} has quotes that join {span}, so they were read as one row"]
+    return records, []
+
+
+def _read_quoted_records(source: str, text: str, header: CsvRecord) -> list[CsvRecord]:
+    if len(header.cells) == 1:
+        header = _choose_absent_separator(text, header)
+    _require_size(source, 1, text.count(header.separator))
+    found = csv_records.iter_records(text, header.separator, header.last_line)
+    return list(islice(found, TABLE_ROWS_MAX + 1))
+
+
+def _read_plain_lines(text: str, header: CsvRecord) -> list[CsvRecord]:
+    return list(islice(csv_records.split_at_tabs(text, header.last_line), TABLE_ROWS_MAX + 1))
 
 
 def _find_header(source: str, text: str, needed: Sequence[str]) -> CsvRecord:
@@ -211,15 +298,47 @@ def _find_header(source: str, text: str, needed: Sequence[str]) -> CsvRecord:
     matching = [item for item in possible if not _list_missing(item, wanted)]
     if not matching:
         raise _explain_missing_header(source, possible, needed)
-    # A title above the table can be the same word as its one needed column.
-    wide = [item for item in matching if sum(map(bool, item.cells)) > 1]
+    wide = [item for item in matching if _is_wide(item)]
     header = (wide or matching)[0]
+    # A title above a table can be the name of its one needed column, and a row of a single column
+    # can contain that name.
+    first = matching[0]
+    if first.line < header.line and len(first.cells) == 1:
+        if not _starts_table(header, possible):
+            return first
+        _require_title(source, text, first, header)
     rivals = [item for item in wide if item.line == header.line and item.cells != header.cells]
     if rivals:
         separators = f"{header.separator!r} or {rivals[0].separator!r}"
         problem = f"is ambiguous: the separator on line {header.line} can be {separators}"
         raise _refuse(source, problem, "Name it in a first line such as `sep=;`.")
     return header
+
+
+def _is_wide(record: CsvRecord) -> bool:
+    return sum(map(bool, record.cells)) > 1
+
+
+def _starts_table(header: CsvRecord, possible: Sequence[CsvRecord]) -> bool:
+    """Return whether the separator of `header` splits it, and most of the rows that follow it."""
+    are_split = []
+    last_line = header.last_line
+    for record in possible:
+        if record.separator == header.separator and record.line > last_line and record.cells:
+            are_split.append(len(record.cells) > 1)
+            last_line = record.last_line
+    return _is_wide(header) and are_split.count(True) > are_split.count(False)
+
+
+def _require_title(source: str, text: str, title: CsvRecord, header: CsvRecord) -> None:
+    """Raise `invalid` if `title` could as well be the header of one column with `header` in it."""
+    *above, line = csv_records.list_first_lines(text)[: header.line]
+    is_set_apart = header.line == title.last_line + 1 or not above[-1].strip()
+    is_prose = f"{header.separator} " in line
+    if is_prose or not is_set_apart:
+        problem = f"is ambiguous: its header can be line {title.line} or line {header.line}"
+        next_step = f"Delete the lines above the header, or put line {header.line} in quotes."
+        raise _refuse(source, problem, next_step)
 
 
 def _list_missing(header: CsvRecord, wanted: Collection[str]) -> set[str]:
@@ -231,15 +350,19 @@ def _explain_missing_header(
 ) -> WaggleError:
     wanted = set(map(normalize_column, needed))
 
-    def rank_header(item: CsvRecord) -> tuple[int, bool]:
-        return len(_list_missing(item, wanted)), sum(map(bool, item.cells)) < 2
+    def rank_header(item: CsvRecord) -> tuple[int, bool, int, bool, bool]:
+        missing = len(_list_missing(item, wanted))
+        is_in_prose = item.separator != "\t"
+        return missing, not _starts_table(item, filled), item.line, not _is_wide(item), is_in_prose
 
-    if not possible:
+    filled = [item for item in possible if any(item.cells)]
+    if not filled:
         return _build_column_error(source, needed[0], ())
-    closest = min(possible, key=rank_header)
+    closest = min(filled, key=rank_header)
     missing = _list_missing(closest, wanted)
     name = next(name for name in needed if normalize_column(name) in missing)
-    return _build_column_error(source, name, closest.cells)
+    advice = f" If line {closest.line} is a row, add a header above it that names the columns."
+    return _build_column_error(source, name, closest.cells, advice)
 
 
 def _choose_absent_separator(text: str, header: CsvRecord) -> CsvRecord:

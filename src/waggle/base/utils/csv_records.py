@@ -38,10 +38,21 @@ class CsvQuoteError(ValueError):
         super().__init__(f"the row on line {line} has a misplaced or unclosed quote")
 
 
+def list_first_lines(text: str) -> list[str]:
+    """Return the lines of `text` in which a header can start."""
+    return list(islice(io.StringIO(text[:_HEADER_CHARS_MAX], newline=""), HEADER_LINES_MAX))
+
+
+def has_titles(text: str, header: CsvRecord) -> bool:
+    """Return whether `text` has more above `header` than empty rows and a `sep=` line."""
+    above = list_first_lines(text)[: header.line - 1]
+    filled = [line for line in above if line.replace(header.separator, "").strip()]
+    return not all(map(_DECLARED_SEPARATOR.match, filled))
+
+
 def list_possible_headers(text: str, separators: str = SEPARATORS) -> list[CsvRecord]:
     """Return each of the first lines of `text` as each of `separators` would split it."""
-    start = io.StringIO(text[:_HEADER_CHARS_MAX], newline="")
-    lines = list(islice(start, HEADER_LINES_MAX))
+    lines = list_first_lines(text)
     if lines and (declared := _DECLARED_SEPARATOR.match(lines[0])):
         separators = declared[1].strip('"\r') or separators
     headers = []
@@ -67,6 +78,15 @@ def iter_records(text: str, separator: str, skipped_lines: int) -> Iterator[CsvR
             line = last_line + 1
     except csv.Error as error:
         raise CsvQuoteError(line) from error
+
+
+def split_at_tabs(text: str, skipped_lines: int) -> Iterator[CsvRecord]:
+    """Do as `iter_records` for tab-separated `text` without quoting: each line is a row."""
+    lines = enumerate(io.StringIO(text, newline=""), 1)
+    for number, line in islice(lines, skipped_lines, None):
+        if line.strip():
+            cells = [cell.lstrip(" ") for cell in line.rstrip("\r\n").split("\t")]
+            yield CsvRecord(number, number, "\t", cells)
 
 
 def add_formula_guard(cell: str) -> str:

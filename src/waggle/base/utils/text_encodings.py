@@ -18,6 +18,8 @@ _SAMPLE_BYTES = 4096
 _NOT_WINDOWS_TEXT = re.compile(rb"[\xc2\xc3][\x80-\xbf]|\xe2\x80|[\x80-\xff]{4}")
 """Matches UTF-8 sequences, and the runs of high bytes that other alphabets' code pages have."""
 _BINARY_CHARS = re.compile(r"[\x00-\x06]")
+_LINE_END = re.compile(r"\r\n?|\n")
+_NOT_ASCII = re.compile(r"[^\x00-\x7f]{1,3}")
 _BINARY_SIGNATURES = {
     b"PK\x03\x04": "a ZIP archive, such as an Excel workbook",
     b"\xd0\xcf\x11\xe0": "an Excel or Word file",
@@ -26,33 +28,61 @@ _BINARY_SIGNATURES = {
 }
 
 
-def decode_saved_text(path: str, data: bytes, *, binary_hint: str) -> tuple[str, str]:
+def decode_saved_text(
+    path: str, data: bytes, *, binary_hint: str, has_raw_cells: bool = False
+) -> tuple[str, str]:
     """Return the text of a file and the name of its encoding; raise `invalid`.
 
     A UTF-8 byte order mark is kept as the first character, so that it can be written back.
-    `binary_hint` is the next step if the file is not text.
+    `binary_hint` is the next step if the file is not text. If it `has_raw_cells`, such as pasted
+    logs, any line but the first may contain control characters.
     """
     for signature, description in _BINARY_SIGNATURES.items():
         if data.startswith(signature):
             raise _build_binary_error(path, description, binary_hint)
     encoding = _detect_wide_encoding(data) or "UTF-8"
-    if encoding == "UTF-8" and b"\0" in data:
+    has_nul = encoding == "UTF-8" and b"\0" in data
+    if has_nul and not has_raw_cells:
         raise _build_binary_error(path, "a binary file", binary_hint)
     try:
         text = data.decode(encoding)
     except UnicodeDecodeError as error:
         text = _try_decode_windows_text(data) if encoding == "UTF-8" else ""
+        if not text and has_nul:
+            raise _build_binary_error(path, "a binary file", binary_hint) from error
         if not text:
-            line = data.count(b"\n", 0, error.start) + 1
+            line = _count_lines(data[: error.start].decode(encoding, errors="replace"))
             raise WaggleError(
                 "invalid",
                 f"line {line} of {path} is not valid {encoding}; nothing was changed",
                 "Save it as UTF-8.",
             ) from error
         encoding = WINDOWS_ENCODING
-    if _BINARY_CHARS.search(text, 0, _SAMPLE_BYTES):
+    sample = text[:_SAMPLE_BYTES]
+    if has_raw_cells:
+        sample = _LINE_END.split(sample, maxsplit=1)[0]
+    if _BINARY_CHARS.search(sample):
         raise _build_binary_error(path, "a binary file", binary_hint)
     return text, encoding
+
+
+def list_decoding_warnings(name: str, text: str, encoding: str) -> list[str]:
+    """Return why the `text` and `encoding` from `decode_saved_text` may be garbled."""
+    warnings = []
+    if encoding == WINDOWS_ENCODING and (guessed := _NOT_ASCII.search(text)):
+        line = _count_lines(text[: guessed.start()])
+        warnings.append(
+            f"{name} is not UTF-8, so it was read as {encoding}; "
+            f"if {guessed[0]!r} on line {line} is wrong, save it as UTF-8"
+        )
+    if "\0" in text:  # so does the UTF-16 that PowerShell appends to a file in UTF-8
+        line = _count_lines(text[: text.index("\0")])
+        warnings.append(f"{name} has a NUL character on line {line}, which was read as text")
+    return warnings
+
+
+def _count_lines(text: str) -> int:
+    return len(_LINE_END.findall(text)) + 1
 
 
 def _detect_wide_encoding(data: bytes) -> str | None:

@@ -36,7 +36,7 @@ def convert_paths(
         raise WaggleError(
             "usage",
             f"a value of type {type(rows).__name__} is not supported as rows, so nothing was asked",
-            "Pass the path of a file, or an iterable of mappings.",
+            "Pass the path of a file, an iterable of mappings, or a data frame that is not lazy.",
         )
     return TableFiles(rows=rows, out=None if out is None else os.fspath(out), share=share)
 

@@ -8,7 +8,7 @@ from collections.abc import Collection
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text_encodings import WINDOWS_ENCODING
+from waggle.base.utils.text_encodings import list_decoding_warnings
 from waggle.workqueue.taskfile import header
 from waggle.workqueue.taskfile.encoding import decode_task_file
 from waggle.workqueue.taskfile.formats import backlog, detect
@@ -54,8 +54,7 @@ class Source(Struct, frozen=True, kw_only=True):
             known_titles=known_titles,
             all_titles=all_titles,
         )
-        if self.encoding == WINDOWS_ENCODING:
-            result.notes.append(f"the file is not UTF-8, so it was read as {WINDOWS_ENCODING}")
+        result.notes.extend(list_decoding_warnings("the file", self.text, self.encoding))
         return result
 
 

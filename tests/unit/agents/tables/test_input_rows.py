@@ -1,11 +1,16 @@
 """A table reads the same however it was saved, or says why it is ambiguous."""
 
+import csv
 import datetime as dt
 import enum
+import io
 import re
 from decimal import Decimal
+from types import SimpleNamespace
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from waggle.agents.tables import input_rows
 from waggle.agents.tables.input_rows import convert_mappings, parse_table, read_cell_text
@@ -36,6 +41,7 @@ def read_texts(table):
         'Text\nExported today;;\n\n;id;TEXT ;\n;1; cafe\u0301, twice ;\n;;;\n;2;"two\nlines";\n',
         'id,text\n1,"café, twice"\nid,text\n2,"two\nlines"',
         '{"id": 1, "text": "café, twice"}\r\n\r\n{"text": "two\\nlines", "id": 2}',
+        '[\n{"id": 1, "text": "café, twice"},\n{"text": "two\\nlines", "id": 2}]',
     ],
 )
 def test_every_saved_form_gives_the_same_cells(data):
@@ -47,6 +53,49 @@ def test_every_saved_form_gives_the_same_cells(data):
 def test_a_single_column_keeps_the_separators_of_other_locales():
     assert read_texts(read("text\na, b\nc\n")) == [["a, b"], ["c"]]
     assert read_texts(read('text\n"a, b"\nc; d\n')) == [["a, b"], ["c; d"]]
+
+
+@pytest.mark.parametrize("line", ["call, text", "a;text", "text"])
+def test_a_single_column_keeps_a_row_that_contains_its_name(line):
+    assert read_texts(read(f"text\nfirst\n{line}\nlast\n")) == [["first"], [line], ["last"]]
+
+
+@given(st.lists(st.text('a",', min_size=1, max_size=4), min_size=1, max_size=5))
+def test_tab_separated_text_without_quoting_keeps_its_rows(texts):
+    table = read("text\tid\n" + "".join(f"{text}\t7\n" for text in texts))
+    assert [row.cells[1] for row in table.rows] == ["7"] * len(texts)
+
+
+@given(st.lists(st.text('a",\n').map("a{}".format), min_size=1, max_size=5), st.integers(1, 2))
+def test_tab_separated_text_with_quoting_keeps_its_cells(texts, width):
+    rows = [[text, "7"][:width] for text in texts]
+    file = io.StringIO()
+    csv.writer(file, delimiter="\t").writerows([["text", "id"][:width], *rows])
+    table = read(file.getvalue(), name="in.tsv")
+    assert len(table.rows) == len(rows)
+    assert width == 1 or [row.cells for row in table.rows] == rows
+
+
+@pytest.mark.parametrize(
+    ("data", "warning"),
+    [
+        ("id;text\r1;Błąd\r".encode("cp1250"), "Windows-1252; if '³¹' on line 2"),
+        ("id,text\n1,a\0b\n", "NUL character on line 2"),
+        ("id,body\n1,a\n2,text\n3,b\n", "header on line 3"),
+        ('id\ttext\n1\t"a\n2\tb"\n3\n', "join lines 2 to 3"),
+        ('text\n"a\nb"\n', "join lines 2 to 3"),
+        ('sep=;\n;\nid;text\n1;"é\nb"\n', ""),
+        ('text\n"a" b\nc\n', ""),
+    ],
+)
+def test_a_guess_is_reported(data, warning):
+    warnings = read(data, name="in.tsv").warnings
+    assert [warning in text for text in warnings] == [True] * bool(warning)
+
+
+def test_a_data_frame_keeps_columns_with_the_same_name():
+    frame = SimpleNamespace(shape=(1, 2), columns=["a", "a"], iter_rows=lambda: [(1, 2.5)])
+    assert read_texts(convert_mappings(frame)) == [["1", "2.5"]]
 
 
 def test_a_row_with_extra_cells_fails_alone_and_loses_no_text():
@@ -65,6 +114,10 @@ def test_a_row_with_extra_cells_fails_alone_and_loses_no_text():
         ("text,Text\na,b\n", "2 columns named 'text'"),
         ('{"text": "a"}\n{"text": \n', "line 2 is not one JSON value"),
         ('{"text": "a"}\n[1]\n', "type list as line 2"),
+        ('[{"text": "a"},\n{"text"}]', "not one JSON array.*line 2"),
+        ("ham\tHi, you\nspam\tWin, now\n", "'ham', 'Hi, you'. If line 1 is a row, add a header"),
+        ("text\nhi\ncall, text\nyes, do\n", "its header can be line 1 or line 3"),
+        (b"\x7fELF\x02\0\0text\n", "binary file"),
         (b"PK\x03\x04", "Excel workbook"),
     ],
 )

@@ -70,6 +70,8 @@ class TableJob:
         self._warned: set[str] = set()
         self._race_warnings = 0
         self.plan = TablePlan(request, _load_rows(context, files, request.list_needed_columns()))
+        for warning in self.plan.table.warnings:
+            self._warn(warning)
         self.name = self.plan.listing.name
         if files.out is not None:
             source = os.path.join(context.cwd, files.rows) if isinstance(files.rows, str) else None
