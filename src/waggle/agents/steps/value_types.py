@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import json
 import sys
+import warnings
 from collections.abc import Callable, Mapping
 from functools import lru_cache, partial
 from typing import Any
@@ -70,7 +71,7 @@ def build_value_type(python_type: Any, schema: Mapping[str, Any] | None) -> Valu
     if isinstance(schema, type):
         raise WaggleError("usage", "decide got a class as its schema", "Pass it as type.")
     if schema is not None:
-        return ValueType(answer_schemas.compact_schema(json.dumps(schema)))
+        return ValueType(answer_schemas.accept_schema(json.dumps(schema), warnings.warn))
     if python_type is None:
         return ValueType()
     try:

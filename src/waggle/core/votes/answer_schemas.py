@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text_encodings import decode_saved_text
+from waggle.base.utils.text_encodings import decode_saved_text, list_decoding_warnings
 from waggle.core.votes import conclusions, json_values
 
 SCHEMA_BYTES_MAX = 12 * 1024
@@ -16,10 +17,26 @@ PROBLEM_CHARS_MAX = 300
 _STRING_KEYWORDS = frozenset({"enum", "const", "pattern", "format", "minLength", "maxLength"})
 
 
-def decode_schema_file(content: bytes) -> str:
+def decode_schema_file(content: bytes, warn: Callable[[str], None] = lambda _text: None) -> str:
     """Return the text of a schema file. Raise `invalid` if its encoding is not recognized."""
-    text, _ = decode_saved_text("the schema file", content, binary_hint="Save the schema as JSON.")
+    name = "the schema file"
+    text, encoding = decode_saved_text(name, content, binary_hint="Save the schema as JSON.")
+    for warning in list_decoding_warnings(name, text, encoding):
+        warn(warning)
     return text.removeprefix("\ufeff")
+
+
+def accept_schema(text: str, warn: Callable[[str], None]) -> str:
+    """Do as `compact_schema`, and `warn` of each format that will not be checked."""
+    from waggle.core.votes.schemas import mistakes
+
+    schema = compact_schema(text)
+    for name in mistakes.list_unknown_formats(json.loads(schema)):
+        warn(
+            f"the schema's format {name!r} is not checked; to check it, use a standard format "
+            'such as "date-time", or add a "pattern" beside it'
+        )
+    return schema
 
 
 @lru_cache(maxsize=64)

@@ -48,7 +48,6 @@ def find_mistake(root: Schema) -> Mistake | None:
             _find_misspelling(node)
             or _find_misplaced_fields(node, is_root=node is root)
             or _find_later_keyword(node, tree.get_draft(root))
-            or _find_unknown_format(node)
         )
         if mistake:
             return mistake
@@ -134,17 +133,17 @@ def _find_later_keyword(node: Schema, draft: int) -> Mistake | None:
     return None
 
 
-def _find_unknown_format(node: Schema) -> Mistake | None:
+def list_unknown_formats(root: Schema) -> list[str]:
+    """Return the formats of texts in `root` that nothing checks. JSON Schema allows them."""
+    nodes = tree.list_subschemas(root, tree.APPLICATORS)
+    return sorted({node["format"] for node in nodes if _has_unknown_format(node)})
+
+
+def _has_unknown_format(node: Schema) -> bool:
     name = node.get("format")
     if not isinstance(name, str) or formats.is_known_format(name):
-        return None
+        return False
     if "string" not in str(node.get("type", "string")):  # such as OpenAPI's int32
-        return None
+        return False
     # Zod has many formats of its own, and spells each out in one pattern or several.
-    if not node.keys().isdisjoint({"pattern", "allOf", "enum", "const"}):
-        return None
-    return Mistake(
-        f'the format "{name}" cannot be checked',
-        'Use a standard format, such as "date-time" or "uri", add a "pattern" beside it, '
-        'or move it into the "description".',
-    )
+    return node.keys().isdisjoint({"pattern", "allOf", "enum", "const"})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import IntEnum
+from functools import partial
 from typing import Annotated, Protocol
 
 from waggle.base.errors import WaggleError
@@ -94,10 +95,11 @@ def read_schema(context: Context, option: str | None) -> str:
     """Return the schema that `option` holds or names, as a task stores it."""
     if option is None:
         return ""
-    from waggle.core.votes.answer_schemas import compact_schema, decode_schema_file  # slow to load
+    from waggle.core.votes.answer_schemas import accept_schema, decode_schema_file  # slow to load
 
+    warn = partial(context.emit, "warning")
     if is_inline_schema(option):
-        return compact_schema(option)
+        return accept_schema(option, warn)
     if not context.may_name_schema_files:
         raise WaggleError(
             "invalid",
@@ -111,7 +113,7 @@ def read_schema(context: Context, option: str | None) -> str:
             'To allow only those values, pass {"enum": [...]}.',
         )
     content = context.read_file(option, SCHEMA_FILE_BYTES_MAX)
-    return compact_schema(decode_schema_file(content))
+    return accept_schema(decode_schema_file(content, warn), warn)
 
 
 def require_same_terms(context: Context, task: Task, options: QuestionOptions) -> None:

@@ -7,6 +7,7 @@ from jsonschema import Draft202012Validator
 
 from waggle.base.errors import WaggleError
 from waggle.core.votes.answer_schemas import (
+    accept_schema,
     compact_schema,
     decode_schema_file,
     read_recorded_value,
@@ -20,7 +21,16 @@ DRAFT_7 = {"$schema": "http://json-schema.org/draft-07/schema#"}
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "cp1252"])
 def test_a_file_is_decoded(encoding):
     text = '{"enum":["Köln"]}'
-    assert decode_schema_file(text.encode(encoding)) == text
+    warnings = []
+    assert decode_schema_file(text.encode(encoding), warnings.append) == text
+    assert bool(warnings) == (encoding == "cp1252")
+
+
+def test_an_unknown_format_is_accepted_with_a_warning():
+    warnings = []
+    text = '{"items":{"format":"markdown"},"format":"date"}'
+    assert accept_schema(text, warnings.append) == text
+    assert ["'markdown' is not checked" in warning for warning in warnings] == [True]
 
 
 @pytest.mark.parametrize(
@@ -62,7 +72,6 @@ def test_nullable_is_stored_so_that_any_validator_allows_null(node):
         ({"items": {"tpye": "string"}}, '"type"'),
         ({"type": "string", "max_length": 3}, '"maxLength"'),
         ({"type": "integer", "min": 3}, '"minimum"'),
-        ({"type": "string", "format": "datetime"}, '"date-time"'),
         ({**DRAFT_7, "prefixItems": [INTEGER]}, 'Remove "$schema"'),
         ({"pattern": "("}, "Give a JSON Schema"),
         ({"const": "\ud800"}, "Give a JSON Schema"),
