@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import ast
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
 from msgspec import Struct
@@ -11,7 +12,12 @@ from msgspec import Struct
 from waggle.agents.tables.template import normalize_column
 from waggle.core.votes import answer_schemas, conclusions, json_values
 from waggle.core.votes.record_fields import list_record_fields
+from waggle.core.votes.schemas import tree
 from waggle.isolation.clients.reply_schemas import is_record, wrap_schema
+
+_LIST_SEPARATORS = "\n|;,"
+"""The comma is last, because the items between the other separators can contain one."""
+_BOOLEANS = {"1": True, "1.0": True, "yes": True, "0": False, "0.0": False, "no": False}
 
 
 class KnownFormat(Struct, frozen=True):
@@ -26,8 +32,22 @@ class KnownFormat(Struct, frozen=True):
         """Return the answer in `cell` as JSON. Raise ValueError if it does not fit the schema."""
         if not self.schema:
             return json_values.encode_json(cell)
+        try:
+            return self._find_fitting(_iter_readings(cell, self.schema))
+        except ValueError:
+            root = json.loads(self.schema)
+            parts = tree.list_parts(root, [root])
+            if self.field:
+                parts = tree.list_parts(root, tree.list_field_schemas(parts, self.field))
+            if tree.declares_type(parts, "boolean") and cell.casefold() in _BOOLEANS:
+                return self._find_fitting([_BOOLEANS[cell.casefold()]])
+            if tree.declares_type(parts, "array") and (lists := _list_splits(cell, self.schema)):
+                return self._find_fitting(lists)
+            raise
+
+    def _find_fitting(self, values: Iterable[object]) -> str:
         errors = []
-        for value in _iter_readings(cell, self.schema):
+        for value in values:
             answer = json_values.encode_json({self.field: value} if self.field else value)
             try:
                 return json_values.encode_json(answer_schemas.read_value(answer, self.schema))
@@ -60,6 +80,24 @@ def _iter_readings(cell: str, schema: str) -> Iterator[object]:
     yield from (text for text in _iter_strings(json.loads(schema)) if text.casefold() == folded)
 
 
+def _list_splits(cell: str, schema: str) -> list[object]:
+    """Return the lists that `cell` can stand for, such as `a, b`."""
+    if cell.startswith(("[", "{")):
+        try:  # pandas saves a list as Python writes it
+            return [json.loads(json.dumps(ast.literal_eval(cell)))]
+        except (ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
+            return []  # a split would hide that it is broken
+    splits = [cell.split(separator) for separator in _LIST_SEPARATORS if separator in cell]
+    lists: list[object] = []
+    for split in [*splits, [cell]]:
+        texts = [text.strip() for text in split if text.strip()]
+        readings = [list(_iter_readings(text, schema)) for text in texts]
+        as_json = [values[0] for values in readings]
+        as_in_schema = [values[-1] for values in readings]
+        lists += [as_json, texts, as_in_schema]
+    return lists
+
+
 def _iter_strings(node: object) -> Iterator[str]:
     if isinstance(node, str):
         yield node
@@ -70,11 +108,11 @@ def _iter_strings(node: object) -> Iterator[str]:
             yield from _iter_strings(child)
 
 
-def is_same_answer(known: str, given: str, fields: Sequence[str], *, has_schema: bool) -> bool:
+def is_same_answer(known: str, given: str, fields: Sequence[str], *, schema: str) -> bool:
     """Return whether the JSON texts `known` and `given` agree in `fields`, as two samples would."""
     values = map(json_values.decode_json, (known, given))
-    if has_schema:
-        first, second = (conclusions.normalize_value(value, fields) for value in values)
+    if schema:
+        first, second = (conclusions.normalize_value(value, fields, schema) for value in values)
     else:
         first, second = (conclusions.normalize_conclusion(str(value)) for value in values)
     return first == second

@@ -89,11 +89,10 @@ class TableStanding:
 
     def _list_right_answers(self, known: str, record: RowRecord) -> list[RecordedAnswer]:
         fields = self._listing.compared_fields
-        has_schema = bool(self._listing.schema)
         return [
             answer
             for answer in record.answers
-            if is_same_answer(known, answer.value, fields, has_schema=has_schema)
+            if is_same_answer(known, answer.value, fields, schema=self._listing.schema)
         ]
 
     # --- the report ------------------------------------------------------------------------------

@@ -12,6 +12,7 @@ from collections.abc import Collection
 
 from waggle.core.votes.json_values import decode_json, encode_json, is_json
 from waggle.core.votes.markers import MARKER_LINE, locate_answer
+from waggle.core.votes.schemas.sets import sort_sets
 
 Span = tuple[int, int]
 """The offsets of the first character of a part of a text, and of the one after its last."""
@@ -179,11 +180,12 @@ def _is_plain_words(text: str) -> bool:
     return all(word.isupper() or word[1:] == word[1:].lower() for word in _WORD.findall(text))
 
 
-def normalize_value(value: object, fields: Collection[str] = ()) -> str:
-    """Return the form in which equal values for a schema are identical.
+def normalize_value(value: object, fields: Collection[str] = (), schema: str = "") -> str:
+    """Return the form in which equal values for `schema` are identical.
 
     Of a record, only the `fields` count. One that has none of them counts as a whole.
     """
+    value = sort_sets(value, schema)
     if isinstance(value, dict):
         value = {name: value[name] for name in fields if name in value} or value
     if isinstance(value, str) and not is_json(value):  # the string "1" is not the number

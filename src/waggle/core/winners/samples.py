@@ -142,7 +142,7 @@ def _build_key(task: Task, conclusion: str, read_value: ReadValue | None) -> str
         value = answer_schemas.read_value(conclusion, task.body.schema)
     else:
         return conclusions.normalize_conclusion(conclusion)
-    return conclusions.normalize_value(value, task.body.vote_on)
+    return conclusions.normalize_value(value, task.body.vote_on, task.body.schema)
 
 
 def _hash_key(key: str) -> str:

@@ -143,7 +143,8 @@ def _group_agreeing_answers(
             return group, normalize_conclusion(conclusion)
         if task.body.step:  # only its caller knows the type by which these were counted
             return group
-        return group, normalize_value(list_readings(conclusion)[0], task.body.vote_on)
+        value = list_readings(conclusion)[0]
+        return group, normalize_value(value, task.body.vote_on, task.body.schema)
 
     return list(group_by(ranked, build_key).values())
 

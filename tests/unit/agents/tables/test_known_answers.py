@@ -5,6 +5,7 @@ import pytest
 from waggle.agents.tables.known_answers import find_known_format, is_same_answer
 
 TEAMS = '{"enum":["Billing","sales"]}'
+TAGS = f'{{"type":"array","items":{TEAMS},"uniqueItems":true}}'
 RECORD = (
     f'{{"type":"object","properties":{{"team":{TEAMS},"why":{{"type":"string"}}}},'
     '"required":["team","why"]}'
@@ -17,6 +18,12 @@ RECORD = (
         ("", "007", '"007"'),
         (TEAMS, "BILLING", '"Billing"'),
         ('{"type":"boolean"}', "TRUE", "true"),
+        ('{"type":"boolean"}', "0", "false"),
+        (TAGS, "sales, billing", '["sales","Billing"]'),
+        (TAGS, "sales", '["sales"]'),
+        (TAGS, "['sales']", '["sales"]'),
+        ('{"type":"array","items":{"type":"string"}}', "a, b; 1", '["a, b","1"]'),
+        (f'{{"type":"object","properties":{{"team":{TAGS}}}}}', "sales", '{"team":["sales"]}'),
         ('{"type":"integer"}', "3.0", "3"),
         ('{"type":"string"}', "3", '"3"'),
         (RECORD, "Sales", '{"team":"sales"}'),
@@ -29,7 +36,13 @@ def test_a_cell_is_read_as_an_answer(schema, cell, expected):
 
 @pytest.mark.parametrize(
     ("schema", "column", "cell"),
-    [(TEAMS, "team", "legal"), ('{"type":"integer"}', "n", "1,234"), (RECORD, "label", "sales")],
+    [
+        (TEAMS, "team", "legal"),
+        (TAGS, "team", "sales, legal"),
+        (TAGS, "team", "[sales"),
+        ('{"type":"integer"}', "n", "1,234"),
+        (RECORD, "label", "sales"),
+    ],
 )
 def test_a_cell_that_fits_no_reading_is_not_guessed(schema, column, cell):
     with pytest.raises(ValueError, match="is not"):
@@ -37,7 +50,8 @@ def test_a_cell_that_fits_no_reading_is_not_guessed(schema, column, cell):
 
 
 def test_answers_are_compared_as_samples_are():
-    assert is_same_answer('"Billing"', '"billing"', (), has_schema=False)
-    assert not is_same_answer('"Billing"', '"billing"', (), has_schema=True)
-    assert is_same_answer('{"team":1}', '{"team":1,"why":"x"}', ["team"], has_schema=True)
-    assert not is_same_answer('{"team":2}', '{"team":1,"why":"x"}', ["team"], has_schema=True)
+    assert is_same_answer('"Billing"', '"billing"', (), schema="")
+    assert not is_same_answer('"Billing"', '"billing"', (), schema=TEAMS)
+    assert is_same_answer('{"team":1}', '{"team":1,"why":"x"}', ["team"], schema=RECORD)
+    assert not is_same_answer('{"team":2}', '{"team":1,"why":"x"}', ["team"], schema=RECORD)
+    assert is_same_answer('["sales","Billing"]', '["Billing","sales"]', (), schema=TAGS)

@@ -106,6 +106,27 @@ def test_the_layout_of_json_and_the_evidence_never_matter(value, evidence):
     assert sample(f"ANSWER: {reordered}\n\n{evidence}").result == sample(json.dumps(value)).result
 
 
+SET = {"type": "array", "uniqueItems": True}
+
+
+@pytest.mark.parametrize(
+    ("schema", "layout", "is_set"),
+    [
+        (SET, "%s", True),
+        ({"properties": {"a": {"$ref": "#/$defs/s"}}, "$defs": {"s": SET}}, '{"a": %s}', True),
+        ({"items": {"anyOf": [SET, {"type": "null"}]}}, "[%s, null]", True),
+        ({"properties": {"a": SET}}, '{"b": %s}', False),
+        ({"anyOf": [SET, {"type": "array"}]}, "%s", False),
+        ({**SET, "prefixItems": [{}]}, "%s", False),
+    ],
+)
+@given(items=st.permutations([2, 10, "a", None, {"b": 1}]))
+def test_order_counts_except_in_a_set(schema, layout, is_set, items):
+    first, second = (sample(layout % json.dumps(order), schema) for order in (items, items[::-1]))
+    assert not first.malformed
+    assert (first.result == second.result) is is_set
+
+
 @given(st.text("A NSWER:`*{[\n.1", max_size=30))
 def test_any_text_is_kept_with_a_conclusion_or_a_reason(text):
     body = sample(text)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
 from urllib.parse import unquote
 
@@ -46,17 +46,39 @@ def get_draft(root: Schema) -> int:
 
 
 def list_subschemas(
-    root: Schema, keywords: frozenset[str] = APPLICATORS | DEFINITIONS
+    root: Schema, keywords: frozenset[str] = APPLICATORS | DEFINITIONS, start: Schema | None = None
 ) -> list[Schema]:
-    """Return `root` and each schema to which the `keywords` lead from it, once."""
-    nodes = [root]
-    seen = {id(root)}
+    """Return `start` or else `root`, and each schema to which the `keywords` lead from it, once."""
+    nodes = [root if start is None else start]
+    seen = {id(nodes[0])}
     for node in nodes:
         for child in iter_children(root, node, keywords):
             if id(child) not in seen:
                 seen.add(id(child))
                 nodes.append(child)
     return nodes
+
+
+def list_parts(root: Schema, nodes: Iterable[object]) -> list[Schema]:
+    """Return the `nodes` of `root`, with the schemas that they refer to or are composed of."""
+    schemas = (node for node in nodes if isinstance(node, dict))
+    return [part for node in schemas for part in list_subschemas(root, COMPOSITIONS, node)]
+
+
+def list_field_schemas(parts: Iterable[Schema], name: str) -> list[object]:
+    """Return what the `parts` of a record's valid schema declare for its field `name`."""
+    found = (part.get("properties", {}).get(name, _get_other_fields(part)) for part in parts)
+    return [node for node in found if isinstance(node, dict)]
+
+
+def _get_other_fields(part: Schema) -> object:
+    # A pattern may claim the field instead.
+    return None if "patternProperties" in part else part.get("additionalProperties")
+
+
+def declares_type(parts: Iterable[Schema], name: str) -> bool:
+    """Return whether one of the `parts` has `name` among its types."""
+    return any(name in str(part.get("type")) for part in parts)
 
 
 def iter_children(root: Schema, node: Schema, keywords: frozenset[str]) -> Iterator[Schema]:
