@@ -110,18 +110,16 @@ def _build_card(space: LocalSpace, template: RowTemplate, row: DecidedRow) -> Ro
     if not row.task:
         return RowCard(row=row, doubt=doubt)
     task = find_task(space.refresh_view(), row.task)
-    allowed = table_rows.list_allowed_values(task.body.schema or "")
-    missing = table_rows.list_missing_values(row, allowed)
-    choices = table_rows.list_choices(row, missing)
-    without_button = missing[len(choices) - len(row.answers) :]
+    schema = task.body.schema or ""
+    choices, suggestions = table_rows.list_choices(row, schema)
     is_compound = isinstance(row.value, dict | list)
     return RowCard(
         row=row,
         doubt=doubt,
         text=template.extract_row_text(load_full_prompt(space, task)),
         choices=choices,
-        suggestions=[table_rows.format_value(value) for value in without_button],
-        can_type=not allowed or bool(without_button),
+        suggestions=suggestions,
+        can_type=bool(suggestions) or not table_rows.list_allowed_values(schema),
         draft=table_rows.format_value(row.value) if is_compound else "",
         shown=shown.digest_row(space, task.id),
     )

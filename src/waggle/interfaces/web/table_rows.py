@@ -11,6 +11,7 @@ from waggle.agents.tables.table_result import DecidedRow, RowAnswer
 from waggle.base.utils.text import format_count
 from waggle.core.votes.json_values import decode_json, encode_json, format_json
 from waggle.core.votes.schemas import tree
+from waggle.core.votes.schemas.sets import sort_sets
 
 DIGIT_KEYS = 9
 """A value that nobody gave gets a button only while a digit is left for it."""
@@ -29,6 +30,9 @@ class AnswerButton(Struct, frozen=True, kw_only=True):
     """What `approve --text` takes for an answer without a candidate."""
     support: str = ""
     """Who has given it, and how confidently."""
+    is_leading: bool = False
+    fields: Sequence[tuple[str, bool]] = ()
+    """The label of a record field by field, and whether the row's answers differ in each."""
 
 
 def format_value(value: object) -> str:
@@ -63,28 +67,44 @@ def _list_node_values(root: object, node: object, depth: int) -> list[object]:
     return [value for group in groups for value in group if is_closed]
 
 
-def list_missing_values(row: DecidedRow, allowed: Sequence[object]) -> list[object]:
-    """Return those of the `allowed` values that are not among the answers of `row`."""
+def list_choices(row: DecidedRow, schema: str) -> tuple[list[AnswerButton], list[str]]:
+    """Return the buttons of `row`, and the labels of the allowed values that have none.
+
+    The first allowed values come first on every row, so that a digit always means the same one.
+    """
+    differing = _list_differing_fields(row, schema)
+    given = [_build_button(answer, row, differing) for answer in row.answers]
     # In Python, True equals 1.
-    given = {encode_json(answer.value) for answer in row.answers}
-    return [value for value in allowed if encode_json(value) not in given]
+    texts = [encode_json(answer.value) for answer in row.answers]
+    allowed = {encode_json(value): value for value in list_allowed_values(schema)}
+    choices = []
+    suggestions = []
+    for position, (text, value) in enumerate(allowed.items()):
+        if position < DIGIT_KEYS and text in texts:
+            choices.append(given[texts.index(text)])
+        elif position < DIGIT_KEYS:
+            choices.append(AnswerButton(label=format_value(value), text=text))
+        elif text not in texts:
+            suggestions.append(format_value(value))
+    return choices + [button for button in given if button not in choices], suggestions
 
 
-def list_choices(row: DecidedRow, missing: Sequence[object]) -> list[AnswerButton]:
-    """Return the answers of `row`, the leading one first, and then the first `missing` values."""
-    choices = [
-        AnswerButton(
-            label=format_value(answer.value),
-            candidate=answer.candidate,
-            support=_describe_support(answer),
-        )
-        for answer in row.answers
-    ]
-    free_keys = max(DIGIT_KEYS - len(choices), 0)
-    offered = missing[:free_keys]
-    return choices + [
-        AnswerButton(label=format_value(item), text=encode_json(item)) for item in offered
-    ]
+def _list_differing_fields(row: DecidedRow, schema: str) -> set[str]:
+    values = [sort_sets(answer.value, schema) for answer in row.answers]
+    records = [value for value in values if isinstance(value, dict)]
+    counts = Counter((name, encode_json(record[name])) for record in records for name in record)
+    return {name for (name, _), count in counts.items() if count < len(records)}
+
+
+def _build_button(answer: RowAnswer, row: DecidedRow, differing: set[str]) -> AnswerButton:
+    record = answer.value if isinstance(answer.value, dict) else {}
+    return AnswerButton(
+        label=format_value(answer.value),
+        candidate=answer.candidate,
+        support=_describe_support(answer),
+        is_leading=answer is row.answers[0],
+        fields=[(format_json({name: record[name]})[1:-1], name in differing) for name in record],
+    )
 
 
 def _describe_support(answer: RowAnswer) -> str:

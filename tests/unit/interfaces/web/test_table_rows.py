@@ -34,15 +34,20 @@ def test_only_a_closed_schema_has_allowed_values(schema: object, values: list[ob
     assert table_rows.list_allowed_values(json.dumps(schema)) == values
 
 
-def test_values_that_nobody_gave_fill_the_remaining_digits() -> None:
-    row = build_row("open", 3, 2, 1)
-    missing = table_rows.list_missing_values(row, [True, "1", *range(20)])
-    choices = table_rows.list_choices(row, missing)
-    assert [choice.candidate or choice.text for choice in choices[:5]] == [
-        "c0", "c1", "true", '"1"', "2",
-    ]  # fmt: skip
-    assert len(choices) == table_rows.DIGIT_KEYS
-    assert choices[0].support == "ant (2 times) · 70 % confident"
+def test_a_digit_means_the_same_value_whatever_the_answers() -> None:
+    schema = json.dumps({"enum": [True, "1", 1, *range(2, 9), 0]})
+    choices, suggestions = table_rows.list_choices(build_row("open", 3, 2, 1), schema)
+    assert [choice.candidate or choice.text for choice in choices[:4]] == ["true", '"1"', "c1", "2"]
+    (leader,) = choices[table_rows.DIGIT_KEYS :]
+    assert [choice for choice in choices if choice.is_leading] == [leader]
+    assert (leader.support, suggestions) == ("ant (2 times) · 70 % confident", ["8"])
+
+
+def test_a_record_marks_the_fields_that_differ() -> None:
+    values = [{"a": 1, "b": 1, "c": 1}, {"a": 1, "b": True}]
+    answers = tuple(RowAnswer(value=v, candidate="c", agents=(), confidence=None) for v in values)
+    choices, _ = table_rows.list_choices(DecidedRow(number=1, status="open", answers=answers), "")
+    assert choices[0].fields == [('"a": 1', False), ('"b": 1', True), ('"c": 1', True)]
 
 
 @pytest.mark.parametrize(

@@ -251,7 +251,7 @@ addEventListener("pagehide", () => (passphrase = ""));
 // --- input ---
 
 function findControl(key) {
-  if (key === "a") return current.querySelector(".choice:not(.ungiven)");
+  if (key === "a") return current.querySelector(".choice.leading");
   if (key === "t") return current.querySelector(".own input[name=text]");
   return /^[1-9]$/.test(key) ? current.querySelectorAll(".choice")[key - 1] : null;
 }
