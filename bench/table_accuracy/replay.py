@@ -33,7 +33,8 @@ def replay_table(recordings: Recordings, panel: Panel) -> ReplayedTable:
         outcomes.append(track_record.KnownOutcome(samples, right))
     patterns = track_record.count_patterns(outcomes)
     order = track_record.select_agents(panel.models, patterns, DEFAULT_LEAD)
-    estimate = track_record.estimate_accuracy(outcomes, panel.models, DEFAULT_LEAD, None)
+    results = track_record.replay_known_rows(outcomes, panel.models, DEFAULT_LEAD, None)
+    estimate = track_record.estimate_accuracy(results)
     return ReplayedTable(order, estimate, replay_rows(recordings, panel, order))
 
 

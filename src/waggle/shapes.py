@@ -22,7 +22,14 @@ from waggle.agents.records.remarks import Remark
 from waggle.agents.records.runs import Checkpoint, RunEnd, RunPhase, RunPlan, RunUsage
 from waggle.agents.records.steering import AgentMessage, AgentStop, MessageReceipt
 from waggle.agents.runs.paused_agents import ClientBackoff, Resting
-from waggle.agents.tables.table_result import AccuracyEstimate, AgentScore, RowProblem, TableSummary
+from waggle.agents.tables.table_result import (
+    AccuracyEstimate,
+    AgentScore,
+    ClassScore,
+    RowProblem,
+    TableSummary,
+    TakenLabel,
+)
 from waggle.base.git.remote_errors import RemoteProblem, Trouble
 from waggle.base.shared_types import (
     Change,
@@ -313,6 +320,7 @@ __all__ = [
     "CheckpointShape",
     "Choice",
     "ClaimShape",
+    "ClassScore",
     "Cleaned",
     "ClientBackoff",
     "Combined",
@@ -549,6 +557,7 @@ __all__ = [
     "Synced",
     "TableSummary",
     "Taken",
+    "TakenLabel",
     "TargetAssign",
     "TargetMove",
     "TargetSeen",

@@ -43,7 +43,8 @@ def read_row(request):
 def start_waggle(directory, server, *args, **streams):
     environ = {**os.environ, "OLLAMA_HOST": server.url, "TERM": "xterm"}
     argv = [sys.executable, "-m", "waggle", *args]
-    return subprocess.Popen(argv, cwd=directory, env=environ, stdin=subprocess.DEVNULL, **streams)
+    streams.setdefault("stdin", subprocess.DEVNULL)
+    return subprocess.Popen(argv, cwd=directory, env=environ, **streams)
 
 
 def run_waggle(directory, server, *args):
@@ -138,6 +139,26 @@ def test_a_terminal_shows_the_progress_and_ctrl_c_keeps_the_rows(tmp_path, serve
     assert b"Repeat the command" in shown
     statuses = [row["answer_status"] for row in read_output(tmp_path)]
     assert statuses == ["decided", "decided", "pending"]
+
+
+def test_a_terminal_shows_both_prompts_and_asks_before_anything_is_paid(tmp_path, server):
+    write_rows(tmp_path, 1)
+    run_waggle(tmp_path, server, *TABLE, *AGENTS)
+    run_waggle(tmp_path, server, "approve", read_output(tmp_path)[0]["answer_task"], "--text", "x")
+    terminal, its_end = pty.openpty()
+    streams = dict.fromkeys(("stdin", "stdout", "stderr"), its_end)
+    with start_waggle(tmp_path, server, "race", "Who? {{text}}", *TABLE[2:], *AGENTS, **streams):
+        os.close(its_end)
+        shown = b""
+        while b"Take them?" not in shown:
+            shown += os.read(terminal, 4096)
+        os.write(terminal, b"y\n")
+        with suppress(OSError):  # Linux reports the end of a terminal as an error
+            while chunk := os.read(terminal, 4096):
+                shown += chunk
+    os.close(terminal)
+    assert re.search(rb"Which team\?.*\n.*Who\?", shown)
+    assert (read_output(tmp_path)[0]["answer"], len(server.requests)) == ("x", 2)
 
 
 def test_programs_and_a_check_see_the_project_and_nobody_judges_unasked(workspace: Workspace):

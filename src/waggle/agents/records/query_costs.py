@@ -166,6 +166,26 @@ def list_sampled_endpoints(db: sqlite3.Connection, task: str) -> list[str]:
     return [command for (command,) in db.execute(query, (task, SAMPLE_QUERY))]
 
 
+def find_sampled_endpoint(db: sqlite3.Connection, task: str, replica: str, at: int) -> str:
+    """Return the endpoint that `replica` last heard on `task` up to the timestamp `at`, or "".
+
+    The cost of a reply is recorded immediately before its sample.
+    """
+    query = """SELECT command FROM ask_end INDEXED BY ask_task
+      WHERE task = ? AND replica = ? AND name = ? AND at <= ? ORDER BY at DESC LIMIT 1"""
+    row = db.execute(query, (task, replica, SAMPLE_QUERY, at)).fetchone()
+    return str(row[0]) if row else ""
+
+
+def list_first_sampled_tasks(
+    db: sqlite3.Connection, endpoints: Collection[str], count: int
+) -> list[str]:
+    """Return the task of each of the first `count` replies from any of `endpoints`."""
+    condition, commands = build_filter_sql("command", endpoints)
+    query = f"SELECT task FROM ask_end WHERE {condition} AND name = ? ORDER BY at LIMIT ?"
+    return [task for (task,) in db.execute(query, (commands, SAMPLE_QUERY, count))]
+
+
 def list_outages(db: sqlite3.Connection, since_ms: int) -> list[AgentOutage]:
     """Return the outages that were reported after `since_ms` or last beyond it, oldest first."""
     return _select_outages(db, "at >= ? OR until >= ?", make_timestamp(max(0, since_ms)), since_ms)

@@ -6,6 +6,7 @@ import os
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.utils.files import read_cache_file, write_private_file
 
@@ -40,6 +41,39 @@ class TableListing(Struct, frozen=True, kw_only=True):
     agents: dict[str, str]
     """What shapes the answers of each agent, by its name and in the user's order."""
     rows: list[ListedRow]
+    options: dict[str, str] = {}
+    """A hash of the request of each endpoint, by its name."""
+    dropped: tuple[str, ...] = ()
+    """The endpoints that are no longer asked, because none of their first replies has counted."""
+    known_field: str = ""
+    """The one field of a record that the known answers have, or "" if they are whole."""
+    voted_fields: tuple[str, ...] = ()
+    """The other fields that count, which the vote settles also on a known row."""
+    remembered: list[ListedRow] = []
+    """The known rows of an earlier run, if this one has none. They only score the agents."""
+    remembered_source: str = ""
+
+    def list_steps(self) -> list[str]:
+        """Return the steps whose records a report needs."""
+        return [row.step for row in (*self.rows, *self.remembered)]
+
+
+def remember_known_rows(listing: TableListing, earlier: TableListing | None) -> TableListing:
+    """Return `listing` with the known rows of the `earlier` run, unless it has its own.
+
+    Those of two files are not pooled, since each sample may be typical only of its own file.
+    """
+    if earlier is None or any(row.known is not None for row in listing.rows):
+        return listing
+    known = [row for row in earlier.rows if row.step and row.known is not None]
+    if not (known or earlier.remembered):
+        return listing
+    return replace(
+        listing,
+        compared_fields=earlier.compared_fields,
+        remembered=known or earlier.remembered,
+        remembered_source=earlier.source if known else earlier.remembered_source,
+    )
 
 
 def get_listing_path(store_dir: str) -> str:

@@ -1,4 +1,4 @@
-"""Writes the rows of a table with their answers, as CSV or JSON Lines."""
+"""Encodes the rows of a table with their answers, as CSV or JSON Lines. Pure."""
 
 from __future__ import annotations
 
@@ -6,62 +6,43 @@ import codecs
 import csv
 import io
 import os
-import tempfile
 from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec import Struct
 
 from waggle.agents.tables.input_rows import JSON_LINES_SUFFIXES, InputTable, format_cell
 from waggle.agents.tables.table_result import DecidedRow
-from waggle.base.errors import WaggleError
 from waggle.base.utils.csv_records import add_formula_guard
-from waggle.base.utils.files import open_atomic_write
 from waggle.core.votes.json_values import format_json
 from waggle.core.votes.record_fields import list_record_fields
 
+ANSWER_COLUMN = "answer"
+STATUS_COLUMN = "answer_status"
+TASK_COLUMN = "answer_task"
+RENAMED_PREFIX = "input."
 _SEPARATORS_BY_SUFFIX = {".csv": ",", ".tsv": "\t"}
-_STATE_COLUMNS = ("answer_status", "answer_votes", "answer_task")
+OUTPUT_SUFFIXES = (*_SEPARATORS_BY_SUFFIX, *JSON_LINES_SUFFIXES)
+_STATE_COLUMNS = (STATUS_COLUMN, "answer_votes", TASK_COLUMN)
 
 
-def require_writable_output(path: str, source_path: str | None) -> None:
-    """Raise `usage` or `environment` unless `write_rows` can replace the file at `path`."""
-    name = os.path.basename(path)
-    suffixes = (*_SEPARATORS_BY_SUFFIX, *JSON_LINES_SUFFIXES)
-    if not name.lower().endswith(suffixes):
-        raise WaggleError(
-            "usage",
-            f"the format of {name} is not known; nothing was asked",
-            f"Give the output a name that ends in one of {', '.join(suffixes)}.",
-        )
-    exists = os.path.exists(path)
-    if exists and source_path and os.path.samefile(path, source_path):
-        raise WaggleError(
-            "usage",
-            f"the output would replace the input {name}; nothing was asked",
-            "Give the output another name.",
-        )
-    if exists and not (os.path.isfile(path) and os.access(path, os.W_OK)):
-        raise _build_write_error(path, "it is not a writable file")
-    try:
-        tempfile.TemporaryFile(dir=os.path.dirname(os.path.realpath(path))).close()
-    except OSError as error:
-        raise _build_write_error(path, str(error.strerror)) from error
+class EncodedRows(Struct, frozen=True):
+    """The content of an output."""
+
+    data: bytes
+    guarded_cells: int = 0
+    """How many cells have got an apostrophe against formulas."""
 
 
-def _build_write_error(path: str, reason: str) -> WaggleError:
-    return WaggleError(
-        "environment",
-        f"cannot write {path}: {reason}; nothing was asked",
-        "Name a file in a directory that exists and that you can write to.",
-    )
-
-
-def write_rows(path: str, table: InputTable, rows: Sequence[DecidedRow], schema: str) -> None:
-    """Atomically replace `path` with `table` and the answers in `rows`. Raise `environment`."""
+def encode_rows(
+    path: str, table: InputTable, rows: Sequence[DecidedRow], schema: str
+) -> EncodedRows:
+    """Return `table` with the answers in `rows`, in the format that the name of `path` gives."""
     fields = _list_fields(rows, schema)
-    added = [f"answer.{field}" for field in fields]
+    added = [f"{ANSWER_COLUMN}.{field}" for field in fields]
     has_plain_values = any(not isinstance(row.value, dict | None) for row in rows)
     has_answer_column = has_plain_values or not fields
     if has_answer_column:
-        added.insert(0, "answer")
+        added.insert(0, ANSWER_COLUMN)
     added += _STATE_COLUMNS
     header = [*_rename_columns(table.columns, added), *added]
 
@@ -77,11 +58,8 @@ def write_rows(path: str, table: InputTable, rows: Sequence[DecidedRow], schema:
 
     suffix = os.path.splitext(path)[1].lower()
     if suffix in _SEPARATORS_BY_SUFFIX:
-        data = _encode_csv(header, iter_lines(), _SEPARATORS_BY_SUFFIX[suffix])
-    else:
-        data = _encode_json_lines(header, iter_lines())
-    with open_atomic_write(path) as file:
-        file.write(data)
+        return _encode_csv(header, iter_lines(), _SEPARATORS_BY_SUFFIX[suffix])
+    return EncodedRows(_encode_json_lines(header, iter_lines()))
 
 
 def _list_fields(rows: Sequence[DecidedRow], schema: str) -> list[str]:
@@ -100,22 +78,29 @@ def _rename_columns(columns: Sequence[str], added: Sequence[str]) -> list[str]:
     for column in columns:
         name = column
         while name in taken:
-            name = f"input.{name}"
+            name = RENAMED_PREFIX + name
         taken.add(name)
         names.append(name)
     return names
 
 
-def _encode_csv(header: Sequence[str], lines: Iterable[Sequence[object]], separator: str) -> bytes:
+def _encode_csv(
+    header: Sequence[str], lines: Iterable[Sequence[object]], separator: str
+) -> EncodedRows:
     text = io.StringIO()
     writer = csv.writer(text, delimiter=separator)
     writer.writerow(map(add_formula_guard, header))
+    guarded_cells = 0
     for cells in lines:
-        writer.writerow(add_formula_guard(format_cell(cell)) for cell in cells)
+        plain = list(map(format_cell, cells))
+        guarded = list(map(add_formula_guard, plain))
+        if guarded != plain:
+            guarded_cells += sum(map(str.__ne__, guarded, plain))
+        writer.writerow(guarded)
     data = text.getvalue().encode(errors="replace")
-    if data.isascii():
-        return data
-    return codecs.BOM_UTF8 + data  # without it, Excel reads the file in the system's code page
+    if not data.isascii():  # without a mark, Excel reads the file in the system's code page
+        data = codecs.BOM_UTF8 + data
+    return EncodedRows(data, guarded_cells)
 
 
 def _encode_json_lines(header: Sequence[str], lines: Iterable[Sequence[object]]) -> bytes:

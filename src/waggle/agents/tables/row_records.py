@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections import Counter
 from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
 
@@ -12,6 +11,7 @@ from msgspec import Struct
 
 from waggle.agents.records.query_costs import sum_usage_by_agent
 from waggle.agents.steps.step_tasks import find_task_to_continue
+from waggle.agents.tables.unusable_replies import UnusableReply, read_uncounted
 from waggle.base.errors import NotFoundError
 from waggle.base.utils.clock import SAMPLES_MAX
 from waggle.base.utils.files import read_cache_file, write_cache_file
@@ -31,7 +31,7 @@ from waggle.core.winners.samples import extract_conclusion
 NEVER = SAMPLES_MAX + 1
 """The `attempts_needed` of a row that only a judge or a person can decide."""
 _CACHE_FILE = "rows.json"
-_RULES_VERSION = 1
+_RULES_VERSION = 2
 _STEPS_PER_READER = 256
 """A reader remembers each decision, which would add up over a large table."""
 
@@ -61,8 +61,7 @@ class RowRecord(Struct, frozen=True, array_like=True, gc=False):
     is_approved: bool
     attempts_needed: int
     """The least limit on its samples with which the rule goes on by itself."""
-    problem: str
-    """Why most of the samples that cannot count are malformed."""
+    unusable: tuple[UnusableReply, ...]
     cost_microusd: int
 
 
@@ -72,29 +71,28 @@ def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRe
     if task is None:
         return None
     decision = reader.read_decision(task)
-    typed = {answer.author for answer in decision.answers if not answer.raced}
-    problems = Counter(decision.malformed.values()).most_common(1)
+    uncounted = read_uncounted(space, reader, task, decision)
     usages = sum_usage_by_agent(space.view.db, task.id)
     return RowRecord(
         task=task.id,
-        authors=tuple(sorted(map(get_writer_name, decision.tally.authors - typed))),
+        authors=tuple(sorted(map(get_writer_name, decision.tally.authors - uncounted.people))),
         answers=tuple(
             _read_answer(space, task, decision, item) for item in decision.tally.conclusions
         ),
         chosen=decision.chosen.id if decision.chosen else "",
         is_approved=bool(decision.approved_ms),
-        attempts_needed=_count_attempts_needed(decision),
-        problem=problems[0][0] if problems else "",
+        attempts_needed=_count_attempts_needed(decision, uncounted.rejected_people),
+        unusable=uncounted.unusable,
         cost_microusd=sum(usage.cost_microusd or 0 for usage in usages),
     )
 
 
-def _count_attempts_needed(decision: AnswerDecision) -> int:
+def _count_attempts_needed(decision: AnswerDecision, rejected_people: int) -> int:
     if decision.has_choice:
         return NEVER
     proposal = decision.with_attempts(SAMPLES_MAX).propose()
     if proposal.action is QuestionAction.SAMPLE:
-        return len(decision.tally.authors) + proposal.count
+        return len(decision.tally.authors) - rejected_people + proposal.count
     if proposal.action in {QuestionAction.CHOOSE, QuestionAction.CHECK}:
         return 0
     return NEVER
@@ -108,14 +106,15 @@ def _read_answer(
     samples = [answer for answer in conclusion.answers if answer.raced]
     return RecordedAnswer(
         candidate=shown.id,
-        value=json_values.format_json(_read_value(space, task, shown)),
+        value=json_values.format_json(read_answer_value(space, task, shown)),
         authors=tuple(get_writer_name(sample.author) for sample in samples),
         confidences=tuple(item.confidence for item in samples if item.confidence is not None),
         is_viable=conclusion.has_passed is not False and not conclusion.is_voted_out,
     )
 
 
-def _read_value(space: LocalSpace, task: Task, answer: BallotCandidate) -> object:
+def read_answer_value(space: LocalSpace, task: Task, answer: BallotCandidate) -> object:
+    """Return the JSON value of `answer`. Raise `not_found` if its text has not arrived."""
     text = extract_conclusion(answer, read_answer_text(space, answer))
     if not task.body.schema:
         return conclusions.remove_decoration(text)

@@ -14,9 +14,10 @@ from waggle.agents.steps.decide import RunPrograms, StepSampler
 from waggle.agents.steps.group_writes import OpenSpace
 from waggle.agents.steps.step_agents import SampleTurn, takes_sample_number
 from waggle.agents.steps.step_outages import find_pauses
-from waggle.agents.steps.step_request import set_step_text
+from waggle.agents.tables.listing import TableListing
 from waggle.agents.tables.panel import find_agent_name, iter_turns
 from waggle.agents.tables.table_plan import TablePlan
+from waggle.agents.tables.unusable_replies import UnusableReply, list_unspent, read_uncounted
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SAMPLES_MAX
 from waggle.base.utils.ids import get_writer_name
@@ -35,6 +36,7 @@ class RowRound(Struct, frozen=True, kw_only=True):
     """How the known rows of one run are asked, or the others."""
 
     plan: TablePlan
+    listing: TableListing
     order: Sequence[str]
     """The names of the agents that take turns."""
     attempts: int
@@ -63,9 +65,9 @@ class RowSampler(StepSampler):
             warn=row_round.warn,
             log_warning=row_round.warn,
         )
-        # The start of the prompt is the same for all rows.
-        title = " ".join(plan.template.extract_row_text(prompt)[:1000].split())
-        body = set_step_text(replace(plan.body, attempts=row_round.attempts), prompt, title)
+        self.unusable: Sequence[UnusableReply] = ()
+        """The row's replies that cannot count, as last read."""
+        body = plan.build_row_body(prompt, row_round.attempts)
         super().__init__(request, body, row_round.open_space, self._race_programs)
 
     @property
@@ -86,10 +88,19 @@ class RowSampler(StepSampler):
     def _has_judges(self) -> bool:
         return self._request.has_judge
 
+    def _read_decision(self, space: LocalSpace, reader: AnswerReader, task: Task) -> AnswerDecision:
+        decision = reader.read_decision(task)
+        uncounted = read_uncounted(space, reader, task, decision)
+        self.unusable = uncounted.unusable
+        unspent = len(list_unspent(self.unusable, self._round.listing)) + uncounted.rejected_people
+        return decision.with_attempts(min(self._round.attempts + unspent, SAMPLES_MAX))
+
     def _count_samples(self, decision: AnswerDecision) -> Counter[str]:
-        names = self._round.plan.agents
-        authors = map(get_writer_name, decision.tally.authors)
-        return Counter(find_agent_name(author, names) for author in authors)
+        listing = self._round.listing
+        unspent = list_unspent(self.unusable, listing)
+        authors = (get_writer_name(author) for author in decision.tally.authors)
+        spent = (author for author in authors if author not in unspent)
+        return Counter(find_agent_name(author, listing.agents) for author in spent)
 
     def _list_unheard(self, decision: AnswerDecision) -> list[str]:
         """Return the agents that have yet to be scored on this row, and have not failed."""

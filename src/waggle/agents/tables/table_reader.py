@@ -32,7 +32,7 @@ def read_table(space: LocalSpace) -> DecidedTable | None:
     listing = load_listing(space.store_dir)
     if listing is None:
         return None
-    records = RowRecords(space.store_dir, (row.step for row in listing.rows))
+    records = RowRecords(space.store_dir, listing.list_steps())
     records.refresh(space)
     records.save()
     table = TableStanding(listing, records.by_step).build_report(sum_usage_by_agent(space.view.db))

@@ -5,16 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache, partial
-from statistics import fmean
+from statistics import fmean, mode
 from typing import get_args
 
 from waggle.agents.command_lines import resolve_logged_spec
 from waggle.agents.records.query_costs import AgentUsage
 from waggle.agents.tables import track_record
+from waggle.agents.tables.answer_classes import list_answer_classes, list_classes
 from waggle.agents.tables.known_answers import is_same_answer
 from waggle.agents.tables.listing import ListedRow, TableListing
 from waggle.agents.tables.panel import count_attempts, find_agent_name
-from waggle.agents.tables.row_records import RecordedAnswer, RowRecord
+from waggle.agents.tables.row_records import NEVER, RecordedAnswer, RowRecord
 from waggle.agents.tables.table_result import (
     AgentScore,
     DecidedRow,
@@ -24,8 +25,10 @@ from waggle.agents.tables.table_result import (
     RowStatus,
 )
 from waggle.agents.tables.track_record import KnownOutcome
+from waggle.agents.tables.unusable_replies import UnusableReply, list_unspent
 from waggle.base.errors import InvalidError
 from waggle.base.utils.grouping import group_by
+from waggle.core.votes.conclusions import normalize_value
 from waggle.core.votes.json_values import decode_json
 
 PROBLEMS_SHOWN_MAX = 3
@@ -38,54 +41,136 @@ class TableStanding:
     def __init__(self, listing: TableListing, records: Mapping[str, RowRecord]) -> None:
         self._listing = listing
         self._records = records
-        self._names = list(listing.agents)
+        self.names = [name for name in listing.agents if name not in listing.dropped]
+        """The agents that are asked about a known row."""
         self._get_name = cache(partial(find_agent_name, names=listing.agents))
         self._outcomes = self._list_known_outcomes()
         patterns = track_record.count_patterns(self._outcomes)
-        self.order = track_record.select_agents(self._names, patterns, listing.lead)
-        """The agents that are asked about a row without a known answer, best first."""
-        self.attempts = count_attempts(
-            listing.attempts, listing.lead, len(self._names), len(self.order)
-        )
+        self.order = track_record.select_agents(self.names, patterns, listing.lead)
+        """The agents that are asked about any other row, best first."""
+        self.attempts = self.count_attempts(self.order)
 
-    def list_silent_agents(self, row: ListedRow) -> list[str]:
-        """Return the agents that have no sample for `row`."""
+    @property
+    def is_scored(self) -> bool:
+        """Whether all agents have answered a known row."""
+        return bool(self._outcomes)
+
+    def count_attempts(self, asked: Sequence[str]) -> int:
+        """Return the most samples for a row on which the agents `asked` take turns."""
+        listing = self._listing
+        return count_attempts(listing.attempts, listing.lead, len(listing.agents), len(asked))
+
+    def needs_scoring(self, row: ListedRow) -> bool:
+        """Return whether `row` is known, and lacks a sample for the scores or the estimate."""
+        if row.known is None or not row.step:
+            return False
         record = self._records.get(row.step)
-        heard = set(map(self._get_name, record.authors)) if record else set()
-        return [name for name in self._names if name not in heard]
+        if record is None:
+            return True
+        spent = set(record.authors) - list_unspent(record.unusable, self._listing)
+        if not set(map(self._get_name, spent)).issuperset(self.names):
+            return True
+        return 0 < self._count_needed_attempts(record) <= self.count_attempts(self.names)
+
+    def _count_needed_attempts(self, record: RowRecord) -> int:
+        if not (record.unusable and 0 < record.attempts_needed < NEVER):
+            return record.attempts_needed
+        return record.attempts_needed - len(list_unspent(record.unusable, self._listing))
 
     def get_status(self, row: ListedRow) -> RowStatus:
         """Return the status of `row`."""
         record = self._records.get(row.step)
-        if row.known is not None:
+        if row.known is not None and self._has_other_fields(record):
             return "known"
         if record and record.chosen:
             return "approved" if record.is_approved else "decided"
-        if record and record.attempts_needed > self.attempts:
+        if record and self._count_needed_attempts(record) > self.attempts:
             has_leader = any(answer.is_viable for answer in record.answers)
             return "open" if has_leader else "failed"
         return "failed" if row.problem else "pending"
 
+    def _list_unusable(self, record: RowRecord | None) -> list[UnusableReply]:
+        """Return the replies in `record` that cannot count, unless their options have changed."""
+        if record is None:
+            return []
+        return [item for item in record.unusable if not item.is_outdated(self._listing.options)]
+
     # --- known rows ------------------------------------------------------------------------------
+
+    def _has_other_fields(self, record: RowRecord | None) -> bool:
+        """Return whether the vote has settled what the known answer of a row leaves open."""
+        listing = self._listing
+        if not listing.voted_fields or (record and record.chosen):
+            return True
+        if record is None or listing.has_other_evidence:  # only a choice has passed the check
+            return False
+        counts = sorted(map(len, self._list_backers_of_other_fields(record).values()), reverse=True)
+        leader, runner_up = [*counts, 0, 0][:2]
+        return leader - runner_up >= listing.lead
+
+    def _list_backers_of_other_fields(self, record: RowRecord) -> dict[str, list[str]]:
+        backers: dict[str, list[str]] = {}
+        for answer in record.answers:
+            if answer.is_viable:
+                own = backers.setdefault(self._read_other_fields(answer), [])
+                own += map(self._get_name, answer.authors)
+        return backers
+
+    def _read_other_fields(self, answer: RecordedAnswer) -> str:
+        value = decode_json(answer.value)
+        if isinstance(value, dict):
+            value = {name: value.get(name) for name in self._listing.voted_fields}
+        return normalize_value(value, (), self._listing.schema)
+
+    def _complete_known_answer(self, known: str, record: RowRecord | None) -> object:
+        """Return the value of `known`, with the leading values of a record's other fields."""
+        value = decode_json(known)
+        if record is None or not (self._listing.known_field and isinstance(value, dict)):
+            return value
+        # A field that does not count, such as a reason, fits only the answer that it came with.
+        options = self._list_right_answers(known, record)
+        if self._listing.voted_fields:
+            backers = self._list_backers_of_other_fields(record)
+            leader = track_record.find_leader(backers, self.order)
+            answers = (*options, *record.answers)
+            options = [item for item in answers if self._read_other_fields(item) == leader]
+            options = [
+                item for item in record.answers if item.candidate == record.chosen
+            ] or options
+        others = decode_json(options[0].value) if options else None
+        return {**others, **value} if isinstance(others, dict) else value
 
     def _list_known_outcomes(self) -> list[KnownOutcome]:
         outcomes = {}
-        for row in self._listing.rows:
+        for row in (*self._listing.rows, *self._listing.remembered):
             record = self._records.get(row.step)
             if row.known is None or record is None or not record.authors:
                 continue
             # An agent that has yet to be asked must not count as wrong.
-            if row.problem or not self.list_silent_agents(row):
+            if row.problem or set(map(self._get_name, record.authors)).issuperset(self.names):
                 outcomes[row.step, row.known] = self._build_outcome(row.known, record)
         return list(outcomes.values())
 
     def _build_outcome(self, known: str, record: RowRecord) -> KnownOutcome:
         given = {author: item.candidate for item in record.answers for author in item.authors}
-        samples: dict[str, list[str]] = {}
-        for author in sorted(record.authors, key=lambda name: (len(name), name)):  # 9 before 10
-            samples.setdefault(self._get_name(author), []).append(given.get(author, ""))
-        right = (item.candidate for item in self._list_right_answers(known, record))
-        return KnownOutcome(samples, frozenset(right))
+        unusable = {reply.author for reply in self._list_unusable(record)}
+        outdated = {reply.author for reply in record.unusable} - unusable
+        authors = [author for author in record.authors if author not in outdated]
+        authors.sort(key=lambda name: (len(name), name))  # 9 before 10
+        by_agent = group_by(authors, self._get_name)
+        return KnownOutcome(
+            samples={name: [given.get(item, "") for item in own] for name, own in by_agent.items()},
+            right=frozenset(item.candidate for item in self._list_right_answers(known, record)),
+            unusable=frozenset(name for name, own in by_agent.items() if own[0] in unusable),
+            classes=list_answer_classes(known),
+        )
+
+    def _is_approval_overruled(self, row: ListedRow) -> bool:
+        record = self._records.get(row.step)
+        if row.known is None or record is None or not record.is_approved:
+            return False
+        right = self._list_right_answers(row.known, record)
+        return all(answer.candidate != record.chosen for answer in right)
 
     def _list_right_answers(self, known: str, record: RowRecord) -> list[RecordedAnswer]:
         fields = self._listing.compared_fields
@@ -102,6 +187,14 @@ class TableStanding:
         listing = self._listing
         rows = tuple(self._build_row(number, row) for number, row in enumerate(listing.rows, 1))
         counts = Counter(row.status for row in rows)
+        results = track_record.replay_known_rows(
+            self._outcomes, self.names, listing.lead, listing.attempts
+        )
+        classes = list_classes(listing.schema, listing.compared_fields) if results else []
+        scores = track_record.score_classes(classes, self._outcomes, results)
+        scored_classes = {score.name for score in scores}
+        missing = tuple(name for name in classes if name not in scored_classes)
+        overruled = (n for n, row in enumerate(listing.rows, 1) if self._is_approval_overruled(row))
         return DecidedTable(
             name=listing.name,
             question=listing.question,
@@ -109,15 +202,18 @@ class TableStanding:
             counts={status: counts[status] for status in get_args(RowStatus)},
             scored=len(self._outcomes),
             agents=self._score_agents(rows, usages),
-            estimate=track_record.estimate_accuracy(
-                self._outcomes, self._names, listing.lead, listing.attempts
-            ),
+            # The vote may be wrong on every row of a missing class, however many there are.
+            estimate=None if missing else track_record.estimate_accuracy(results),
             has_schema=bool(listing.schema),
             has_other_evidence=listing.has_other_evidence,
             problems=_list_commonest_problems(rows),
             tokens=_sum_reported(usage.tokens for usage in usages),
             cost_microusd=_sum_reported(usage.cost_microusd for usage in usages),
             is_complete=all(map(_is_settled, rows[: listing.limit])),
+            classes=scores,
+            missing_classes=missing,
+            scores_from=listing.remembered_source,
+            overruled_approvals=tuple(overruled),
             rows=rows,
         )
 
@@ -128,7 +224,7 @@ class TableStanding:
         value = None
         votes = 0
         if row.known is not None:
-            value = decode_json(row.known)
+            value = self._complete_known_answer(row.known, record)
             right = self._list_right_answers(row.known, record) if record else ()
             votes = sum(len(answer.authors) for answer in right)
         elif status in {"decided", "approved", "open"}:
@@ -142,8 +238,22 @@ class TableStanding:
             samples=len(record.authors) if record else 0,
             answers=answers,
             task=record.task if record else "",
-            problem=_explain_problem(status, row, record),
+            problem=self._explain_problem(status, row, record),
         )
+
+    def _explain_problem(self, status: RowStatus, row: ListedRow, record: RowRecord | None) -> str:
+        if status == "known" and row.step and row.problem:
+            return f"not every agent could be scored on it: {row.problem}"
+        if status == "open" and (unusable := self._list_unusable(record)):
+            name = self._get_name(unusable[0].author)
+            return f"a reply of {name} cannot count: {unusable[0].reason}"
+        if status != "failed":
+            return ""
+        if row.problem:
+            return row.problem
+        if record and record.unusable and not record.answers:
+            return f"no sample can count: {mode(reply.reason for reply in record.unusable)}"
+        return "every answer has failed the check, or was voted down or rejected"
 
     def _list_answers(self, record: RowRecord) -> tuple[RowAnswer, ...]:
         answers = {}
@@ -167,14 +277,21 @@ class TableStanding:
         agreed: Counter[str] = Counter()
         for listed, row in zip(self._listing.rows, rows, strict=True):
             if row.status in {"decided", "approved"}:
-                compared.update(set(map(self._get_name, self._records[listed.step].authors)))
+                record = self._records[listed.step]
+                usable = set(record.authors).difference(item.author for item in record.unusable)
+                compared.update(set(map(self._get_name, usable)))
                 agreed.update(set(row.answers[0].agents))
+        replies = (
+            item for record in self._records.values() for item in self._list_unusable(record)
+        )
+        unusable = group_by(replies, lambda reply: self._get_name(reply.author))
         usages_by_name = group_by(usages, read_usage_name)
-        left_out = [name for name in self._names if name not in self.order]
+        left_out = [name for name in self._listing.agents if name not in self.order]
         left_out.sort(key=lambda name: -right[name])
         scores = []
         for name in (*self.order, *left_out):
             own = usages_by_name.get(name, [])
+            reasons = [reply.reason for reply in unusable.get(name, [])]
             score = AgentScore(
                 name=name,
                 is_asked=name not in left_out,
@@ -184,6 +301,9 @@ class TableStanding:
                 agreed=agreed[name],
                 tokens=_sum_reported(usage.tokens for usage in own),
                 cost_microusd=_sum_reported(usage.cost_microusd for usage in own),
+                unusable=sum(name in item.unusable for item in self._outcomes),
+                unusable_replies=len(reasons),
+                problem=mode(sorted(reasons)) if reasons else "",
             )
             scores.append(score)
         return tuple(scores)
@@ -205,18 +325,6 @@ def _sum_reported(values: Iterable[int | None]) -> int | None:
 
 def _is_settled(row: DecidedRow) -> bool:
     return row.status in SETTLED_STATUSES and not row.problem
-
-
-def _explain_problem(status: RowStatus, row: ListedRow, record: RowRecord | None) -> str:
-    if status == "known" and row.step and row.problem:
-        return f"not every agent could be scored on it: {row.problem}"
-    if status != "failed":
-        return ""
-    if row.problem:
-        return row.problem
-    if record and record.problem and not record.answers:
-        return f"no sample can count: {record.problem}"
-    return "every answer has failed the check, or was voted down or rejected"
 
 
 def _list_commonest_problems(rows: Sequence[DecidedRow]) -> tuple[RowProblem, ...]:

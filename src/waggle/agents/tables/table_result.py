@@ -45,11 +45,11 @@ class AgentScore(Model, frozen=True, kw_only=True):
 
     name: str
     is_asked: bool
-    """False if the known rows show that it is clearly worse than the best agent."""
+    """False if it has clearly fewer right answers than the best agent, or only unusable replies."""
     right: int
     """On how many of the scored rows its first sample was right."""
     unanswered: int
-    """On how many of those it gave no sample, which counts as wrong."""
+    """On how many of those it gave no sample with its present options."""
     compared: int
     """How many decided or approved rows it has a sample for."""
     agreed: int
@@ -57,6 +57,30 @@ class AgentScore(Model, frozen=True, kw_only=True):
     tokens: int | None
     cost_microusd: int | None
     """In millionths of a dollar, or None if it reports no price."""
+    unusable: int = 0
+    """On how many of the scored rows its first sample was cut off, refused or unreadable."""
+    unusable_replies: int = 0
+    """How many such replies it has given with its present options, on any row."""
+    problem: str = ""
+    """The commonest reason for them."""
+
+
+class ClassScore(Model, frozen=True, kw_only=True):
+    """How the vote would have done on the known rows of one class."""
+
+    name: str
+    rows: int
+    right: int
+    """How many of them it would have decided rightly."""
+    open: int
+
+
+class TakenLabel(Model, frozen=True, kw_only=True):
+    """A person's answer that a run has taken from a file or from another table."""
+
+    row: int
+    """The number of the first row that it settles."""
+    value: Any
 
 
 class AccuracyEstimate(Model, frozen=True, kw_only=True):
@@ -94,6 +118,7 @@ class TableSummary(Model, frozen=True, kw_only=True):
     agents: tuple[AgentScore, ...]
     """In the order in which they are asked. Those that are left out come last."""
     estimate: AccuracyEstimate | None
+    """None without scored rows that the vote would have decided, and with `missing_classes`."""
     has_schema: bool
     has_other_evidence: bool
     """Whether a check or a judge also decides rows, which `estimate` does not reflect."""
@@ -114,6 +139,23 @@ class TableSummary(Model, frozen=True, kw_only=True):
     """Why that remote has not received the results, with the next step."""
     ignored_decisions: tuple[str, ...] = ()
     """A sentence for each operator whose decisions do not count on this device."""
+    classes: tuple[ClassScore, ...] = ()
+    """The values of the schema's enums that the scored rows have."""
+    missing_classes: tuple[str, ...] = ()
+    """Those that no scored row has."""
+    scores_from: str = ""
+    """The earlier file whose known rows give the scores, if this one has none."""
+    overruled_approvals: tuple[int, ...] = ()
+    """The numbers of the rows on which a known answer takes the place of another approved one."""
+    kept_copies: tuple[str, ...] = ()
+    """The files that keep what somebody had changed in `out`."""
+    guarded_cells: int = 0
+    """How many cells of `out` got an apostrophe, so that no spreadsheet runs them as a formula."""
+    labels_offered: str = ""
+    """The value for `labels_from` that takes labels which this table lacks."""
+    labels_taken: tuple[TakenLabel, ...] = ()
+    labels_not_taken: tuple[str, ...] = ()
+    """A sentence for each label that could not be taken, with its place and the reason."""
 
 
 class DecidedTable(TableSummary, frozen=True, kw_only=True):

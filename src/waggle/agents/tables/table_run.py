@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
 
 from msgspec import Struct
@@ -14,15 +14,23 @@ from waggle.agents.records.query_costs import sum_usage_by_agent
 from waggle.agents.steps.decide import RunPrograms
 from waggle.agents.steps.step_agents import is_program
 from waggle.agents.tables.agent_changes import describe_changed_agents
-from waggle.agents.tables.listing import ListedRow, TableListing, load_listing, save_listing
-from waggle.agents.tables.panel import count_attempts
+from waggle.agents.tables.answer_classes import list_answer_classes, list_classes
+from waggle.agents.tables.listing import (
+    ListedRow,
+    TableListing,
+    load_listing,
+    remember_known_rows,
+    save_listing,
+)
+from waggle.agents.tables.panel import find_agent_name
 from waggle.agents.tables.row_records import RowRecords
 from waggle.agents.tables.row_sampler import NoAgentLeftError, RowRound, RowSampler
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.table_report import TableStanding
 from waggle.agents.tables.table_result import DecidedTable
+from waggle.agents.tables.unusable_replies import FIRST_REPLIES, count_first_replies
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_dollars, sanitize_line
+from waggle.base.utils.text import format_dollars, format_truncated_list, sanitize_line
 from waggle.core.events import RowProgress
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.ignored_decisions import describe_ignored_decisions
@@ -34,6 +42,7 @@ PROGRESS_INTERVAL_S = 1
 OUTAGE_ROWS_MAX = 32
 """A run stops once its agents have given no usable answer to this many rows in succession."""
 PROBLEM_CHARS_MAX = 400
+CLASSES_SHOWN_MAX = 10
 _ROW_ERROR_CODES = frozenset({"held", "invalid", "limit", "failed"})
 """The errors that a row's own content can cause. Any other would also hit the next row."""
 _QUARANTINED = "the row or a reply to it seems to contain a secret, which was not recorded"
@@ -46,6 +55,8 @@ class TableHooks(Struct, frozen=True, kw_only=True):
     run_programs: RunPrograms
     warn: Callable[[str], object]
     on_progress: Callable[[RowProgress], object]
+    uncounted: Sequence[str] = ()
+    """The agents whose vendor would bill what the budget cannot count."""
 
 
 class TableRun:
@@ -54,20 +65,23 @@ class TableRun:
     def __init__(self, plan: TablePlan, hooks: TableHooks) -> None:
         self._plan = plan
         self._hooks = hooks
-        self._listing = plan.listing
         space = hooks.space
         self._store_dir = space.store_dir
+        self._earlier = load_listing(self._store_dir)
+        self._listing = remember_known_rows(plan.listing, self._earlier)
         self._now_ms = space.runtime.now_ms
-        self._records = RowRecords(space.store_dir, (row.step for row in plan.listing.rows))
+        self._records = RowRecords(space.store_dir, self._listing.list_steps())
         self._records.refresh(space)
         self._usages = sum_usage_by_agent(space.view.db)
         self._records.added_cost_microusd = 0
-        self._earlier = load_listing(self._store_dir)
         has_programs = any(map(is_program, plan.agents.values()))
         self._jobs = plan.request.jobs or (DEFAULT_PROGRAM_JOBS if has_programs else DEFAULT_JOBS)
         self._problems: dict[str, str] = {}
         """Why each step could not be asked as far as the rule wanted."""
         self._warned: set[str] = set()
+        self._on_trial = set(self._listing.options)
+        """The endpoints whose first replies have not shown whether any can count."""
+        self._hopeless: list[str] = []
         self._stopped = ""
         self._error: WaggleError | None = None
         self._outage_rows = 0
@@ -80,14 +94,18 @@ class TableRun:
 
     async def ask_rows(self) -> None:
         """Ask about the rows that need it. Raise an error that is not specific to a row."""
+        self._drop_hopeless_agents(self._listing.options)
         save_listing(self._store_dir, self._listing)
         records = self._records.by_step.values()
         if changes := describe_changed_agents(self._listing, self._earlier, records, self._usages):
             self._hooks.warn(changes)
         ticker = asyncio.create_task(self._report_regularly())
         try:
-            await self._ask_round(is_scoring=True)
-            await self._ask_round(is_scoring=False)
+            for is_scoring in (True, False):
+                asked_with = None
+                while asked_with is not self._listing:  # a round ends when an agent is dropped
+                    asked_with = self._listing
+                    await self._ask_round(is_scoring=is_scoring)
         finally:
             ticker.cancel()
             await asyncio.wait({ticker})
@@ -97,7 +115,7 @@ class TableRun:
     def build_report(self) -> DecidedTable:
         """Return the table as it is now, also after an error or a cancellation."""
         standing = self._read_standing()
-        if self._problems:
+        if self._problems or self._listing.dropped:
             save_listing(self._store_dir, self._add_problems())
         self._records.save()
         usages = sum_usage_by_agent(self._hooks.space.view.db)
@@ -127,31 +145,21 @@ class TableRun:
 
     # --- which rows ------------------------------------------------------------------------------
 
-    def _needs_work(self, standing: TableStanding, row: ListedRow) -> bool:
+    def _needs_vote(self, standing: TableStanding, row: ListedRow) -> bool:
         if not row.step:
             return False
-        record = self._records.by_step.get(row.step)
-        if row.known is None:
-            status = standing.get_status(row)
-            return status == "pending" or (status == "open" and self._plan.request.step.has_judge)
-        if record is None or standing.list_silent_agents(row):
-            return True
-        return 0 < record.attempts_needed <= self._count_scoring_attempts()
-
-    def _count_scoring_attempts(self) -> int:
-        listing = self._listing
-        count = len(listing.agents)
-        return count_attempts(listing.attempts, listing.lead, count, count)
+        status = standing.get_status(row)
+        return status == "pending" or (status == "open" and self._plan.request.step.has_judge)
 
     def _select_rows(self, standing: TableStanding, *, is_scoring: bool) -> list[int]:
         """Return the indexes of the rows of a round, and count what is left of the whole run."""
         rows = self._listing.rows[: self._listing.limit]
-        waiting = [index for index, row in enumerate(rows) if self._needs_work(standing, row)]
-        if not is_scoring:
-            waiting = [index for index in waiting if rows[index].known is None]
+        waiting = [index for index, row in enumerate(rows) if self._needs_vote(standing, row)]
         idle = set(range(len(rows))).difference(waiting)
+        if is_scoring:
+            waiting = [index for index, row in enumerate(rows) if standing.needs_scoring(row)]
+            idle.difference_update(waiting)
         open_rows = sum(standing.get_status(rows[index]) == "open" for index in idle)
-        waiting = [index for index in waiting if (rows[index].known is not None) == is_scoring]
         steps = Counter(rows[index].step for index in waiting)
         self._progress.start_round(len(rows), len(idle), open_rows, steps)
         distinct = {rows[index].step: index for index in waiting}
@@ -164,10 +172,14 @@ class TableRun:
             return
         standing = self._read_standing()
         indexes = self._select_rows(standing, is_scoring=is_scoring)
+        if indexes:
+            self._warn_about_scores(standing)
+        order = standing.names if is_scoring else standing.order
         row_round = RowRound(
             plan=self._plan,
-            order=list(self._listing.agents) if is_scoring else standing.order,
-            attempts=self._count_scoring_attempts() if is_scoring else standing.attempts,
+            listing=self._listing,
+            order=order,
+            attempts=standing.count_attempts(order),
             is_scoring=is_scoring,
             open_space=lambda: nullcontext(self._hooks.space),
             run_programs=self._hooks.run_programs,
@@ -185,15 +197,63 @@ class TableRun:
             async with self._row_has_ended:
                 await self._row_has_ended.wait_for(self._has_room)
             self._stop_at_budget()
-            if self._stopped:
+            self._stop_without_agents()
+            if self._stopped or row_round.listing is not self._listing:
                 return
             try:
+                self._require_countable_cost(row_round)
                 await self._ask_row(row_round, index)
             except WaggleError as error:  # the rows in progress are paid for, so they may finish
                 self._error = self._error or error
                 self._stopped = error.message
             async with self._row_has_ended:
                 self._row_has_ended.notify_all()
+
+    def _warn_about_scores(self, standing: TableStanding) -> None:
+        """Say what the known rows cannot show, while the user can still save the money."""
+        listing = self._listing
+        if listing.remembered and not standing.is_scored:
+            self._warn_once(
+                "not every agent has answered the known rows of "
+                f"{sanitize_line(listing.remembered_source)}, so they are asked in the given "
+                "order. To score them, run that file with its known rows again"
+            )
+        known = {row.known for row in listing.rows[: listing.limit] if row.known is not None}
+        present = {name for answer in known for name in list_answer_classes(answer)}
+        classes = list_classes(listing.schema, listing.compared_fields) if known else []
+        if missing := [name for name in classes if name not in present]:
+            names = format_truncated_list(missing, CLASSES_SHOWN_MAX)
+            self._warn_once(
+                f"no known row is of the class {names}, so no accuracy can be estimated. Pick "
+                "them at random, and enough of them to have every class"
+            )
+
+    # --- replies that cannot count ---------------------------------------------------------------
+
+    def _drop_hopeless_agents(self, names: Iterable[str]) -> None:
+        """Stop asking those of `names` whose first replies have all failed to count."""
+        for name in sorted(self._on_trial.intersection(names)):
+            options = self._listing.options[name]
+            replies, unusable = count_first_replies(self._hooks.space, name, options)
+            if unusable < replies or replies == FIRST_REPLIES:
+                self._on_trial.remove(name)
+            if unusable == FIRST_REPLIES:
+                self._hopeless.append(name)
+                if self._has_enough_agents():
+                    self._listing = replace(self._listing, dropped=tuple(self._hopeless))
+
+    def _has_enough_agents(self) -> bool:
+        left = len(self._listing.agents) - len(self._hopeless)
+        needed = 1 if self._listing.attempts else self._listing.lead
+        return not self._hopeless or left >= needed
+
+    def _stop_without_agents(self) -> None:
+        if not (self._stopped or self._has_enough_agents()):
+            self._stopped = (
+                f"none of the first {FIRST_REPLIES} replies of {', '.join(self._hopeless)} could "
+                "count, and too few agents are left to decide a row. Change its options, or give "
+                "another agent"
+            )
 
     # --- one row ---------------------------------------------------------------------------------
 
@@ -224,6 +284,10 @@ class TableRun:
         if len(sampler.agent_errors) == len(row_round.order):
             outage = _describe_outage(sampler.agent_errors)
         self._count_outage(outage)
+        agents = self._listing.agents
+        self._drop_hopeless_agents(
+            find_agent_name(item.author, agents) for item in sampler.unusable
+        )
         self._progress.end_row(step, is_open=is_open)
         self._measure_row_cost(step)
 
@@ -276,6 +340,16 @@ class TableRun:
         if self._row_cost_microusd is None:
             return False
         return self._spent_microusd + (len(self._running) + 1) * self._row_cost_microusd <= budget
+
+    def _require_countable_cost(self, row_round: RowRound) -> None:
+        left_out = self._listing.agents.keys() - row_round.order
+        if names := [name for name in self._hooks.uncounted if name not in left_out]:
+            raise WaggleError(
+                "usage",
+                f"the budget cannot count what {', '.join(names)} would cost, so nothing was asked",
+                "Add `--price INPUT/OUTPUT`, in dollars per million tokens, to each one's own "
+                "options, or `--price 0/0` if it is free. Or omit --budget.",
+            )
 
     def _stop_at_budget(self) -> None:
         budget = self._plan.request.budget_microusd

@@ -12,7 +12,13 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
 from waggle.base.git.table_dirs import get_table_dir
-from waggle.base.utils.files import fsync_directory, translate_write_errors, try_lock, write_file
+from waggle.base.utils.files import (
+    fsync_directory,
+    read_file,
+    translate_write_errors,
+    try_lock,
+    write_file,
+)
 from waggle.core.log.journal import config
 from waggle.core.log.journal.journal import JOURNAL_FILE
 from waggle.core.log.runtime import Runtime
@@ -63,12 +69,13 @@ def share_project_objects(table: Repository, home: Repository) -> None:
     """Let `table` read the commits of `home`, which programs get as their checkout."""
     objects = os.path.join(table.common_dir, "objects")
     path = os.path.join(objects, "info", "alternates")
-    if os.path.exists(path):
-        return
     # The path is relative, so that the project can be moved.
     relative = os.path.relpath(os.path.join(home.common_dir, "objects"), objects)
-    with translate_write_errors(path):
-        write_file(path, f"{relative}\n".encode())
+    # A table from before `git init` can have been run in several projects.
+    lines = read_file(path).splitlines() if os.path.exists(path) else []
+    if os.fsencode(relative) not in lines:
+        with translate_write_errors(path):
+            write_file(path, b"\n".join([*lines, os.fsencode(relative), b""]))
 
 
 @contextmanager

@@ -10,7 +10,8 @@ from itertools import islice
 from msgspec import Struct
 
 from waggle.agents.tables.panel import count_attempts, iter_turns
-from waggle.agents.tables.table_result import AccuracyEstimate
+from waggle.agents.tables.table_result import AccuracyEstimate, ClassScore
+from waggle.base.utils.grouping import group_pairs
 from waggle.core.votes.answer_rule import QuestionAction, Terms, propose_next_step
 from waggle.core.votes.answer_tally import Conclusion, Tally
 
@@ -26,6 +27,10 @@ class KnownOutcome(Struct, frozen=True):
     """The digests of each agent's samples in their order, with "" for one that cannot count."""
     right: frozenset[str]
     """The digests that equal the known answer."""
+    unusable: frozenset[str] = frozenset()
+    """The agents whose first sample was cut off, refused or unreadable."""
+    classes: Sequence[str] = ()
+    """Those of the known answer."""
 
     def list_right_agents(self) -> frozenset[str]:
         """Return the agents whose first sample is right."""
@@ -103,28 +108,48 @@ def replay_vote(
             return ReplayedVote(backers, used.total(), proposal.action is QuestionAction.CHOOSE)
 
 
-def estimate_accuracy(
+def replay_known_rows(
     outcomes: Sequence[KnownOutcome], names: Sequence[str], lead: int, attempts: int | None
-) -> AccuracyEstimate | None:
-    """Return how often a decided row is right, or None if no known row would have been decided."""
+) -> list[bool | None]:
+    """Return whether the vote is right on each of `outcomes`, or None where it stays open."""
     patterns = count_patterns(outcomes)
     # A row that has helped to order the agents would flatter them.
     orders = {
         pattern: select_agents(names, patterns - Counter([pattern]), lead) for pattern in patterns
     }
-    decided = 0
-    right = 0
+    results: list[bool | None] = []
     for outcome in outcomes:
         order = orders[outcome.list_right_agents()]
         terms = Terms(lead=lead, attempts=count_attempts(attempts, lead, len(names), len(order)))
         vote = replay_vote(outcome.samples, order, terms)
         if vote.is_decided:
-            decided += 1
-            right += find_leader(vote.backers, order) in outcome.right
+            results.append(find_leader(vote.backers, order) in outcome.right)
+        else:
+            results.append(None)
+    return results
+
+
+def estimate_accuracy(results: Sequence[bool | None]) -> AccuracyEstimate | None:
+    """Return how often a decided row is right, given the `results` of `replay_known_rows`."""
+    decided = len(results) - results.count(None)
     if not decided:
         return None
+    right = results.count(True)
     low, high = compute_wilson_interval(right, decided)
     return AccuracyEstimate(right=right, decided=decided, low=low, high=high)
+
+
+def score_classes(
+    classes: Sequence[str], outcomes: Sequence[KnownOutcome], results: Sequence[bool | None]
+) -> tuple[ClassScore, ...]:
+    """Return the `results` of `replay_known_rows` for each of `classes` that `outcomes` have."""
+    pairs = zip(outcomes, results, strict=True)
+    by_class = group_pairs((name, result) for item, result in pairs for name in item.classes)
+    return tuple(
+        ClassScore(name=name, rows=len(own), right=own.count(True), open=own.count(None))
+        for name in classes
+        if (own := by_class.get(name))
+    )
 
 
 def compute_wilson_interval(successes: int, trials: int) -> tuple[float, float]:

@@ -28,6 +28,24 @@ def find_table_home(cwd: str, environ: Mapping[str, str]) -> Repository:
         return Repository(table_dirs.get_personal_git_dir(environ), None)
 
 
+def list_table_homes(cwd: str, environ: Mapping[str, str]) -> list[Repository]:
+    """Return `find_table_home`, and then the user's own, which has the tables from before it."""
+    home = find_table_home(cwd, environ)
+    personal = Repository(table_dirs.get_personal_git_dir(environ), None)
+    if personal.git_dir == home.git_dir:
+        return [home]
+    return [home, personal]
+
+
+def find_table(cwd: str, environ: Mapping[str, str], name: str) -> Repository | None:
+    """Return the repository of the table `name`, with the working tree that contains `cwd`."""
+    homes = list_table_homes(cwd, environ)
+    for home in homes:
+        if table_dir := table_dirs.find_table_dir(home.store_dir, name):
+            return Repository(table_dir, homes[0].work_tree)
+    return None
+
+
 def find_space_repository(
     cwd: str, environ: Mapping[str, str], space: str, *, may_be_personal: bool
 ) -> Repository:
@@ -35,10 +53,8 @@ def find_space_repository(
 
     Raise `no_repository` outside of one, unless `space` is a table or it `may_be_personal`.
     """
-    if space.startswith(table_dirs.TABLE_PREFIX):
-        home = find_table_home(cwd, environ)
-        if table_dir := table_dirs.find_table_dir(home.store_dir, space):
-            return Repository(table_dir, home.work_tree)
+    if space.startswith(table_dirs.TABLE_PREFIX) and (table := find_table(cwd, environ, space)):
+        return table
     if may_be_personal:
         return find_table_home(cwd, environ)
     return require_git_safe(find_store_repository(cwd, environ), environ)

@@ -136,7 +136,7 @@ def format_count(count: int, noun: str) -> str:
     """Format a count with its noun, such as `1 entry` or `2 entries`."""
     if count == 1:
         return f"1 {noun}"
-    return f"{count} {noun[:-1]}ies" if noun.endswith("ry") else f"{count} {noun}s"
+    return f"{count} {noun[:-1]}ies" if noun.endswith(("ry", "ly")) else f"{count} {noun}s"
 
 
 def quote_untrusted(text: str, max_bytes: int) -> str:

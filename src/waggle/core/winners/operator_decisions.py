@@ -23,16 +23,25 @@ if TYPE_CHECKING:
 
 
 def sign_ruling(
-    space: LocalSpace, key: Ed25519PrivateKey, task: str, candidate: str | None, reason: str
+    space: LocalSpace,
+    key: Ed25519PrivateKey,
+    task: str,
+    candidate: str | None,
+    reason: str,
+    *,
+    made_ms: int | None = None,
 ) -> Ruling:
-    """Return a ruling on `task` for `candidate`, or for none, signed with `key`."""
+    """Return a ruling on `task` for `candidate`, or for none, signed with `key`.
+
+    `made_ms` is when the person decided, if that was earlier and elsewhere.
+    """
     if candidate is not None:  # it may belong to a twin, where its rejections are recorded too
         task = candidates.get_task_id(space.refresh_view(), candidate)
     unsigned = Ruling(
         task=task,
         candidate=candidate,
         reason=reason,
-        made=_find_next_decision_time(space, task),
+        made=_find_next_decision_time(space, task, made_ms),
         operator="",
         signature="",
     )
@@ -68,10 +77,12 @@ def sign_rejection(
     return statements.sign_statement(key, unsigned, space.name)
 
 
-def _find_next_decision_time(space: LocalSpace, task: str) -> int:
+def _find_next_decision_time(space: LocalSpace, task: str, made_ms: int | None = None) -> int:
     db = space.refresh_view()
-    times = (rulings.get_latest_decision_time(db, item) for item in add_twins(db, [task]))
-    return space.next_decision_time(max(times))
+    last_ms = max(rulings.get_latest_decision_time(db, item) for item in add_twins(db, [task]))
+    if made_ms is not None:
+        return max(made_ms, last_ms + 1)
+    return space.next_decision_time(last_ms)
 
 
 def require_well_formed(space: LocalSpace, candidate: str, refusal: str) -> None:

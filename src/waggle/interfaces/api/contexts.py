@@ -7,7 +7,9 @@ import os
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import NoRepositoryError, WaggleError
+from waggle.base.git.locate import find_repository
+from waggle.base.git.table_dirs import is_table_name
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal import invitation_secret
 from waggle.interfaces import system
@@ -75,6 +77,15 @@ def create_context(
         session=identity.get("session"),
         on_event=log_and_forward_event,
     )
+
+
+def is_outside_repository(context: Context) -> bool:
+    """Return whether the caller is in a directory that belongs to no repository."""
+    try:
+        find_repository(context.cwd, context.environ)
+    except NoRepositoryError:
+        return os.path.isdir(context.cwd) and not is_table_name(context.space_name)
+    return False
 
 
 def create_store_as_operator(context: Context) -> None:

@@ -142,6 +142,7 @@ class RaceOptions(TypedDict, total=False):
     limit: int | None
     budget: float | None
     share: str | None
+    labels_from: str | None
 
 class _Effects:
     def __call__(

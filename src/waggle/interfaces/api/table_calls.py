@@ -38,7 +38,12 @@ def convert_paths(
             f"a value of type {type(rows).__name__} is not supported as rows, so nothing was asked",
             "Pass the path of a file, an iterable of mappings, or a data frame that is not lazy.",
         )
-    return TableFiles(rows=rows, out=None if out is None else os.fspath(out), share=share)
+    return TableFiles(
+        rows=rows,
+        out=None if out is None else os.fspath(out),
+        share=share,
+        format_labels_option=lambda source: f"labels_from={source!r}",
+    )
 
 
 def prepare_job(

@@ -124,10 +124,13 @@ class LiveTable:
         self.live = Live(
             get_renderable=self.render_table, console=console, refresh_per_second=4, transient=True
         )
-        self.live.start()
+        self._is_finished = False
 
     def handle_event(self, event: Event) -> None:
         """Update the table. Events that belong to no agent are printed above it."""
+        # It would hide a question, which only warnings precede.
+        if event.event != "warning" and not self._is_finished:
+            self.live.start()
         if event.rows:
             self.row_progress = event.rows
             return
@@ -190,6 +193,7 @@ class LiveTable:
 
     def finish(self) -> None:
         """Stop the live display and release the terminal."""
+        self._is_finished = True
         self.live.stop()
 
 
@@ -201,6 +205,7 @@ class QueueTable(LiveTable):
     def __init__(self, print_event: Callable[[Event, Callable[[str], None]], None]) -> None:
         self._print_event = print_event
         super().__init__(Console())
+        self.live.start()
 
     def handle_event(self, event: Event) -> None:
         """Print `event`, and add, update or remove the row of its run."""

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from waggle.base.errors import WaggleError
 from waggle.base.git import table_dirs
 from waggle.base.git.locate import Repository
-from waggle.base.git.space_repositories import find_table_home
+from waggle.base.git.space_repositories import find_table, find_table_home, list_table_homes
 from waggle.base.utils.ids import normalize_id_prefix
 from waggle.core.log.journal.journal import JOURNAL_FILE
 
@@ -28,29 +28,48 @@ _LOOKUP_ERROR_CODES = frozenset({"invalid", "no_repository", "not_found", "not_i
 _ID_FIELDS = ("task", "id", "result", "results", "candidate")
 
 
-def list_tables(context: Context) -> list[str]:
-    """Return the tables of the project, or outside a repository those of the user."""
+def find_table_stores(context: Context) -> dict[str, str]:
+    """Return the store directory of each table that can be named here, by the table's name."""
     if context.in_race or context.is_authenticated:  # rows are not for the agents of other tasks
+        return {}
+    stores: dict[str, str] = {}
+    for home in list_table_homes(context.cwd, context.environ):
+        for name in table_dirs.list_table_names(home.store_dir):
+            table = Repository(table_dirs.get_table_dir(home.store_dir, name), None)
+            if os.path.exists(os.path.join(table.store_dir, JOURNAL_FILE)):
+                stores.setdefault(name, table.store_dir)
+    return stores
+
+
+def list_tables(context: Context) -> list[str]:
+    """Return the tables of the project, or outside a repository those of the user.
+
+    A project also has those of the user's that were run in it, as before its `git init`.
+    """
+    stores = find_table_stores(context)
+    if not stores:
         return []
-    store_dir = find_table_home(context.cwd, context.environ).store_dir
-    names = []
-    for name in table_dirs.list_table_names(store_dir):
-        table = Repository(table_dirs.get_table_dir(store_dir, name), None)
-        if os.path.exists(os.path.join(table.store_dir, JOURNAL_FILE)):
-            names.append(name)
-    return names
+    from waggle.agents.tables.output_history import load_places  # few projects need it
+
+    home = find_table_home(context.cwd, context.environ)
+    own = table_dirs.list_table_names(home.store_dir)
+    root = os.path.join(os.path.realpath(home.work_tree or home.git_dir), "")
+
+    def was_run_here(name: str) -> bool:
+        directories = load_places(stores[name]).directories
+        return any(os.path.join(directory, "").startswith(root) for directory in directories)
+
+    return [name for name in stores if name in own or was_run_here(name)]
 
 
 def require_table(context: Context, name: str) -> str:
     """Return the git directory of the table `name`, or raise `not_found`."""
-    directory = table_dirs.find_table_dir(
-        find_table_home(context.cwd, context.environ).store_dir, name
-    )
-    if directory is None:
+    table = find_table(context.cwd, context.environ, name)
+    if table is None:
         raise WaggleError(
             "not_found", f"there is no table {name!r} here", "`waggle status` lists the tables."
         )
-    return directory
+    return table.git_dir
 
 
 def use_personal_tables(context: Context) -> None:
@@ -68,7 +87,7 @@ def find_table_of_request(
     prefixes = list(_iter_id_prefixes(request))
     if not prefixes or table_dirs.is_table_name(context.space_name):
         return None
-    found = [name for name in list_tables(context) if _has_id(context, name, prefixes[0])]
+    found = [name for name in find_table_stores(context) if _has_id(context, name, prefixes[0])]
     return found[0] if len(found) == 1 else None
 
 

@@ -8,6 +8,7 @@ from contextlib import closing
 from msgspec import Struct
 
 from waggle.agents.races.running import format_usage
+from waggle.agents.tables.answer_classes import list_allowed_values
 from waggle.agents.tables.table_reader import read_table, read_table_summary
 from waggle.agents.tables.table_report import list_rows_to_review
 from waggle.agents.tables.table_result import AgentScore, DecidedRow, TableSummary
@@ -48,7 +49,7 @@ class ScoreBar(Struct, frozen=True, kw_only=True):
     agent: AgentScore
     part: int
     whole: int
-    usage: str
+    notes: Sequence[str]
 
 
 def build_table_page(context: Context, request: PageRequest) -> PageView:
@@ -79,6 +80,7 @@ def build_table_page(context: Context, request: PageRequest) -> PageView:
             "numbers": _format_numbers(table),
             "bars": [_build_bar(table, agent) for agent in table.agents],
             "scores_heading": table_status.describe_scores(table),
+            "classes": table_status.list_class_scores(table),
             "accuracy": table_status.describe_accuracy(table),
             "usage": format_usage(table.tokens, table.cost_microusd),
             "format_share": table_status.format_share,
@@ -119,7 +121,7 @@ def _build_card(space: LocalSpace, template: RowTemplate, row: DecidedRow) -> Ro
         text=template.extract_row_text(load_full_prompt(space, task)),
         choices=choices,
         suggestions=suggestions,
-        can_type=bool(suggestions) or not table_rows.list_allowed_values(schema),
+        can_type=bool(suggestions) or not list_allowed_values(schema),
         draft=table_rows.format_value(row.value) if is_compound else "",
         shown=shown.digest_row(space, task.id),
     )
@@ -128,7 +130,8 @@ def _build_card(space: LocalSpace, template: RowTemplate, row: DecidedRow) -> Ro
 def _build_bar(table: TableSummary, agent: AgentScore) -> ScoreBar:
     part, whole = table_status.get_score(table, agent)
     usage = format_usage(agent.tokens, agent.cost_microusd)
-    return ScoreBar(agent=agent, part=part, whole=whole, usage=usage)
+    notes = [usage, *table_status.list_agent_notes(table, agent), agent.problem]
+    return ScoreBar(agent=agent, part=part, whole=whole, notes=list(filter(None, notes)))
 
 
 def describe_open_rows(count: int) -> str:

@@ -7,17 +7,14 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
+from waggle.agents.tables.answer_classes import list_allowed_values
 from waggle.agents.tables.table_result import DecidedRow, RowAnswer
 from waggle.base.utils.text import format_count
-from waggle.core.votes.json_values import decode_json, encode_json, format_json
-from waggle.core.votes.schemas import tree
+from waggle.core.votes.json_values import encode_json, format_json
 from waggle.core.votes.schemas.sets import sort_sets
 
 DIGIT_KEYS = 9
 """A value that nobody gave gets a button only while a digit is left for it."""
-SCHEMA_DEPTH_MAX = 3
-"""How many references and alternatives lead to an enum at most. References can form a cycle."""
-_VALUES_BY_TYPE = {"boolean": (True, False), "null": (None,)}
 
 
 class AnswerButton(Struct, frozen=True, kw_only=True):
@@ -40,31 +37,6 @@ def format_value(value: object) -> str:
     if isinstance(value, str) and value.strip():
         return value
     return format_json(value)
-
-
-def list_allowed_values(schema: str) -> list[object]:
-    """Return the values of an enum or boolean `schema`, or none if it allows others."""
-    if not schema:
-        return []
-    root = decode_json(schema)
-    return _list_node_values(root, root, SCHEMA_DEPTH_MAX)
-
-
-def _list_node_values(root: object, node: object, depth: int) -> list[object]:
-    if not isinstance(root, dict) or not isinstance(node, dict) or depth < 0:
-        return []
-    if "enum" in node:
-        return list(node["enum"])
-    if "const" in node:
-        return [node["const"]]
-    if "$ref" in node:  # as in the schema of a Python enum
-        return _list_node_values(root, tree.follow_pointer(root, node["$ref"]), depth - 1)
-    if values := _VALUES_BY_TYPE.get(str(node.get("type"))):
-        return list(values)
-    alternatives = node.get("anyOf") or node.get("oneOf") or []
-    groups = [_list_node_values(root, item, depth - 1) for item in alternatives]
-    is_closed = all(groups)
-    return [value for group in groups for value in group if is_closed]
 
 
 def list_choices(row: DecidedRow, schema: str) -> tuple[list[AnswerButton], list[str]]:

@@ -13,53 +13,18 @@ import pytest
 from tests.conftest import git
 from tests.support import model_server as mock
 from tests.support.model_server import OpenAI, run_model_server
+from tests.support.tables import QUESTION, Panel, build_rows, decide, list_statuses, read_row
 
 import waggle
 from waggle.agents.runs import endpoint_calls
 from waggle.agents.tables import table_run
 from waggle.agents.tables.table_reader import read_table, read_table_summary, summarize_table
 from waggle.agents.tables.table_report import list_rows_to_review
+from waggle.interfaces.commands.race.table_output import format_table_summary
 
-QUESTION = "Which team? {{text}}"
 MODELS = ("one", "two", "three")
 ENDPOINTS = [f"openai:{model}" for model in MODELS]
 Team = enum.Enum("Team", {"SALES": "sales", "BILLING": "billing"})
-
-
-class Panel:
-    """Functions that answer with `reply(name, row)`, and remember what they were asked."""
-
-    def __init__(self, reply):
-        self.reply = reply
-        self.asked = []
-
-    def get_agents(self, names):
-        return [self._build_agent(name) for name in names]
-
-    def _build_agent(self, name):
-        async def answer(prompt):
-            row = read_row(prompt)
-            self.asked.append((name, row))
-            return self.reply(name, row)
-
-        answer.__name__ = name
-        return answer
-
-
-def read_row(prompt):
-    return int(re.search(r"ticket (\d+)", prompt)[1])
-
-
-def build_rows(count, **known):
-    return [{"text": f"ticket {row}", "team": known.get(f"r{row}")} for row in range(count)]
-
-
-def decide(space, rows, agents, **options):
-    return asyncio.run(space.decide_rows(QUESTION, rows, agents=agents, **options))
-
-
-def list_statuses(table):
-    return [row.status for row in table.rows]
 
 
 @pytest.fixture
@@ -115,6 +80,106 @@ def test_rows_that_become_known_are_completed_and_change_the_order(space):
     assert list_statuses(table)[5:] == ["known", "open", "open", "decided", "open"]
     assert table.rows[9].value == "billing", "a tie goes to the earlier of two equal agents"
     assert (table.estimate.right, table.estimate.decided) == (6, 6)
+
+
+def test_a_later_file_uses_the_last_scores_but_no_earlier_known_answer(space):
+    panel = Panel(lambda name, _row: "billing" if name == "a" else "sales")
+    agents = panel.get_agents("abc")
+    january = build_rows(7, **{f"r{row}": "sales" for row in range(6)})
+    assert list_statuses(decide(space, [*january, build_rows(1)[0]], agents, known="team"))[6:] == [
+        "decided",
+        "known",
+    ], "a known answer settles an equal row"
+    panel.asked.clear()
+    for count in (9, 10):
+        table = decide(space, build_rows(count)[5:], agents)
+        assert (list_statuses(table), table.scored) == (["open", *["decided"] * (count - 6)], 6)
+    assert (table.scores_from, {name for name, _ in panel.asked}) == ("Python input", {"b", "c"})
+    assert decide(space, build_rows(11, r10="sales")[10:], agents, known="team").scored == 1
+
+
+def test_a_known_field_leaves_the_other_fields_to_the_vote(space):
+    def reply(name, row):
+        return {"team": name, "days": row if name == "a" else 0}
+
+    fields = {"team": {"type": "string"}, "days": {"type": "integer"}}
+    schema = {"type": "object", "properties": fields, "required": list(fields)}
+    rows = build_rows(2, r0="sales", r1="sales")
+    table = decide(space, rows, Panel(reply).get_agents("ab"), known="team", schema=schema)
+    assert list_statuses(table) == ["known", "open"]
+    assert [row.value for row in table.rows] == [{"team": "sales", "days": n} for n in (0, 1)]
+
+
+def test_known_rows_without_a_class_give_no_estimate_and_say_so_before_paying(space):
+    panel = Panel(lambda *_: "sales")
+    agents = panel.get_agents("ab")
+    with pytest.raises(UserWarning, match="no known row is of the class billing"):
+        decide(space, build_rows(3, r0="sales"), agents, known="team", type=Team)
+    assert not panel.asked
+    with pytest.warns(UserWarning, match="no known row is of the class billing"):
+        table = decide(space, build_rows(3, r0="sales"), agents, known="team", type=Team)
+    assert (table.estimate, table.missing_classes) == (None, ("billing",))
+    table = decide(space, build_rows(3, r0="sales", r1="billing"), agents, known="team", type=Team)
+    assert {item.name: item.right for item in table.classes} == {"sales": 1, "billing": 0}
+    assert table.estimate.decided == 2
+
+
+def cut_off_short_replies(request):
+    if request.body.get("max_completion_tokens") == 9:
+        return mock.cut_off("sal")
+    return mock.text("sales")
+
+
+def test_an_unusable_reply_is_named_not_scored_and_asked_again_with_other_options(space, server):
+    server.script = cut_off_short_replies
+    rows = build_rows(2, r0="sales")
+    for option in ("", "--price 1/1"):
+        agents = ["openai:one", f"openai:two --max-tokens 9 {option}"]
+        with pytest.warns(UserWarning, match="2 replies of openai:two cannot count: .*cut off"):
+            table = decide(space, rows, agents, known="team")
+    assert (list_statuses(table), len(server.requests)) == (["known", "open"], 4)
+    assert "100 %" in (summary := "\n".join(format_table_summary(table)))
+    assert not re.search(r"\b0 %|clearly worse", summary)
+    table = decide(space, rows, ["openai:one", "openai:two --max-tokens 99"], known="team")
+    assert (table.is_complete, table.agents[1].right, len(server.requests)) == (True, 1, 6)
+
+
+@pytest.mark.parametrize(("others", "decided"), [(2, 30), (1, 0)])
+def test_a_model_is_dropped_once_its_first_replies_have_all_failed(space, server, others, decided):
+    server.script = cut_off_short_replies
+    agents = ["openai:three --max-tokens 9", *ENDPOINTS[:others]]
+    for _ in range(2):
+        with pytest.warns(UserWarning, match="20 replies of openai:three cannot count"):
+            table = decide(space, build_rows(30), agents, jobs=1)
+        assert (table.counts["decided"], "too few agents" in table.stopped) == (
+            decided,
+            not decided,
+        )
+    assert Counter(request.body["model"] for request in server.requests)["three"] == 20
+
+
+def test_a_budget_that_cannot_count_a_vendor_stops_before_the_first_request(space, server, top):
+    vendor = f"anthropic:one --base-url {server.base_url} --api-key-env OPENAI_API_KEY"
+    agents = ["openai:two --price 1/1", vendor]
+    with pytest.raises(waggle.UsageError, match="cannot count what anthropic:one would cost"):
+        decide(space, build_rows(1), agents, budget=1, out="out.csv")
+    assert (server.requests, "pending" in (top / "out.csv").read_text()) == ([], True)
+    assert "budget" in decide(space, build_rows(1), agents, budget=0).stopped
+
+
+def test_only_tables_work_outside_a_repository_and_they_stay_after_git_init(tmp_path):
+    panel = Panel(lambda *_: "sales")
+    with waggle.open(tmp_path, init=True) as outside:
+        first = decide(outside, build_rows(2), panel.get_agents("ab"), out="out.csv")
+        outside.approve(first.rows[0].task, text="legal")
+        for call in (lambda: outside.once("pay", print), lambda: outside.task.add("x")):
+            with pytest.raises(waggle.NoRepositoryError):
+                call()
+    git(tmp_path, "init", "-q")
+    with waggle.open(tmp_path, init=True) as project:
+        assert [table.name for table in project.status().tables] == [first.name]
+        table = decide(project, build_rows(2), panel.get_agents("ab"), out="out.csv")
+    assert (list_statuses(table), len(panel.asked)) == (["approved", "decided"], 4)
 
 
 def test_the_most_doubtful_rows_come_first(space):

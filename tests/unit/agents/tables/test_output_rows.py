@@ -6,7 +6,8 @@ import json
 import pytest
 
 from waggle.agents.tables.input_rows import InputRow, InputTable, parse_table
-from waggle.agents.tables.output_rows import require_writable_output, write_rows
+from waggle.agents.tables.output_file import require_writable_output
+from waggle.agents.tables.output_rows import encode_rows
 from waggle.agents.tables.table_result import DecidedRow
 from waggle.base.errors import WaggleError
 
@@ -16,7 +17,7 @@ RECORD = '{"type":"object","properties":{"team":{},"cents":{}}}'
 def write(path, columns, cells, value, schema=""):
     table = InputTable("in.csv", columns, [InputRow(cells, "line 2")])
     row = DecidedRow(number=1, status="decided", value=value, votes=2, samples=3, task="t")
-    write_rows(str(path), table, [row], schema)
+    path.write_bytes(encode_rows(str(path), table, [row], schema).data)
     with open(path, newline="", encoding="utf-8-sig") as file:
         return json.load(file) if path.suffix == ".jsonl" else next(csv.DictReader(file))
 

@@ -8,6 +8,7 @@ from waggle.agents.tables.track_record import (
     compute_wilson_interval,
     estimate_accuracy,
     find_leader,
+    replay_known_rows,
     replay_vote,
     select_agents,
 )
@@ -52,7 +53,7 @@ def test_a_replay_takes_the_samples_that_the_rule_would(given, samples, is_decid
 def test_a_known_row_has_no_vote_on_the_order_that_it_is_replayed_with():
     """Each agent is right on one row, which is then asked of the other agent."""
     outcomes = [KnownOutcome({"a": ["x"], "b": ["y"]}, frozenset(right)) for right in "xy"]
-    estimate = estimate_accuracy(outcomes, "ab", 1, None)
+    estimate = estimate_accuracy(replay_known_rows(outcomes, "ab", 1, None))
     assert (estimate.right, estimate.decided) == (0, 2)
 
 

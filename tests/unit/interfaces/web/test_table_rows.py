@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from waggle.agents.tables.answer_classes import list_allowed_values
 from waggle.agents.tables.table_result import DecidedRow, RowAnswer, RowStatus
 from waggle.interfaces.web import table_rows
 
@@ -31,7 +32,7 @@ def build_row(status: RowStatus, samples: int, *votes: int) -> DecidedRow:
     ],
 )
 def test_only_a_closed_schema_has_allowed_values(schema: object, values: list[object]) -> None:
-    assert table_rows.list_allowed_values(json.dumps(schema)) == values
+    assert list_allowed_values(json.dumps(schema)) == values
 
 
 def test_a_digit_means_the_same_value_whatever_the_answers() -> None:

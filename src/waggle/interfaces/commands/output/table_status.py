@@ -7,11 +7,12 @@ from contextlib import closing
 
 from waggle.agents.tables.table_result import AgentScore, TableSummary
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_count, sanitize_line
+from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.table_lookup import list_tables
 
 TABLES_SHOWN_MAX = 5
+CLASSES_SHOWN_MAX = 12
 _STATUSES_SHOWN = ("open", "failed", "pending", "decided", "approved", "known")
 
 
@@ -63,14 +64,34 @@ def format_share(part: int, whole: int) -> str:
 def get_score(table: TableSummary, agent: AgentScore) -> tuple[int, int]:
     """Return on how many rows `agent` was right, or agreed with the choice, and of how many."""
     if table.scored:
-        return agent.right, table.scored
+        return agent.right, table.scored - agent.unanswered - agent.unusable
     return agent.agreed, agent.compared
+
+
+def list_agent_notes(table: TableSummary, agent: AgentScore) -> list[str]:
+    """Return what the result of `get_score` leaves out, and why `agent` is not asked."""
+    notes = []
+    if not get_score(table, agent)[1]:
+        has_replied = table.scored or agent.unusable_replies
+        notes.append("no score" if has_replied else "not asked on a decided row")
+    if agent.unanswered:
+        notes.append(f"no reply to {agent.unanswered:,}")
+    if agent.unusable_replies:
+        notes.append(f"{format_count(agent.unusable_replies, 'reply')} cannot count")
+    if not agent.is_asked:
+        has_full_score = table.scored and not (agent.unanswered or agent.unusable)
+        cause = "clearly worse than the best" if has_full_score else "too few usable replies"
+        notes.append(f"left out: {cause}")
+    return notes
 
 
 def describe_scores(table: TableSummary) -> str:
     """Return the heading for the results of `get_score`."""
     if table.scored:
-        return f"Right on {format_count(table.scored, 'known row')}"
+        heading = f"Right on {format_count(table.scored, 'known row')}"
+        if table.scores_from:
+            heading += f" from an earlier run on {sanitize_line(table.scores_from)}"
+        return heading
     return "Agreement with the chosen answers, which is not accuracy"
 
 
@@ -83,6 +104,9 @@ def describe_accuracy(table: TableSummary) -> str:
             "To learn which agents to ask and how accurate the decided rows are, fill in the "
             "answers of 50 to 100 random rows, and name their column with --known."
         )
+    if table.missing_classes:
+        names = format_truncated_list(table.missing_classes, CLASSES_SHOWN_MAX)
+        return f"The accuracy of the decided rows is unknown, because the known rows lack {names}."
     estimate = table.estimate
     if estimate is None:
         return "The vote would have decided none of the known rows, so its accuracy is unknown."
@@ -92,6 +116,22 @@ def describe_accuracy(table: TableSummary) -> str:
         f"(95 % interval: {interval}). The vote would have decided {estimate.decided} of the known "
         f"rows, {estimate.right} of them rightly. This assumes that the known rows are typical."
     )
+    if table.scores_from:
+        text += " They are not from this run, so fill in some of these rows to check that."
     if table.has_other_evidence:
         text += " It leaves out the effect of the check and the judge."
     return text
+
+
+def list_class_scores(table: TableSummary) -> list[tuple[str, str]]:
+    """Return the classes that the vote finds least often, each with its result."""
+    worst_first = sorted(table.classes, key=lambda score: score.right / score.rows)
+    scores = []
+    for score in worst_first[:CLASSES_SHOWN_MAX]:
+        result = f"{score.right:,} of {score.rows:,} right"
+        if score.open:
+            result += f", {score.open:,} open"
+        scores.append((sanitize_line(score.name, 40), result))
+    if more := len(worst_first[CLASSES_SHOWN_MAX:]):
+        scores.append(("…", f"{more} more, none of them worse"))
+    return scores

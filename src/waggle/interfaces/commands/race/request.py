@@ -161,9 +161,12 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     share: Annotated[
         str | None, opt("with --rows, exchange the table with this git remote or URL", "REMOTE")
     ] = None
+    labels_from: Annotated[
+        str | None, opt("with --rows, take your labels from a table or an edited output", "SOURCE")
+    ] = None
 
 
-TABLE_FIELDS = ("out", "known", "limit", "budget", "share")
+TABLE_FIELDS = ("out", "known", "limit", "budget", "share", "labels_from")
 """The options that apply only with `--rows`."""
 _QUESTION_FIELDS = ("prompt", "agent", "lead", "attempts", "check", "schema", "explain", "vote_on")
 

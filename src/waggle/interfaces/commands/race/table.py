@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import closing
 from functools import partial
@@ -11,17 +11,20 @@ from functools import partial
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.races.preflight import list_endpoint_warnings
 from waggle.agents.steps.step_agents import is_program
 from waggle.agents.steps.step_request import StepRequest
-from waggle.agents.tables import input_rows, output_rows, table_store
+from waggle.agents.tables import input_rows, output_file, output_history, table_store
 from waggle.agents.tables.input_rows import InputTable
 from waggle.agents.tables.table_plan import TablePlan, TableRequest
 from waggle.agents.tables.table_result import DecidedTable
 from waggle.agents.tables.table_run import TableHooks, TableRun
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
-from waggle.base.git.space_repositories import find_table_home
+from waggle.base.git.space_repositories import list_table_homes
+from waggle.base.git.table_dirs import find_table_dir
+from waggle.base.utils.text import format_count, sanitize_line
 from waggle.core.events import Event, RowProgress
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
@@ -34,7 +37,9 @@ from waggle.interfaces.commands.race.request import (
     require_runnable_agent,
     select_program_options,
 )
-from waggle.workqueue.scheduling.budget import describe_unlimited_agents
+from waggle.interfaces.commands.race.table_labels import TableOutput, drop_agents_answers
+from waggle.interfaces.commands.race.table_output import format_labels_option
+from waggle.workqueue.scheduling.budget import describe_unlimited_agents, is_uncounted
 
 RACE_WARNINGS_MAX = 5
 """A failing judge or program would otherwise be reported for each row."""
@@ -48,6 +53,8 @@ class TableFiles(Struct, frozen=True, kw_only=True):
     out: str | None
     share: str | None
     """The remote with which the table is exchanged."""
+    format_labels_option: Callable[[str], str] = format_labels_option
+    """Returns `--labels-from` with a value, as the caller would write it."""
 
 
 class TableJob:
@@ -69,22 +76,41 @@ class TableJob:
         self._options = select_program_options(options)
         self._warned: set[str] = set()
         self._race_warnings = 0
-        self.plan = TablePlan(request, _load_rows(context, files, request.list_needed_columns()))
-        for warning in self.plan.table.warnings:
-            self._warn(warning)
+        self._uncounted: list[str] = []
+        context.may_use_personal_store = True
+        self.plan = self._build_plan(request)
         self.name = self.plan.listing.name
         if files.out is not None:
             source = os.path.join(context.cwd, files.rows) if isinstance(files.rows, str) else None
-            output_rows.require_writable_output(os.path.join(context.cwd, files.out), source)
-        context.may_use_personal_store = True
-        self._home = find_table_home(context.cwd, context.environ)
-        table_store.ensure_private_repository(self._home.git_dir)  # the user's own may be new
+            output_file.require_writable_output(os.path.join(context.cwd, files.out), source)
+        homes = list_table_homes(context.cwd, context.environ)
+        self._project = homes[0]
+        table_store.ensure_private_repository(self._project.git_dir)  # the user's own may be new
         ensure_store(context)
         self._check_agents()
         self._remotes = []
         if files.share is not None:
             self._remotes = table_sharing.resolve_share_remotes(context, files.share)
-        self.repository = table_store.ensure_table_store(self._home, self.name, context.runtime)
+        self._output = TableOutput(
+            context, self.plan, files.out, self._warn, files.format_labels_option
+        )
+        self._output.find_labels(options.labels_from)
+        owners = (home for home in homes if find_table_dir(home.store_dir, self.name))
+        home = next(owners, self._project)
+        self.repository = table_store.ensure_table_store(home, self.name, context.runtime)
+        output_history.record_directory(self.repository.store_dir, context.cwd)
+
+    def _build_plan(self, request: TableRequest) -> TablePlan:
+        table = _load_rows(self._context, self._files, request.list_needed_columns())
+        for warning in table.warnings:
+            self._warn(warning)
+        known_rows, dropped = drop_agents_answers(self._context, table, request.known)
+        if dropped:
+            self._warn(
+                f"{table.source} is an output, and {format_count(dropped, 'answer')} in it cannot "
+                "be shown to be a person's. Only approved, edited and known ones count as known"
+            )
+        return TablePlan(request, table, known_rows)
 
     def _check_agents(self) -> None:
         context = self._context
@@ -98,7 +124,11 @@ class TableJob:
             self._warn(warning)
         if self.plan.request.budget_microusd is None:
             return
-        if unlimited := describe_unlimited_agents(specs, limiting_option="--limit"):
+        payees = [*specs, self._options.judge] if self._options.judge else specs
+        billed = [spec for spec in payees if is_uncounted(spec, context.environ)]
+        self._uncounted = [resolve_agent_spec(spec).name for spec in billed]
+        others = [spec for spec in payees if spec not in billed]
+        if unlimited := describe_unlimited_agents(others, limiting_option="--limit"):
             self._warn(unlimited)
         if len(specs) < len(self.plan.agents):
             self._warn("the budget cannot count what functions spend; limit them with --limit")
@@ -119,34 +149,31 @@ class TableJob:
         ):
             if self._remotes:
                 await self._run_in_thread(self._receive_rows)
+            self._output.take_labels(context)
             hooks = TableHooks(
                 space=context.space,
                 run_programs=self._race_row,
                 warn=self._warn,
                 on_progress=self._report_progress,
+                uncounted=self._uncounted,
             )
             run = TableRun(self.plan, hooks)
             try:
                 await run.ask_rows()
             finally:
                 table = self._write_output(run.build_report())
-            for sentence in table.ignored_decisions:
+            for sentence in _iter_warnings(table):
                 self._warn(sentence)
             if self._remotes:
                 return await self._send_rows(table)
             return table
 
     def _write_output(self, table: DecidedTable) -> DecidedTable:
-        out = self._files.out
-        if out is None:
-            return table
-        path = os.path.join(self._context.cwd, out)
         try:
-            output_rows.write_rows(path, self.plan.table, table.rows, self.plan.body.schema)
+            return self._output.write(table, self.repository.store_dir)
         except WaggleError as error:
             next_step = f"{error.next_step} The answers are kept, and are not paid for again."
             raise WaggleError(error.code, error.message, next_step) from error
-        return replace(table, out=out)
 
     def _create_context(self) -> Context:
         context = self._context.create_child(self.name)
@@ -166,7 +193,7 @@ class TableJob:
     async def _race_row(self, task: Task, programs: Sequence[str], attempts: int) -> Sequence[str]:
         from waggle.interfaces.commands.race.step_programs import race_step
 
-        table_store.share_project_objects(self.repository, self._home)
+        table_store.share_project_objects(self.repository, self._project)
         return await race_step(self._create_context, self._options, task, programs, attempts)
 
     # --- sharing ---------------------------------------------------------------------------------
@@ -192,6 +219,22 @@ class TableJob:
         except WaggleError as error:  # the answers are there, so the caller must get them
             return replace(table, not_shared=f"{error.message}. {error.next_step}")
         return replace(table, shared_with=self._remotes[0].name)
+
+
+def _iter_warnings(table: DecidedTable) -> Iterator[str]:
+    yield from table.ignored_decisions
+    for agent in table.agents:
+        if agent.unusable_replies:
+            yield (
+                f"{format_count(agent.unusable_replies, 'reply')} of {agent.name} cannot count: "
+                f"{sanitize_line(agent.problem, 400).removesuffix('.')}. A model is asked again "
+                "about the unsettled rows once its options, such as --max-tokens, have changed"
+            )
+    if rows := table.overruled_approvals:
+        yield (
+            f"on {format_count(len(rows), 'row')}, the first of which is row {rows[0]}, the known "
+            "answer is written although you have approved another. Correct one of the two"
+        )
 
 
 def _build_table_request(step: StepRequest, options: RaceRequest) -> TableRequest:

@@ -2,14 +2,31 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 
 from waggle.agents.races.running import format_usage
 from waggle.agents.tables.table_result import AgentScore, TableSummary
-from waggle.base.utils.text import format_count, sanitize_line
+from waggle.base.utils.text import (
+    format_count,
+    format_truncated_list,
+    quote_untrusted,
+    sanitize_line,
+)
+from waggle.core.votes.json_values import format_json
 from waggle.interfaces.commands.output import table_status
 
 NAME_CHARS_MAX = 40
+LABELS_SHOWN_MAX = 10
+
+
+def format_labels_option(source: str) -> str:
+    """Return `--labels-from` with the value `source`, as a shell needs it."""
+    return f"--labels-from {shlex.quote(source)}"
+
+
+def _format_value(value: object) -> str:
+    return quote_untrusted(value if isinstance(value, str) else format_json(value), 40)
 
 
 def format_table_summary(table: TableSummary) -> Iterator[str]:
@@ -21,6 +38,10 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
         yield f"  row {item.first}{others}: {sanitize_line(item.problem, 400)}"
     if table.counts["failed"]:
         yield "  the next run retries a row that has samples left; --attempts allows more"
+    if table.labels_taken:
+        shown = [f"row {item.row} {_format_value(item.value)}" for item in table.labels_taken]
+        listed = format_truncated_list(shown, LABELS_SHOWN_MAX)
+        yield f"took {format_count(len(shown), 'label')}: {listed}"
     if table.stopped:
         yield f"stopped: {table.stopped}."
     yield ""
@@ -28,6 +49,10 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
     names = [sanitize_line(agent.name, NAME_CHARS_MAX) for agent in table.agents]
     for name, agent in zip(names, table.agents, strict=True):
         yield f"  {name:<{max(map(len, names))}}  {_format_agent(table, agent)}"
+    if classes := table_status.list_class_scores(table):
+        yield "The vote on those rows, by class:"
+        width = max(len(name) for name, _ in classes)
+        yield from (f"  {name:<{width}}  {result}" for name, result in classes)
     yield table_status.describe_accuracy(table)
     if not table.has_schema and _has_poor_agreement(table):
         yield (
@@ -39,21 +64,19 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
 
 
 def _has_poor_agreement(table: TableSummary) -> bool:
+    if any(agent.unusable_replies for agent in table.agents):  # that explains the open rows
+        return False
     is_mostly_wrong = 2 * table.agents[0].right < table.scored
     return is_mostly_wrong or table.counts["open"] > table.counts["decided"]
 
 
 def _format_agent(table: TableSummary, agent: AgentScore) -> str:
     part, whole = table_status.get_score(table, agent)
-    details = ["not asked on a decided row"]
+    details = []
     if whole:
-        details = [f"{table_status.format_share(part, whole):>5} ({part:,} of {whole:,})"]
+        details.append(f"{table_status.format_share(part, whole):>5} ({part:,} of {whole:,})")
     details.append(format_usage(agent.tokens, agent.cost_microusd))
-    if agent.unanswered:
-        details.append(f"no reply to {agent.unanswered:,}")
-    if not agent.is_asked:
-        has_replied = agent.unanswered < table.scored
-        details.append("left out: clearly worse than the best" if has_replied else "left out")
+    details += table_status.list_agent_notes(table, agent)
     return ", ".join(filter(None, details))
 
 
@@ -66,8 +89,18 @@ def _format_next_steps(table: TableSummary) -> Iterator[str]:
         yield f"wrote {sanitize_line(table.out)}"
     else:
         yield "no file was written; repeat the command with --out FILE, which asks nothing again"
-    if table.counts["open"] or table.counts["decided"]:
-        yield "review the doubtful rows in `waggle web`, then repeat this command to write them"
+    if table.guarded_cells:
+        yield (
+            f"  {format_count(table.guarded_cells, 'cell')} got a leading apostrophe, so that no "
+            "spreadsheet runs a formula; an output in .jsonl has none"
+        )
+    for name in table.kept_copies:
+        yield f"kept the earlier file as {sanitize_line(name)}"
+    if table.labels_offered:
+        option = format_labels_option(sanitize_line(table.labels_offered))
+        yield f"some of your labels are not in it; to take them, repeat the command with {option}"
+    elif table.counts["open"] or table.counts["decided"]:
+        yield "review the doubtful rows in `waggle web` or in the output, then repeat this command"
     if table.not_shared:
         yield f"not shared: {table.not_shared}"
     if table.shared_with:

@@ -41,7 +41,7 @@ from waggle.interfaces.commands.states.status_refresh import (
     rebuild_queue_snapshot,
     refresh_snapshot,
 )
-from waggle.interfaces.commands.table_lookup import list_tables
+from waggle.interfaces.commands.table_lookup import find_table_stores
 from waggle.workqueue.decisions.answers import AnswerConsequences, find_consequences
 from waggle.workqueue.decisions.approvals import (
     build_reoffers,
@@ -251,7 +251,7 @@ def approve(
             "no candidate was specified",
             "Run `waggle next` to see the candidates in review.",
         )
-    if list_tables(context):
+    if find_table_stores(context):
         # A row is approved by a second run in its table, and only that may ask for the passphrase.
         context.resolve_task_or_candidate(result[0])
     key = context.load_operator_key()

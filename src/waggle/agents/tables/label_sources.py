@@ -1,0 +1,260 @@
+"""Finds a person's labels for the present rows, in another table or in an edited output."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.tables import output_history
+from waggle.agents.tables.input_rows import InputTable, read_cell_text
+from waggle.agents.tables.labels import (
+    Label,
+    RowDecisions,
+    find_objection,
+    fit_value,
+    format_label,
+    read_decisions,
+)
+from waggle.agents.tables.listing import load_listing
+from waggle.agents.tables.output_rows import ANSWER_COLUMN, RENAMED_PREFIX
+from waggle.agents.tables.row_records import RowRecord, RowRecords
+from waggle.agents.tables.saved_rows import (
+    NoLabelError,
+    SavedRow,
+    TypedAnswer,
+    find_typed_answer,
+    iter_saved_rows,
+)
+from waggle.agents.tables.table_plan import TablePlan
+from waggle.agents.tables.template import RowTemplate, normalize_column
+from waggle.base.errors import WaggleError
+from waggle.base.utils.grouping import group_pairs
+from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.steps import hash_step
+from waggle.core.state.task_entries import TaskAdd
+from waggle.core.state.task_lists import list_steps_added_since, list_tasks_of_step
+from waggle.core.state.tasks import list_tasks_by_id
+from waggle.core.votes.json_values import decode_json, encode_json
+
+
+class StoredTable:
+    """A table on this device that has been run."""
+
+    def __init__(self, space: LocalSpace) -> None:
+        self.space = space
+        self.name = space.name
+
+    @cached_property
+    def question(self) -> str:
+        """Its prompt. Raise `not_found` if that is not stored."""
+        listing = load_listing(self.space.store_dir)
+        if listing is None:
+            raise WaggleError(
+                "not_found",
+                f"no run has listed the rows of {self.name} yet; nothing was asked",
+                "Repeat the command that has created it, with --budget 0.",
+            )
+        return listing.question
+
+    @cached_property
+    def records(self) -> Mapping[str, RowRecord]:
+        """All rows that it was ever asked about, by their steps."""
+        steps = list_steps_added_since(self.space.refresh_view(), 0)
+        records = RowRecords(self.space.store_dir, steps)
+        records.refresh(self.space)
+        return records.by_step
+
+    @cached_property
+    def approved(self) -> dict[str, RowDecisions]:
+        """The decisions on each approved row, by its step."""
+        steps = (step for step, record in self.records.items() if record.is_approved)
+        return {step: read_decisions(self.space, step) for step in steps}
+
+    def find_steps_of_tasks(self, rows: Sequence[SavedRow]) -> dict[str, str]:
+        """Return the step of each task of `rows` that this table has."""
+        tasks = list_tasks_by_id(self.space.refresh_view(), {row.task for row in rows if row.task})
+        return {task.id: task.body.step for task in tasks}
+
+    def list_steps(self, table: InputTable, *, is_output: bool = False) -> list[str]:
+        """Return the step that this table has for the cells of each row of `table`."""
+        step = next(iter(self.records), None)
+        if step is None:
+            return [""] * len(table.rows)
+        body = list_tasks_of_step(self.space.refresh_view(), step)[0].body
+        return _list_steps(body, RowTemplate(self.question), table, is_output=is_output)
+
+
+def _list_steps(
+    body: TaskAdd, template: RowTemplate, table: InputTable, *, is_output: bool
+) -> list[str]:
+    """Return the step of each row of `table`, or "" for each if it lacks a column."""
+    columns = list(map(normalize_column, table.columns))
+    indexes = {}
+    for name in template.columns:
+        is_renamed = name.startswith(ANSWER_COLUMN) and RENAMED_PREFIX + name in columns
+        column = RENAMED_PREFIX + name if is_output and is_renamed else name
+        if column not in columns:
+            return [""] * len(table.rows)
+        indexes[name] = columns.index(column)
+    steps = []
+    for row in table.rows:
+        cells = {name: read_cell_text(row.cells[index]) for name, index in indexes.items()}
+        steps.append(hash_step(body, template.fill(cells), ()))
+    return steps
+
+
+class FoundLabels(Struct):
+    """What a source has for the present rows."""
+
+    labels: list[Label] = []
+    absent: int = 0
+    """How many labels are for rows that the input does not have."""
+    refused: list[str] = []
+    """The place of each row that may be a person's but gives no label, with the reason."""
+
+
+class SavedOutput:
+    """The output `table`, which one of `tables` may have written."""
+
+    def __init__(self, table: InputTable, tables: Iterator[StoredTable], prefix: str = "") -> None:
+        self.table = table
+        self.rows = list(iter_saved_rows(table, prefix))
+        self.writer: StoredTable | None = None
+        self._steps_by_task: dict[str, str] = {}
+        for stored in tables:
+            if steps := stored.find_steps_of_tasks(self.rows):
+                self.writer = stored
+                self._steps_by_task = steps
+                break
+
+    def iter_answers(self, steps: Sequence[str]) -> Iterator[tuple[int, str, TypedAnswer | str]]:
+        """Yield the index and the step of a row with a person's answer, or with a doubt about it.
+
+        `steps` are those of the rows' cells.
+        """
+        written = output_history.load_answers(self.writer.space.store_dir) if self.writer else {}
+        records = self.writer.records if self.writer else {}
+        for index, (row, step_of_cells) in enumerate(zip(self.rows, steps, strict=True)):
+            # A spreadsheet changes cells such as 007, but leaves an id alone.
+            step = self._steps_by_task.get(row.task, step_of_cells)
+            try:
+                answer = find_typed_answer(row, written.get(step, ()), records.get(step))
+            except NoLabelError as error:
+                yield index, step, str(error)
+                continue
+            if answer and step != step_of_cells and step_of_cells in records:
+                yield index, step, "its cells and its answer_task belong to different rows"
+            elif answer:
+                yield index, step, answer
+
+    def keep_persons_cells(self, column: str) -> tuple[InputTable, int]:
+        """Return the table with only what a person gave in `column`, and how many cells it lost."""
+        steps = [""] * len(self.rows)
+        if self.writer:
+            steps = self.writer.list_steps(self.table, is_output=True)
+        answers = self.iter_answers(steps)
+        kept = {index for index, _, answer in answers if isinstance(answer, TypedAnswer)}
+        position = self.table.find_column(column)
+        rows = list(self.table.rows)
+        emptied = 0
+        for index, saved in enumerate(self.rows):
+            cells = list(saved.row.cells)
+            if index not in kept and saved.status != "known" and read_cell_text(cells[position]):
+                cells[position] = None
+                rows[index] = replace(saved.row, cells=cells)
+                emptied += 1
+        return replace(self.table, rows=rows), emptied
+
+
+class LabelFinder:
+    """Collects the labels of one source for the rows of `plan`. `stored` is the source's table."""
+
+    def __init__(self, plan: TablePlan, stored: StoredTable | None) -> None:
+        self._plan = plan
+        self._stored = stored
+        steps = stored.list_steps(plan.table) if stored else [row.step for row in plan.listing.rows]
+        self._rows_by_step = group_pairs((step, index) for index, step in enumerate(steps) if step)
+        self._found = FoundLabels()
+
+    def read_table(self, skipped: Sequence[str] = ()) -> FoundLabels:
+        """Return the approvals of the source's table, apart from those of the `skipped` steps."""
+        stored = self._stored
+        if stored is None or stored.name == self._plan.listing.name:
+            return self._found
+        skipped_steps = set(skipped)
+        for step, decisions in stored.approved.items():
+            if decisions.approved is not None and step not in skipped_steps:
+                label = Label(
+                    row=0,
+                    value=decode_json(decisions.approved),
+                    place=f"row {shorten_id(stored.records[step].task)} of {stored.name}",
+                    source=stored.name,
+                    made_ms=decisions.approved_ms,
+                    is_from_log=True,
+                )
+                if fitted := self._fit(label, TypedAnswer(label.value, {})):
+                    self._add(step, fitted)
+        return self._found
+
+    def read_file(self, output: SavedOutput, saved_ms: int) -> FoundLabels:
+        """Return the labels in `output`, and those that its table has got since it was written."""
+        plan = self._plan
+        if self._stored:
+            steps = self._stored.list_steps(output.table, is_output=True)
+        else:
+            steps = _list_steps(plan.body, plan.template, output.table, is_output=True)
+        from_file = []
+        for index, step, answer in output.iter_answers(steps):
+            row = output.rows[index]
+            if isinstance(answer, str):
+                self._found.refused.append(f"{row.row.place}: {answer}")
+                continue
+            label = Label(
+                row=0,
+                value=answer.edits.get("", answer.written),
+                place=row.row.place,
+                source=output.table.source.encode(errors="replace").decode(),
+                made_ms=saved_ms,
+                is_marked=row.status == "approved",
+            )
+            if self._add_from_file(step, label, answer):
+                from_file.append(step)
+        return self.read_table(skipped=from_file)
+
+    def _add_from_file(self, step: str, label: Label, answer: TypedAnswer) -> bool:
+        """Add `label` unless the log of the file's table has it or knows better. Say if it did."""
+        decisions = RowDecisions()
+        if self._stored and self._stored.name != self._plan.listing.name:
+            decisions = read_decisions(self._stored.space, step)
+        if not answer.edits and encode_json(answer.written) == decisions.approved:
+            return False
+        fitted = self._fit(label, answer)
+        if fitted is None:
+            return False
+        if encode_json(fitted.value) == decisions.approved:
+            return False
+        if objection := find_objection(fitted, decisions):
+            self._found.refused.append(f"{label.place}, {format_label(fitted.value)}: {objection}")
+            return False
+        self._add(step, fitted)
+        return True
+
+    def _fit(self, label: Label, answer: TypedAnswer) -> Label | None:
+        schema = self._plan.body.schema
+        try:
+            return replace(label, value=fit_value(answer.read_value(schema), schema))
+        except ValueError as error:
+            shown = format_label(", ".join(answer.edits.values()) or answer.written)
+            problem = f"it does not fit the schema ({sanitize_line(str(error), 200)})"
+            self._found.refused.append(f"{label.place}, {shown}: {problem}")
+            return None
+
+    def _add(self, step: str, label: Label) -> None:
+        rows = self._rows_by_step.get(step, [])
+        self._found.labels += [replace(label, row=index) for index in rows]
+        if not rows:
+            self._found.absent += 1

@@ -1,0 +1,218 @@
+"""Moves a person's labels into a table, in whose log they become ordinary approvals.
+
+An approval gets the time at which its label was made, so it undoes no later decision on any device.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+
+from waggle.agents.steps import step_tasks
+from waggle.agents.tables.input_rows import InputRow, format_cell
+from waggle.agents.tables.known_answers import KnownFormat, is_same_answer
+from waggle.agents.tables.row_records import read_answer_value
+from waggle.agents.tables.table_plan import TablePlan
+from waggle.agents.tables.unusable_replies import list_all_answers
+from waggle.base.errors import WaggleError
+from waggle.base.utils.grouping import group_by
+from waggle.base.utils.text import quote_untrusted, sanitize_line
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes import answer_schemas, conclusions, rulings
+from waggle.core.votes.json_values import decode_json, encode_json
+from waggle.core.winners.answer_states import record_states_after_write
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.operator_decisions import sign_ruling
+from waggle.core.winners.publishing import Claims, publish_answer
+from waggle.core.winners.samples import build_sample
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+_ROW_ERROR_CODES = frozenset({"held", "invalid", "limit"})
+
+
+class Label(Struct, frozen=True, kw_only=True):
+    """A person's answer to the row with the index `row` of the present input."""
+
+    row: int
+    value: object
+    place: str
+    """Where it is, such as `line 7`."""
+    source: str
+    """The name of its file or table."""
+    made_ms: int
+    is_from_log: bool = False
+    """Whether `made_ms` is exact. A file only says when it was last saved."""
+    is_marked: bool = False
+    """Whether its row in a file has the status `approved`."""
+
+    @property
+    def reason(self) -> str:
+        """The reason of its approval."""
+        return f"a label from {self.source}"
+
+
+class RowDecisions(Struct, frozen=True):
+    """What people have decided about one row. The answers are JSON."""
+
+    approved: str | None = None
+    approved_ms: int = 0
+    reason: str = ""
+    """That of the approval."""
+    answers: frozenset[str] = frozenset()
+    """All that were ever approved or rejected."""
+    latest_ms: int = 0
+
+
+class SortedLabels(Struct):
+    """Labels, by what taking them would do."""
+
+    new: list[Label] = []
+    present: int = 0
+    """How many the table has already."""
+    refused: list[str] = []
+    """The place of each that cannot be taken, with the reason."""
+
+    def refuse(self, label: Label, reason: str) -> None:
+        """Note that `label` is not taken."""
+        self.refused.append(f"{label.place}, {format_label(label.value)}: {reason}")
+
+
+def format_label(value: object) -> str:
+    """Return the untrusted `value` for a message."""
+    return quote_untrusted(format_cell(value), 60)
+
+
+def read_decisions(space: LocalSpace, step: str) -> RowDecisions:
+    """Return what people have decided about the row `step` of the table in `space`."""
+    with space.hold_snapshot():
+        reader = AnswerReader(space)
+        task = step_tasks.find_task_to_continue(space, reader, step)
+        past = reader.list_past_decisions(task) if task else []
+        if task is None or not past:
+            return RowDecisions()
+        decided = {decision.candidate for decision in past}
+        values = {
+            answer.id: encode_json(read_answer_value(space, task, answer))
+            for answer in list_all_answers(space, reader, task)
+            if answer.id in decided and not answer.malformed
+        }
+        decision = reader.read_decision(task)
+        in_force = rulings.list_for_task(space.view.db, task.id)
+    approved = decision.chosen.id if decision.chosen and decision.approved_ms else ""
+    return RowDecisions(
+        approved=values.get(approved),
+        approved_ms=decision.approved_ms,
+        reason=in_force[0].reason if in_force else "",
+        answers=frozenset(values.values()),
+        latest_ms=max(decision.made for decision in past),
+    )
+
+
+def find_objection(label: Label, decisions: RowDecisions) -> str:
+    """Return why `label` must not replace the `decisions` on its row, or "" if it may."""
+    is_later = label.made_ms > decisions.latest_ms
+    if is_later and label.is_from_log:
+        return ""
+    # A file can be saved again long after its answer was taken back.
+    if encode_json(label.value) in decisions.answers:
+        return "that answer was rejected or replaced, and this stands"
+    if decisions.approved is None:
+        return ""
+    # Only then can the person be assumed to know of the approval.
+    if is_later and (label.is_marked or decisions.reason == label.reason):
+        return ""
+    return (
+        f"the row was approved with {format_label(decode_json(decisions.approved))}, which stands"
+    )
+
+
+def fit_value(value: object, schema: str) -> object:
+    """Return `value` as an answer under `schema` has it. Raise ValueError if it does not fit."""
+    if not schema:
+        return conclusions.remove_decoration(format_cell(value))
+    try:
+        return answer_schemas.read_value(encode_json(value), schema)
+    except ValueError:  # it is the text of a cell, or an answer under another schema
+        return decode_json(KnownFormat(schema).read_answer(format_cell(value)))
+
+
+def sort_labels(space: LocalSpace | None, plan: TablePlan, labels: Iterable[Label]) -> SortedLabels:
+    """Return what `labels` would do to the table of `plan`, which is in `space` if it exists."""
+    listing = plan.listing
+    result = SortedLabels()
+    for step, equal in group_by(labels, lambda label: listing.rows[label.row].step).items():
+        label = max(equal, key=lambda item: item.made_ms)
+        row = listing.rows[label.row]
+        answer = encode_json(label.value)
+        decisions = read_decisions(space, step) if space and step else RowDecisions()
+        if not step:
+            result.refuse(label, row.problem)
+        elif any(encode_json(other.value) != answer for other in equal):
+            for other in equal:
+                result.refuse(other, "rows that are equal for this prompt have different labels")
+        elif answer == decisions.approved:
+            result.present += 1
+        elif row.known is not None and not _agrees_with_known(plan, row.known, answer):
+            result.refuse(label, "the row has another known answer; correct that in the input")
+        elif objection := find_objection(label, decisions):
+            result.refuse(label, objection)
+        else:
+            result.new.append(label)
+    result.new.sort(key=lambda label: label.row)
+    return result
+
+
+def _agrees_with_known(plan: TablePlan, known: str, answer: str) -> bool:
+    field = plan.listing.known_field
+    return is_same_answer(known, answer, [field] if field else [], schema=plan.body.schema)
+
+
+def approve_labels(
+    space: LocalSpace,
+    plan: TablePlan,
+    labels: SortedLabels,
+    by: Agent,
+    load_key: Callable[[], Ed25519PrivateKey],
+) -> list[Label]:
+    """Approve the new `labels` and return them, or add them to those that are refused."""
+    if not labels.new:
+        return []
+    key = load_key()
+    taken = []
+    tasks = []
+    for label in labels.new:
+        text = encode_json(label.value) if plan.body.schema else str(label.value)
+        try:
+            task = _ensure_task(space, plan, plan.table.rows[label.row])
+            if problem := build_sample(task, text, "").malformed:
+                raise WaggleError("invalid", problem, "")
+            answer = publish_answer(space, task, by, text, claims=Claims()).id
+        except WaggleError as error:
+            if error.code not in _ROW_ERROR_CODES:
+                raise
+            labels.refuse(label, sanitize_line(error.message, 300))
+            continue
+        ruling = sign_ruling(space, key, task.id, answer, label.reason, made_ms=label.made_ms)
+        space.append(Draft(body=ruling), by)
+        taken.append(label)
+        tasks.append(task.id)
+    record_states_after_write(space, tasks)
+    space.commit_journal()
+    return taken
+
+
+def _ensure_task(space: LocalSpace, plan: TablePlan, row: InputRow) -> Task:
+    prompt = plan.build_prompt(row)
+    body = plan.build_row_body(prompt, plan.body.attempts)
+    body = step_tasks.bind_to_premises(AnswerReader(space), body, ())
+    body = step_tasks.identify_step(body, prompt, ())
+    if task := step_tasks.find_task_to_continue(space, AnswerReader(space), body.step):
+        return task
+    [written] = space.write([step_tasks.prepare_task(space, body, prompt)])
+    return find_task(space.refresh_view(), written.id)

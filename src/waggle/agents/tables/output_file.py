@@ -1,0 +1,94 @@
+"""The file that a run writes. Nothing that waggle has not written there is ever lost."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import tempfile
+from collections.abc import Callable
+
+from waggle.agents.tables.output_history import hash_content
+from waggle.agents.tables.output_rows import OUTPUT_SUFFIXES
+from waggle.base.errors import WaggleError
+from waggle.base.utils.files import fsync_directory, open_atomic_write, read_file
+
+
+def require_writable_output(path: str, source_path: str | None) -> None:
+    """Raise `usage` or `environment` unless `replace_output` can replace the file at `path`."""
+    name = os.path.basename(path)
+    if not name.lower().endswith(OUTPUT_SUFFIXES):
+        raise WaggleError(
+            "usage",
+            f"the format of {name} is not known; nothing was asked",
+            f"Give the output a name that ends in one of {', '.join(OUTPUT_SUFFIXES)}.",
+        )
+    exists = os.path.exists(path)
+    if exists and source_path and os.path.samefile(path, source_path):
+        raise WaggleError(
+            "usage",
+            f"the output would replace the input {name}; nothing was asked",
+            "Give the output another name.",
+        )
+    if exists and not (os.path.isfile(path) and os.access(path, os.R_OK | os.W_OK)):
+        raise _build_write_error(path, "it is not a file that you can read and write")
+    try:
+        tempfile.TemporaryFile(dir=os.path.dirname(os.path.realpath(path))).close()
+    except OSError as error:
+        raise _build_write_error(path, str(error.strerror)) from error
+
+
+def _build_write_error(path: str, reason: str) -> WaggleError:
+    return WaggleError(
+        "environment",
+        f"cannot write {path}: {reason}; nothing was asked",
+        "Name a file in a directory that exists and that you can write to.",
+    )
+
+
+def read_output(path: str) -> bytes:
+    """Return what is at `path` now, which may be nothing. Raise `environment`."""
+    try:
+        return read_file(path)
+    except FileNotFoundError:
+        return b""
+    except OSError as error:
+        message = f"cannot read {path}, so it was not replaced: {error.strerror}"
+        raise WaggleError("environment", message, "Give the output another name.") from error
+
+
+def keep_copy(path: str, data: bytes) -> str:
+    """Keep the `data` of the file `path` beside it, unless a copy has it. Return that name."""
+    directory, name = os.path.split(path)
+    stem, suffix = os.path.splitext(name)
+    pattern = re.compile(rf"{re.escape(stem)}\.kept-([0-9]+){re.escape(suffix)}")
+    copies = list(filter(None, map(pattern.fullmatch, sorted(os.listdir(directory)))))
+    for copy in copies:
+        copy_path = os.path.join(directory, copy[0])
+        if os.path.isfile(copy_path) and read_output(copy_path) == data:
+            return copy[0]
+    number = max((int(copy[1]) for copy in copies), default=0) + 1
+    copy_name = f"{stem}.kept-{number}{suffix}"
+    with open_atomic_write(os.path.join(directory, copy_name)) as file:
+        shutil.copymode(path, file.name)
+        file.write(data)
+        file.flush()
+        # Its labels were made when it was saved, and must not seem later than other decisions.
+        saved = os.stat(path)
+        os.utime(file.name, ns=(saved.st_atime_ns, saved.st_mtime_ns))
+    fsync_directory(directory)
+    return copy_name
+
+
+def replace_output(path: str, data: bytes, was_written: Callable[[str], bool]) -> str:
+    """Atomically replace `path` with `data`, and return the name of the copy that this has needed.
+
+    `was_written` says whether a digest is that of an output. Raise `environment`.
+    """
+    with open_atomic_write(path) as file:
+        file.write(data)
+        # A person can save the file at any time during a run, so this comes last.
+        present = read_output(path)
+        if present in (b"", data) or was_written(hash_content(present)):
+            return ""
+        return keep_copy(path, present)

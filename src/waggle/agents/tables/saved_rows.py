@@ -1,0 +1,197 @@
+"""Reads an output that a person may have edited, and finds that person's answers in it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import cast, get_args
+
+from msgspec import Struct
+
+from waggle.agents.tables.input_rows import InputRow, InputTable, read_cell_text
+from waggle.agents.tables.known_answers import find_known_format
+from waggle.agents.tables.output_history import WrittenAnswer
+from waggle.agents.tables.output_rows import (
+    ANSWER_COLUMN,
+    RENAMED_PREFIX,
+    STATUS_COLUMN,
+    TASK_COLUMN,
+)
+from waggle.agents.tables.row_records import RowRecord
+from waggle.agents.tables.saved_cells import CellChange, compare_cells
+from waggle.agents.tables.table_result import RowStatus
+from waggle.agents.tables.template import normalize_column
+from waggle.core.votes.json_values import decode_json
+
+_ANSWERLESS_STATUSES = frozenset({"pending", "failed"})
+
+
+class NoLabelError(Exception):
+    """Says why a row that a person may have changed gives no label."""
+
+
+class SavedRow(Struct, frozen=True):
+    """A row of an output."""
+
+    row: InputRow
+    status: str
+    task: str
+    cells: dict[str, object]
+    """The cell of each field of its answer, and under "" that of a whole answer."""
+
+    @property
+    def is_blank(self) -> bool:
+        """Whether it has no answer."""
+        return not any(map(read_cell_text, self.cells.values()))
+
+
+class TypedAnswer(Struct, frozen=True):
+    """A person's answer in a row."""
+
+    written: object
+    """The answer that the row had. It has the exact value of each cell that was not edited."""
+    edits: dict[str, str]
+    """The text of the edited ones among `SavedRow.cells`."""
+
+    def read_value(self, schema: str) -> object:
+        """Return the answer, or the text of a whole one. Raise ValueError for an unfit field."""
+        if whole := self.edits.get(""):
+            return whole
+        if not self.edits:
+            return self.written
+        record = dict(self.written) if isinstance(self.written, dict) else {}
+        for field, text in self.edits.items():
+            if field:
+                record.pop(field, None)
+                record |= _read_field(schema, field, text)
+        return record
+
+
+def _read_field(schema: str, field: str, text: str) -> dict[str, object]:
+    known_format = find_known_format(schema, (), f"{ANSWER_COLUMN}.{field}", "")
+    if known_format.field != field:
+        raise ValueError(f"the schema has no field {field!r}")
+    if text:
+        return _decode_record(known_format.read_answer(text))
+    for empty in ("null", '""'):  # both are written as an empty cell
+        with suppress(ValueError):  # the field may allow the other, or be optional
+            return _decode_record(known_format.read_answer(empty))
+    return {}
+
+
+def _decode_record(answer: str) -> dict[str, object]:
+    return cast("dict[str, object]", decode_json(answer))
+
+
+def find_output_prefix(table: InputTable, column: str) -> str | None:
+    """Return the prefix of the columns of the output whose answers are in `column`, if any.
+
+    An output that was the input of another has had its columns renamed.
+    """
+    name = normalize_column(column)
+    prefix = ""
+    while name.startswith(prefix + RENAMED_PREFIX):
+        prefix += RENAMED_PREFIX
+    is_answer = name.removeprefix(prefix).partition(".")[0] == ANSWER_COLUMN
+    if is_answer and prefix + STATUS_COLUMN in map(normalize_column, table.columns):
+        return prefix
+    return None
+
+
+def iter_saved_rows(table: InputTable, prefix: str = "") -> Iterator[SavedRow]:
+    """Yield the rows of the output `table`, whose own columns start with `prefix`."""
+    own = {
+        name.removeprefix(prefix): index
+        for index, name in enumerate(table.columns)
+        if name.startswith(prefix)
+    }
+    status_index = table.find_column(prefix + STATUS_COLUMN)
+    task_index = own.get(TASK_COLUMN)
+    fields = {
+        name.partition(".")[2]: index
+        for name, index in own.items()
+        if normalize_column(name).partition(".")[0] == ANSWER_COLUMN
+    }
+    for row in table.rows:
+        yield SavedRow(
+            row=row,
+            status=read_cell_text(row.cells[status_index]).casefold(),
+            task="" if task_index is None else read_cell_text(row.cells[task_index]).casefold(),
+            cells={field: row.cells[index] for field, index in fields.items()},
+        )
+
+
+def find_typed_answer(
+    row: SavedRow, written: Sequence[WrittenAnswer], record: RowRecord | None
+) -> TypedAnswer | None:
+    """Return a person's answer in `row`, or None if it is as waggle has written it.
+
+    `written` is what this device has ever written for the row. Raise NoLabelError if that does
+    not show whose the answer is.
+    """
+    if row.row.problem:
+        raise NoLabelError(row.row.problem)
+    if row.is_blank and row.status in _ANSWERLESS_STATUSES:
+        return None
+    alike = [item.value for item in written if item.status == row.status]
+    if any(_is_shown(row, value) for value in alike) and row.status != "approved":
+        return None
+    if row.is_blank:
+        raise NoLabelError("its answer was emptied; `waggle reject` takes an answer back")
+    given = [answer.value for answer in record.answers] if record else []
+    possible = alike or [*given, *(item.value for item in written)]
+    answer = _compare_with_closest(row, possible)
+    if alike or row.status == "approved":
+        return answer
+    if row.status in _ANSWERLESS_STATUSES or (possible and answer.edits):
+        return answer
+    # An earlier version or another device has written the row, or its status was changed.
+    if row.status not in get_args(RowStatus):
+        raise NoLabelError(f"its {STATUS_COLUMN} is not one of waggle's; write `approved` there")
+    if row.status == "known" or _is_only_answer(row, record):
+        return None
+    raise NoLabelError(
+        "this device has no record of the answer that waggle wrote there; if the answer is yours, "
+        f"write `approved` as its {STATUS_COLUMN}"
+    )
+
+
+def _is_only_answer(row: SavedRow, record: RowRecord | None) -> bool:
+    """Return whether `row` shows the only answer that the agents' vote can have put there."""
+    if record is None:
+        return False
+    answers = [answer for answer in record.answers if answer.authors]
+    if row.status == "decided" and not record.is_approved:
+        answers = [answer for answer in answers if answer.candidate == record.chosen]
+    return len(answers) == 1 and _is_shown(row, answers[0].value)
+
+
+def _list_changes(row: SavedRow, answer: str) -> dict[str, CellChange]:
+    """Return how those cells of `row` differ that do not show the JSON `answer`."""
+    value = decode_json(answer)
+    is_spread = isinstance(value, dict) and any(row.cells)
+    parts = value if isinstance(value, dict) and is_spread else {"": value}
+    changes = {field: compare_cells(parts.get(field), cell) for field, cell in row.cells.items()}
+    return {field: change for field, change in changes.items() if change is not CellChange.NONE}
+
+
+def _is_shown(row: SavedRow, answer: str) -> bool:
+    return not _list_changes(row, answer)
+
+
+def _compare_with_closest(row: SavedRow, answers: Sequence[str]) -> TypedAnswer:
+    """Return `row` as an edit of the one of the JSON `answers` from which it differs least."""
+
+    def count_changes(answer: str) -> tuple[int, int]:
+        changes = list(_list_changes(row, answer).values())
+        return changes.count(CellChange.EDITED), len(changes)
+
+    closest = min(answers, key=count_changes, default="null")
+    changes = _list_changes(row, closest)
+    if CellChange.UNCLEAR in changes.values():
+        raise NoLabelError(
+            "a spreadsheet may have changed the format of its answer; if you did, use "
+            "`waggle approve ROW --text ANSWER`"
+        )
+    edits = {field: read_cell_text(row.cells[field]) for field in changes}
+    return TypedAnswer(decode_json(closest), edits)

@@ -1,0 +1,284 @@
+"""What a run of a table does with a person's work: it keeps edited files, and moves labels."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.tables import input_rows, output_file, output_history
+from waggle.agents.tables.input_rows import InputTable
+from waggle.agents.tables.label_sources import FoundLabels, LabelFinder, SavedOutput, StoredTable
+from waggle.agents.tables.labels import SortedLabels, approve_labels, sort_labels
+from waggle.agents.tables.output_history import WrittenAnswer, WrittenFile
+from waggle.agents.tables.output_rows import STATUS_COLUMN, encode_rows
+from waggle.agents.tables.saved_rows import find_output_prefix
+from waggle.agents.tables.table_plan import TablePlan
+from waggle.agents.tables.table_result import DecidedTable, TakenLabel
+from waggle.base.errors import WaggleError
+from waggle.base.git.table_dirs import is_table_name
+from waggle.base.utils.text import format_count, quote_untrusted, sanitize_line
+from waggle.core.votes.json_values import encode_json
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.race.table_output import LABELS_SHOWN_MAX
+from waggle.interfaces.commands.table_lookup import find_table_stores, require_table
+
+PROMPT_BYTES_MAX = 600
+
+
+class LabelSource(Struct, frozen=True):
+    """A value of `--labels-from`, with what it has for the present rows."""
+
+    name: str
+    found: FoundLabels
+    other_question: str = ""
+    """The prompt of its table, if that is another one."""
+
+
+@contextmanager
+def _open_tables(context: Context) -> Iterator[Callable[[str], StoredTable]]:
+    with ExitStack() as stack:
+
+        def open_table(name: str) -> StoredTable:
+            return StoredTable(stack.enter_context(closing(context.create_child(name))).space)
+
+        yield open_table
+
+
+def _iter_readable(
+    context: Context, open_table: Callable[[str], StoredTable]
+) -> Iterator[StoredTable]:
+    for name in find_table_stores(context):
+        try:
+            yield open_table(name)
+        except WaggleError:  # `status` names a damaged table, which must not stop the others
+            continue
+
+
+def drop_agents_answers(
+    context: Context, table: InputTable, known: str | None
+) -> tuple[InputTable, int]:
+    """Return `table` with only a person's answers in the column `known`, and how many it lost."""
+    prefix = None if known is None else find_output_prefix(table, known)
+    if known is None or prefix is None:
+        return table, 0
+    with _open_tables(context) as open_table:
+        output = SavedOutput(table, _iter_readable(context, open_table), prefix)
+        return output.keep_persons_cells(known)
+
+
+class TableOutput:
+    """The output `out` of one run of `plan`, and the labels that the run takes."""
+
+    def __init__(
+        self,
+        context: Context,
+        plan: TablePlan,
+        out: str | None,
+        warn: Callable[[str], None],
+        format_option: Callable[[str], str],
+    ) -> None:
+        """`format_option` returns `--labels-from` with a value, as the caller would write it."""
+        self._context = context
+        self._plan = plan
+        self._out = out
+        self._path = os.path.join(context.cwd, out or "")
+        self._warn = warn
+        self._format_option = format_option
+        self._sources: list[LabelSource] = []
+        self._handled = b""
+        """What the output had when its labels were last taken or offered."""
+        self._copies: list[str] = []
+        self._offered = ""
+        self._taken: list[TakenLabel] = []
+        self._refused: list[str] = []
+
+    # --- before anything is paid -----------------------------------------------------------------
+
+    def find_labels(self, labels_from: str | None) -> None:
+        """Read the labels of `labels_from`, and offer those that the output is about to lose."""
+        if labels_from is not None:
+            self._sources.append(self._read_source(labels_from))
+        if self._out is None:
+            return
+        present = output_file.read_output(self._path)
+        writers = self._find_writers(output_history.hash_content(present))
+        if self._name in writers:
+            return
+        is_edited = bool(present) and not writers
+        if not (is_edited and self._offer_file(present)):
+            self._offer_earlier_table(present)
+
+    @property
+    def _name(self) -> str:
+        return self._plan.listing.name
+
+    def _find_writers(self, digest: str, path: str = "") -> list[str]:
+        """Return the tables whose last output has `digest` or is at `path`, the latest first."""
+        times = {}
+        for name, store_dir in find_table_stores(self._context).items():
+            for written_path, file in output_history.load_places(store_dir).files.items():
+                if file.digest == digest or written_path == path:
+                    times[name] = file.at_ms
+        return sorted(times, key=lambda name: -times[name])
+
+    def _offer_file(self, present: bytes) -> bool:
+        """Offer the labels of the edited output, and return whether it has new ones."""
+        try:
+            source = self._read_file(self._path, present)
+        except WaggleError:  # it is no output; it is kept when it is replaced
+            return False
+        labels = self._sort(source.found)
+        if labels.new or labels.refused:
+            self._handled = present
+            source = replace(source, name=self._keep(output_file.keep_copy(self._path, present)))
+            self._offer(source, labels)
+        return bool(labels.new)
+
+    def _offer_earlier_table(self, present: bytes) -> None:
+        """Offer the labels of the latest table that has any, and has written the output before."""
+        digest = output_history.hash_content(present)
+        for name in self._find_writers(digest, os.path.realpath(self._path)):
+            if name == self._name:
+                return
+            source = self._read_source(name)
+            if source.found.labels or source.found.refused:
+                self._offer(source, self._sort(source.found))
+                return
+
+    def _offer(self, source: LabelSource, labels: SortedLabels) -> None:
+        planned = {label.row for item in self._sources for label in item.found.labels}
+        count = sum(label.row not in planned for label in labels.new)
+        has = (
+            f"{sanitize_line(source.name)} has {format_count(count, 'label')} that this table lacks"
+        )
+        if count and self._context.confirm(self._format_question(has, source)):
+            self._sources.append(source)
+        elif count:
+            self._offered = source.name
+            condition = "If the prompts ask the same, take" if source.other_question else "Take"
+            self._warn(f"{has}. {condition} them with {self._format_option(source.name)}")
+        if not self._sources:  # otherwise they are reported when they are taken
+            self._warn_about_refused(source.name, labels.refused)
+
+    def _format_question(self, has: str, source: LabelSource) -> str:
+        if not source.other_question:
+            return f"{has}. Take them?"
+        prompts = (source.other_question, self._plan.listing.question)
+        then, now = (quote_untrusted(prompt, PROMPT_BYTES_MAX) for prompt in prompts)
+        return f"{has}.\n  Its prompt:  {then}\n  This prompt: {now}\nTake them?"
+
+    def _keep(self, copy_name: str) -> str:
+        name = os.path.join(os.path.dirname(self._out or ""), copy_name)
+        if name not in self._copies:
+            self._copies.append(name)
+            self._warn(f"{self._out} is not as waggle has last written it, and is kept as {name}")
+        return name
+
+    # --- labels ----------------------------------------------------------------------------------
+
+    def _read_source(self, name: str) -> LabelSource:
+        context = self._context
+        if context.has_path(name) or not is_table_name(name):
+            data = context.read_file(name, input_rows.TABLE_BYTES_MAX)
+            return replace(self._read_file(os.path.join(context.cwd, name), data), name=name)
+        require_table(context, name)
+        with _open_tables(context) as open_table:
+            stored = open_table(name)
+            found = LabelFinder(self._plan, stored).read_table()
+            return LabelSource(name, found, self._find_other_question(stored))
+
+    def _read_file(self, path: str, data: bytes) -> LabelSource:
+        table = input_rows.parse_table(os.path.basename(path), data, [STATUS_COLUMN])
+        saved_ms = min(os.stat(path).st_mtime_ns // 1_000_000, self._context.runtime.now_ms())
+        with _open_tables(self._context) as open_table:
+            output = SavedOutput(table, _iter_readable(self._context, open_table))
+            found = LabelFinder(self._plan, output.writer).read_file(output, saved_ms)
+            return LabelSource(path, found, self._find_other_question(output.writer))
+
+    def _find_other_question(self, stored: StoredTable | None) -> str:
+        return stored.question if stored and stored.name != self._name else ""
+
+    def _sort(self, found: FoundLabels) -> SortedLabels:
+        with _open_tables(self._context) as open_table:
+            exists = self._name in find_table_stores(self._context)
+            space = open_table(self._name).space if exists else None
+            labels = sort_labels(space, self._plan, found.labels)
+        labels.refused[:0] = found.refused
+        return labels
+
+    def take_labels(self, context: Context) -> None:
+        """Approve the labels that were asked for, in the table of `context`."""
+        for source in self._sources:
+            labels = self._sort(source.found)
+            taken = approve_labels(
+                context.space, self._plan, labels, context.agent, context.load_operator_key
+            )
+            self._taken += [TakenLabel(row=label.row + 1, value=label.value) for label in taken]
+            self._warn_about_refused(source.name, labels.refused)
+            name = sanitize_line(source.name)
+            if absent := source.found.absent:
+                self._warn(
+                    f"{name} has {format_count(absent, 'label')} for rows that "
+                    f"{self._plan.listing.source} does not have with the same cells; not taken"
+                )
+            elif not (taken or labels.refused or labels.present):
+                self._warn(f"{name} has no label of a person")
+
+    def _warn_about_refused(self, source: str, refused: list[str]) -> None:
+        sentences = [f"{sanitize_line(source)}, {sentence}" for sentence in refused]
+        self._refused += sentences
+        for sentence in sentences[:LABELS_SHOWN_MAX]:
+            self._warn(f"no label is taken from {sentence}")
+        if more := len(sentences[LABELS_SHOWN_MAX:]):
+            self._warn(f"nor from {format_count(more, 'more row')}; see labels_not_taken in JSON")
+
+    # --- the output ------------------------------------------------------------------------------
+
+    def write(self, table: DecidedTable, store_dir: str) -> DecidedTable:
+        """Write `table`, whose store is at `store_dir`, and return it with what this has done."""
+        if self._out is not None:
+            table = self._replace_output(table, store_dir)
+        return replace(
+            table,
+            kept_copies=tuple(self._copies),
+            labels_offered=self._offered,
+            labels_taken=tuple(self._taken),
+            labels_not_taken=tuple(dict.fromkeys(self._refused)),
+        )
+
+    def _replace_output(self, table: DecidedTable, store_dir: str) -> DecidedTable:
+        plan = self._plan
+        encoded = encode_rows(self._path, plan.table, table.rows, plan.body.schema)
+        shown = (
+            (listed.step, WrittenAnswer(row.status, encode_json(row.value)))
+            for listed, row in zip(plan.listing.rows, table.rows, strict=True)
+            if listed.step and (row.value is not None or row.answers)
+        )
+        # After a kill in between, an answer that is not on record would count as a person's.
+        output_history.record_answers(store_dir, shown)
+        copy_name = output_file.replace_output(
+            self._path, encoded.data, lambda digest: bool(self._find_writers(digest))
+        )
+        digest = output_history.hash_content(encoded.data)
+        written = WrittenFile(digest, self._context.runtime.now_ms())
+        output_history.record_file(store_dir, self._path, written)
+        if copy_name:
+            self._offer_late_copy(self._keep(copy_name))
+        return replace(table, out=self._out or "", guarded_cells=encoded.guarded_cells)
+
+    def _offer_late_copy(self, name: str) -> None:
+        """Offer the labels of the copy `name`, unless that was done before the run."""
+        if output_file.read_output(os.path.join(self._context.cwd, name)) == self._handled:
+            return
+        try:
+            source = self._read_source(name)
+        except WaggleError as error:
+            self._warn(f"no label can be read from that copy: {error.message.partition(';')[0]}")
+            return
+        self._sources.clear()
+        self._context.confirm = lambda _question: False  # the run is over
+        self._offer(source, self._sort(source.found))

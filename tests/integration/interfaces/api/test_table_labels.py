@@ -1,0 +1,192 @@
+"""A person's labels survive edits of the output and changes of the prompt."""
+
+import json
+import os
+import random
+import shutil
+import subprocess
+import time
+
+import pytest
+from tests.support.tables import Panel, build_rows, decide, edit_output, list_statuses
+
+import waggle
+
+# Warnings are how a run tells a program about copies and offers, which its result has too.
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+TEAMS = {"enum": ["billing", "sales", "support"]}
+REWORDED = "Who handles it? {{text}}"
+
+
+class Labeller:
+    """Runs one table on four rows, of which the agents agree on all but the last."""
+
+    def __init__(self, space, top):
+        self.space = space
+        self.out = top / "out.csv"
+        self.panel = Panel(lambda name, row: "sales" if (name, row) == ("b", 3) else "billing")
+
+    def run(self, rows=None, **options):
+        options = {"schema": TEAMS, "out": "out.csv", **options}
+        return decide(self.space, rows or build_rows(4), self.panel.get_agents("ab"), **options)
+
+    def edit(self, **answers):
+        edit_output(self.out, {int(row[1:]): {"answer": text} for row, text in answers.items()})
+        # A file's time comes from a coarser clock than that of a decision.
+        os.utime(self.out, ns=(time.time_ns(), time.time_ns()))
+
+
+@pytest.fixture
+def labeller(space, top):
+    return Labeller(space, top)
+
+
+def read_labels(table):
+    return {row.number - 1: row.value for row in table.rows if row.status == "approved"}
+
+
+def test_an_edited_output_is_kept_once_and_only_its_edits_become_labels(labeller, top):
+    labeller.run()
+    labeller.edit(r0="Support", r1="legal", r2="", r3="sales")
+    edited = labeller.out.read_bytes()
+    for _ in range(2):
+        labeller.out.write_bytes(edited)
+        table = labeller.run()
+    assert (table.kept_copies, table.labels_offered) == (("out.kept-1.csv",), "out.kept-1.csv")
+    assert ((top / "out.kept-1.csv").read_bytes(), read_labels(table)) == (edited, {})
+    table = labeller.run(labels_from=table.labels_offered)
+    assert read_labels(table) == {0: "support", 3: "sales"}
+    assert [item.row for item in table.labels_taken] == [1, 4]
+    assert ["schema" in text for text in table.labels_not_taken] == [True, False]
+    assert (table.kept_copies, len(labeller.panel.asked)) == ((), 8)
+
+
+def test_a_file_that_is_saved_during_the_run_is_kept(labeller, top):
+    labeller.run()
+    labeller.panel.reply = lambda *_: labeller.edit(r0="support") or "billing"
+    assert labeller.run(build_rows(5)).labels_offered == "out.kept-1.csv"
+    (top / "notes.csv").write_text("mine")
+    assert (top / labeller.run(out="notes.csv").kept_copies[0]).read_text() == "mine"
+
+
+def test_labels_follow_a_reworded_prompt_only_when_asked_and_cost_nothing(labeller, space):
+    first = labeller.run()
+    space.approve(first.rows[1].task, text="support")  # the output does not have it yet
+    labeller.run(prompt="A draft: {{text}}")
+    table = labeller.run(prompt=REWORDED, budget=0)
+    assert (read_labels(table), table.labels_offered) == ({}, first.name)
+    labeller.panel.asked.clear()
+    table = labeller.run(prompt=REWORDED, labels_from=first.name)
+    assert read_labels(table) == {1: "support"}
+    assert {row for _, row in labeller.panel.asked} == {0, 2, 3}
+    space.reject(table.rows[1].task, reason="unsure")
+    table = labeller.run(prompt=REWORDED, labels_from=first.name)
+    assert (table.rows[1].status, table.rows[1].samples) == ("decided", 2)
+
+
+def test_an_edited_output_brings_the_later_approvals_of_its_table(labeller, space):
+    first = labeller.run()
+    space.approve(first.rows[0].task, text="sales")
+    labeller.run()
+    labeller.edit(r2="legal")
+    space.approve(first.rows[0].task, text="support")
+    schema = {"enum": [*TEAMS["enum"], "legal"]}
+    table = labeller.run(schema=schema, labels_from=labeller.run(schema=schema).labels_offered)
+    assert read_labels(table) == {0: "support", 2: "legal"}
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_no_old_file_undoes_a_later_decision_and_no_agents_answer_is_a_label(labeller, top, seed):
+    chance = random.Random(seed)
+    table = labeller.run()
+    wanted = {}
+    given = {row: {"billing"} for row in range(4)}
+    files = []
+    for step in range(8):
+        row = chance.randrange(4)
+        unused = sorted(set(TEAMS["enum"]) - given[row])
+        if unused and chance.random() < 0.5:
+            wanted[row] = chance.choice(unused)
+            labeller.edit(**{f"r{row}": wanted[row]})
+            files.append(shutil.copy2(labeller.out, top / f"{step}.csv"))
+            labeller.run(labels_from=files[-1])
+        else:
+            wanted[row] = chance.choice(TEAMS["enum"])
+            labeller.space.approve(table.rows[row].task, text=wanted[row])
+            files.append(shutil.copy(labeller.out, top / f"{step}.csv"))
+        given[row].add(wanted[row])
+        old_file = chance.choice(files)
+        os.utime(old_file)  # as when it is opened and saved again
+        assert read_labels(labeller.run(labels_from=old_file)) == wanted
+
+
+def test_an_output_of_a_deleted_table_gives_only_its_approved_rows(labeller, space):
+    first = labeller.run()
+    edit_output(labeller.out, {0: {"answer_status": "approved"}, 1: {"answer": "sales"}})
+    space.clean(table=first.name, yes=True)
+    table = labeller.run(labels_from="out.csv")
+    assert (read_labels(table), len(table.labels_not_taken)) == ({0: "billing"}, 3)
+
+
+def test_an_edited_field_of_a_record_keeps_the_exact_other_fields(labeller):
+    fields = {"team": TEAMS, "code": {"type": "string"}}
+    schema = {"type": "object", "properties": fields, "required": list(fields)}
+    labeller.panel.reply = lambda *_: {"team": "sales", "code": "007"}
+    labeller.run(schema=schema)
+    changes = {0: {"answer.code": "7"}, 1: {"answer.code": "7", "answer.team": "support"}}
+    edit_output(labeller.out, changes)
+    table = labeller.run(schema=schema, labels_from="out.csv")
+    assert read_labels(table) == {1: {"team": "support", "code": "007"}}
+
+
+def test_only_a_persons_answers_in_an_output_are_known(labeller, space):
+    space.approve(labeller.run().rows[0].task, text="sales")
+    labeller.run()
+    labeller.edit(r1="support")
+    table = labeller.run("out.csv", known="answer", out="again.csv")
+    assert list_statuses(table) == ["known", "known", "decided", "open"]
+    table = labeller.run("again.csv", known="input.answer", out=None)
+    assert list_statuses(table) == ["known", "known", "decided", "open"]
+
+
+def test_a_missing_source_of_labels_is_reported_before_anything_is_asked(labeller):
+    for source in ("table-0123456789ab", "absent.csv"):
+        with pytest.raises(waggle.NotFoundError):
+            labeller.run(labels_from=source)
+    assert not labeller.panel.asked
+
+
+SPREADSHEET_ANSWERS = [
+    "007", "1.50", "true", "1e5", "12345678901234567890", "2024-01-05", "50%", "=1+1", "-3",
+    "Łódź", 'a "b", c', "two\nlines", "1/2", "9:05", "plain", "mistaken",
+]  # fmt: skip
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("soffice"), reason="LibreOffice is not installed")
+@pytest.mark.parametrize("detects_numbers", ["false", "true"])
+def test_an_output_that_libreoffice_has_saved_yields_its_edited_cells_and_no_others(
+    labeller, top, detects_numbers
+):
+    def convert(name, *options):
+        profile = f"-env:UserInstallation={(top / 'profile').as_uri()}"
+        command = ["soffice", profile, "--headless", *options, name]
+        subprocess.run(command, cwd=top, check=True, capture_output=True)
+
+    labeller.panel.reply = lambda _name, row: json.dumps(SPREADSHEET_ANSWERS[row])
+    rows = [{"id": f"00{n}", "text": f"ticket {n}"} for n in range(len(SPREADSHEET_ANSWERS))]
+    options = {"prompt": "{{id}} {{text}}", "schema": {"type": "string"}}
+    written = labeller.run(rows, **options)
+    assert [row.value for row in written.rows] == SPREADSHEET_ANSWERS
+    convert(
+        "out.csv",
+        f"--infilter=CSV:44,34,76,1,,1033,false,{detects_numbers}",
+        "--convert-to",
+        "fods",
+    )
+    sheet = top / "out.fods"
+    sheet.write_text(sheet.read_text().replace(">mistaken<", ">corrected<"))
+    convert("out.fods", "--convert-to", "csv:Text - txt - csv (StarCalc):59,34,76")
+    assert "\n1;" in labeller.out.read_text(), "the spreadsheet has changed the ids"
+    table = labeller.run(rows, labels_from="out.csv", **options)
+    assert read_labels(table) == {len(rows) - 1: "corrected"}

@@ -1,0 +1,25 @@
+"""What a spreadsheet does to a cell is no edit."""
+
+import pytest
+
+from waggle.agents.tables.saved_cells import CellChange, compare_cells
+
+CHANGES = {
+    CellChange.NONE: [
+        (True, "TRUE"), ("007", "7"), (1.5, "1,50"), ("=x", "'=x"), (None, " "),
+        (1234567890123456789, "1.23457E+18"), (0.333333333333, "0.333333333"),
+    ],
+    CellChange.UNCLEAR: [
+        ("2024-01-05", "1/5/2024"), ("1-2", "02-Jan"), ("5%", "5.00%"), ("9:05", "09:05"),
+        (12345, "12,345"), ("Łódź", "?ód?"), ("čaj", "èaj"), ("正面", "??"),
+    ],
+    CellChange.EDITED: [
+        (True, "FALSE"), (0.333, "0.3"), (100, "10"), ("2024-01-05", "2024-01-06"), ("P1", "P2"),
+        ("paris", "Paris"), ("正面", "负面"), ("año", "ano"), ([1, 2], "[1]"), ("sales", ""),
+    ],
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("change", CellChange)
+def test_a_change_is_attributed_to_a_person_only_if_no_program_makes_it(change):
+    assert [pair for pair in CHANGES[change] if compare_cells(*pair) is not change] == []
