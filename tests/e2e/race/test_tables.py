@@ -150,12 +150,10 @@ def test_a_terminal_shows_both_prompts_and_asks_before_anything_is_paid(tmp_path
     with start_waggle(tmp_path, server, "race", "Who? {{text}}", *TABLE[2:], *AGENTS, **streams):
         os.close(its_end)
         shown = b""
-        while b"Take them?" not in shown:
-            shown += os.read(terminal, 4096)
-        os.write(terminal, b"y\n")
-        with suppress(OSError):  # Linux reports the end of a terminal as an error
-            while chunk := os.read(terminal, 4096):
-                shown += chunk
+        for question, reply in ((b"Take them?", b"y\n"), (b"New passphrase", b"\n")):
+            while question not in shown:
+                shown += os.read(terminal, 4096)
+            os.write(terminal, reply)
     os.close(terminal)
     assert re.search(rb"Which team\?.*\n.*Who\?", shown)
     assert (read_output(tmp_path)[0]["answer"], len(server.requests)) == ("x", 2)
