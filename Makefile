@@ -18,6 +18,9 @@ PYTEST = $(BIN)/python -m pytest $(PLUGINS) -n $(WORKERS) --dist worksteal $(PYT
 LOCK = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
 	--no-emit-find-links --custom-compile-command "make lock"
 PIP_INSTALL = $(BIN)/python -m pip install --quiet --disable-pip-version-check
+# A lock file is complete. If the pip of Python 3.11 follows dependencies, it ignores the pin of a
+# package that is required with an extra, and fails once that package has a newer release.
+INSTALL_LOCKED = $(PIP_INSTALL) --no-deps --require-hashes -r
 
 # Tests and the demo start thousands of processes, which must not compile waggle each time.
 export PYTHONDONTWRITEBYTECODE =
@@ -83,14 +86,14 @@ clean: ## Remove everything that was installed or built
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "waggle needs Python 3.11 or newer; set PYTHON=..."; exit 1; }
 	@echo "Installing waggle into .venv..."
 	@test -x $(BIN)/python || $(PYTHON) -m venv .venv
-	@$(PIP_INSTALL) --require-hashes -r requirements-run.lock
+	@$(INSTALL_LOCKED) requirements-run.lock
 	@$(PIP_INSTALL) --no-deps --no-build-isolation --editable .
 	@touch $@
 
 # pip skips the packages that are already there, which have the same versions in both files.
 .venv/installed: .venv/runnable requirements.lock
 	@echo "Installing the development tools into .venv..."
-	@$(PIP_INSTALL) --require-hashes -r requirements.lock
+	@$(INSTALL_LOCKED) requirements.lock
 	@touch $@
 
 # A process in a sandbox cannot write bytecode, and would compile its modules at every start.
