@@ -10,6 +10,7 @@ from contextlib import nullcontext
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.agents.command_lines import resolve_logged_spec
 from waggle.agents.records.query_costs import sum_usage_by_agent
 from waggle.agents.steps.decide import RunPrograms
 from waggle.agents.steps.step_agents import is_program
@@ -331,6 +332,17 @@ class TableRun:
         record = self._records.by_step.get(step)
         if record and record.authors:
             self._row_cost_microusd = max(self._row_cost_microusd or 0, record.cost_microusd)
+            self._warn_about_missing_costs(record.task)
+
+    def _warn_about_missing_costs(self, task: str) -> None:
+        """Name the endpoints whose price has had no tokens to count in their reply to `task`."""
+        for usage in sum_usage_by_agent(self._hooks.space.view.db, task):
+            agent = resolve_logged_spec(usage.command)
+            if usage.cost_microusd is None and agent.endpoint and agent.endpoint.can_count_cost:
+                self._warn_once(
+                    f"{agent.name} has replied without its usage, which the budget therefore does "
+                    "not count. Limit the run with --limit"
+                )
 
     def _has_room(self) -> bool:
         """Return whether the budget covers one more row beside those in progress, if any."""

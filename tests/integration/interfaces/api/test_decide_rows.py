@@ -12,6 +12,7 @@ from collections import Counter
 import pytest
 from tests.conftest import git
 from tests.support import model_server as mock
+from tests.support.forge.scripted import Reply
 from tests.support.model_server import OpenAI, run_model_server
 from tests.support.tables import QUESTION, Panel, build_rows, decide, list_statuses, read_row
 
@@ -165,6 +166,14 @@ def test_a_budget_that_cannot_count_a_vendor_stops_before_the_first_request(spac
         decide(space, build_rows(1), agents, budget=1, out="out.csv")
     assert (server.requests, "pending" in (top / "out.csv").read_text()) == ([], True)
     assert "budget" in decide(space, build_rows(1), agents, budget=0).stopped
+
+
+@pytest.mark.filterwarnings("ignore:.*did not count the prompt's tokens")
+def test_a_budget_names_a_priced_endpoint_that_reports_no_usage(space, server):
+    message = {"role": "assistant", "content": "sales"}
+    server.script = lambda _: Reply({"choices": [{"message": message, "finish_reason": "stop"}]})
+    with pytest.warns(UserWarning, match="openai:one has replied without its usage"):
+        decide(space, build_rows(1), ["openai:one --price 1/1"], budget=1)
 
 
 def test_only_tables_work_outside_a_repository_and_they_stay_after_git_init(tmp_path):
