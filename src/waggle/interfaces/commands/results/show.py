@@ -237,7 +237,7 @@ def _format_task_details(result: Shown) -> Iterator[str]:
     reads=True,
     tool=Tool(
         "List a task's candidates without authors, models or votes.",
-        arguments=(Arg("id", "task or candidate id; default your newest with candidates"),),
+        arguments=(Arg("id", "task or candidate id; default newest"),),
         name="candidates",
         fixed=(("blind", True),),
         hidden=(

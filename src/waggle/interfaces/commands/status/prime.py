@@ -250,7 +250,7 @@ def _format_prime(result: Prime) -> Iterator[str]:
     reads=True,
     output_style="as it is",
     personal=True,
-    tool=Tool("Start here: your tasks, next steps, and what others know."),
+    tool=Tool("Start here: your tasks, next steps and what others know."),
     in_race="freely",
 )
 def prime(context: Context) -> Prime:

@@ -240,7 +240,7 @@ def _format_added_task(result: TaskAdded) -> Iterator[str]:
             Arg("answer", "result is text"),
             Arg("attempts", "independent agents"),
             Arg("lead", "margin to win"),
-            Arg("check", "command given the answer"),
+            Arg("check", "command for answers"),
             Arg("schema", "JSON Schema"),
             Arg("explain", "explain first"),
             Arg("vote_on", "fields that count"),
