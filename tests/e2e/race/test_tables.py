@@ -154,9 +154,12 @@ def test_a_terminal_shows_both_prompts_and_asks_before_anything_is_paid(tmp_path
             while question not in shown:
                 shown += os.read(terminal, 4096)
             os.write(terminal, reply)
+        with suppress(OSError):  # Linux reports the end of a terminal as an error
+            while os.read(terminal, 4096):
+                pass
     os.close(terminal)
     assert re.search(rb"Which team\?.*\n.*Who\?", shown)
-    assert (read_output(tmp_path)[0]["answer"], len(server.requests)) == ("x", 2)
+    assert (read_output(tmp_path)[0]["answer"], len(server.chat_requests)) == ("x", 2)
 
 
 def test_programs_and_a_check_see_the_project_and_nobody_judges_unasked(workspace: Workspace):
