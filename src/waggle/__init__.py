@@ -73,8 +73,8 @@ _EXPORT_MODULES = {
     "Written": "core.log.journal.journal",
     "choose": "interfaces.compat",
     "open": "interfaces.api.space",
-    "race": "interfaces.api.space",
-    "start_race": "interfaces.api.space",
+    "race": "interfaces.api.race_calls",
+    "start_race": "interfaces.api.race_calls",
 }
 __all__ = sorted(_EXPORT_MODULES.keys() - {"EnvironmentError", "InterruptedError", "open"})  # noqa: PLE0605
 """Excludes the names that would shadow builtins after `import *`."""

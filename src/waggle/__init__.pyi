@@ -41,10 +41,10 @@ from waggle.core.votes.rulings import Ruling as Ruling
 from waggle.core.votes.votes import Vote as Vote
 from waggle.core.winners.step_result import DecidedStep as DecidedStep
 from waggle.core.winners.step_result import OpenQuestionError as OpenQuestionError
+from waggle.interfaces.api.race_calls import race as race
+from waggle.interfaces.api.race_calls import start_race as start_race
 from waggle.interfaces.api.space import Space as Space
 from waggle.interfaces.api.space import open as open
-from waggle.interfaces.api.space import race as race
-from waggle.interfaces.api.space import start_race as start_race
 from waggle.interfaces.commands.race.output import RaceResult as RaceResult
 from waggle.interfaces.commands.results.output import Choice as Choice
 from waggle.interfaces.compat import choose as choose

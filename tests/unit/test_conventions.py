@@ -45,9 +45,9 @@ def count_lines(node: Function) -> int:
 
 
 def test_no_module_is_longer_than_600_lines() -> None:
-    sizes = {
-        get_relative_name(path): path.read_text(encoding="utf-8").count("\n") for path in MODULES
-    }
+    texts = {get_relative_name(path): path.read_text(encoding="utf-8") for path in MODULES}
+    del texts["shapes.py"]  # a generated list, with a line for each result type
+    sizes = {name: text.count("\n") for name, text in texts.items()}
     assert {name: size for name, size in sizes.items() if size > MODULE_LINES_MAX} == {}
 
 

@@ -1,27 +1,27 @@
 """One question for each row of a table. Each row is a step (agents/steps).
 
-input_rows     reads the rows from CSV, JSON Lines or mappings
-template       the question, with its `{{column}}` placeholders
-known_answers  reads the answers that the user already has, and compares samples with them
-panel          the agents of a table, and whose turn it is
-table_plan     checks a request, and turns its rows into steps
-listing        what the last run was asked, which stays on this device
-table_store    creates and deletes the repository of a table
-labels         turns a person's labels into approvals
-label_sources  finds those labels in another table, or in an edited output
-saved_rows     tells a person's answers in an output from waggle's
-saved_cells    tells an edit from what a spreadsheet does to a cell
-row_sampler    asks the agents about one row
-table_run      asks about all rows, within a budget
-agent_changes  says that the agents differ from those that gave the samples
-row_records    what the log says about each row
+input_rows        reads the rows from CSV, JSON Lines or mappings
+template          the question, with its `{{column}}` placeholders
+known_answers     reads the answers that the user already has, and compares samples with them
+panel             the agents of a table, and whose turn it is
+table_plan        checks a request, and turns its rows into steps
+listing           what the last run was asked, which stays on this device
+table_store       creates and deletes the repository of a table
+labels            turns a person's labels into approvals
+label_sources     finds those labels in another table, or in an edited output
+saved_rows        tells a person's answers in an output from waggle's
+saved_cells       tells an edit from what a spreadsheet does to a cell
+row_sampler       asks the agents about one row
+table_run         asks about all rows, within a budget
+agent_changes     says that the agents differ from those that gave the samples
+row_records       what the log says about each row
 unusable_replies  the replies that cannot count, and when their model is asked again
-answer_classes the classes of a schema and of an answer
-track_record   orders the agents by the known rows, and estimates the accuracy
-table_report   the state of each row, the scores, and the order of review
-table_result   the types of that report
-table_reader   reads the report of a stored table
-output_rows    encodes the rows with their answers
-output_file    replaces the output, and keeps what somebody has changed in it
-output_history where a table was run, and what it has written
+answer_classes    the classes of a schema and of an answer
+track_record      orders the agents by the known rows, and estimates the accuracy
+table_report      the state of each row, the scores, and the order of review
+table_result      the types of that report
+table_reader      reads the report of a stored table
+output_rows       encodes the rows with their answers
+output_file       replaces the output, and keeps what somebody has changed in it
+output_history    where a table was run, and what it has written
 """

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from waggle.agents.tables import output_history
 from waggle.agents.tables.input_rows import InputTable, read_cell_text
 from waggle.agents.tables.labels import (
-    Label,
     RowDecisions,
+    RowLabel,
     find_objection,
     fit_value,
     format_label,
@@ -110,7 +110,7 @@ def _list_steps(
 class FoundLabels(Struct):
     """What a source has for the present rows."""
 
-    labels: list[Label] = []
+    labels: list[RowLabel] = []
     absent: int = 0
     """How many labels are for rows that the input does not have."""
     refused: list[str] = []
@@ -188,7 +188,7 @@ class LabelFinder:
         skipped_steps = set(skipped)
         for step, decisions in stored.approved.items():
             if decisions.approved is not None and step not in skipped_steps:
-                label = Label(
+                label = RowLabel(
                     row=0,
                     value=decode_json(decisions.approved),
                     place=f"row {shorten_id(stored.records[step].task)} of {stored.name}",
@@ -213,7 +213,7 @@ class LabelFinder:
             if isinstance(answer, str):
                 self._found.refused.append(f"{row.row.place}: {answer}")
                 continue
-            label = Label(
+            label = RowLabel(
                 row=0,
                 value=answer.edits.get("", answer.written),
                 place=row.row.place,
@@ -225,7 +225,7 @@ class LabelFinder:
                 from_file.append(step)
         return self.read_table(skipped=from_file)
 
-    def _add_from_file(self, step: str, label: Label, answer: TypedAnswer) -> bool:
+    def _add_from_file(self, step: str, label: RowLabel, answer: TypedAnswer) -> bool:
         """Add `label` unless the log of the file's table has it or knows better. Say if it did."""
         decisions = RowDecisions()
         if self._stored and self._stored.name != self._plan.listing.name:
@@ -243,7 +243,7 @@ class LabelFinder:
         self._add(step, fitted)
         return True
 
-    def _fit(self, label: Label, answer: TypedAnswer) -> Label | None:
+    def _fit(self, label: RowLabel, answer: TypedAnswer) -> RowLabel | None:
         schema = self._plan.body.schema
         try:
             return replace(label, value=fit_value(answer.read_value(schema), schema))
@@ -253,7 +253,7 @@ class LabelFinder:
             self._found.refused.append(f"{label.place}, {shown}: {problem}")
             return None
 
-    def _add(self, step: str, label: Label) -> None:
+    def _add(self, step: str, label: RowLabel) -> None:
         rows = self._rows_by_step.get(step, [])
         self._found.labels += [replace(label, row=index) for index in rows]
         if not rows:

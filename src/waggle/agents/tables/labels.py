@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 _ROW_ERROR_CODES = frozenset({"held", "invalid", "limit"})
 
 
-class Label(Struct, frozen=True, kw_only=True):
+class RowLabel(Struct, frozen=True, kw_only=True):
     """A person's answer to the row with the index `row` of the present input."""
 
     row: int
@@ -72,13 +72,13 @@ class RowDecisions(Struct, frozen=True):
 class SortedLabels(Struct):
     """Labels, by what taking them would do."""
 
-    new: list[Label] = []
+    new: list[RowLabel] = []
     present: int = 0
     """How many the table has already."""
     refused: list[str] = []
     """The place of each that cannot be taken, with the reason."""
 
-    def refuse(self, label: Label, reason: str) -> None:
+    def refuse(self, label: RowLabel, reason: str) -> None:
         """Note that `label` is not taken."""
         self.refused.append(f"{label.place}, {format_label(label.value)}: {reason}")
 
@@ -114,7 +114,7 @@ def read_decisions(space: LocalSpace, step: str) -> RowDecisions:
     )
 
 
-def find_objection(label: Label, decisions: RowDecisions) -> str:
+def find_objection(label: RowLabel, decisions: RowDecisions) -> str:
     """Return why `label` must not replace the `decisions` on its row, or "" if it may."""
     is_later = label.made_ms > decisions.latest_ms
     if is_later and label.is_from_log:
@@ -142,7 +142,9 @@ def fit_value(value: object, schema: str) -> object:
         return decode_json(KnownFormat(schema).read_answer(format_cell(value)))
 
 
-def sort_labels(space: LocalSpace | None, plan: TablePlan, labels: Iterable[Label]) -> SortedLabels:
+def sort_labels(
+    space: LocalSpace | None, plan: TablePlan, labels: Iterable[RowLabel]
+) -> SortedLabels:
     """Return what `labels` would do to the table of `plan`, which is in `space` if it exists."""
     listing = plan.listing
     result = SortedLabels()
@@ -179,7 +181,7 @@ def approve_labels(
     labels: SortedLabels,
     by: Agent,
     load_key: Callable[[], Ed25519PrivateKey],
-) -> list[Label]:
+) -> list[RowLabel]:
     """Approve the new `labels` and return them, or add them to those that are refused."""
     if not labels.new:
         return []

@@ -1,11 +1,12 @@
 """The Python API, a thin interface to the commands in `waggle.interfaces.commands`.
 
-space             `waggle.open`, `waggle.race` and the `Space` class
+space             `waggle.open` and the `Space` class
 methods           every command as a method
 contexts          the context of a call, and the logging of its events
 references        accepts result objects wherever an id is expected
 guarded_block     locks and sagas as decorators
 effects_after     `once` and `saga` for an effect that acts on the answers of steps
+race_calls        `waggle.race` and `waggle.start_race`
 race_handle       a race that runs in the background
 function_agents   Python functions as agents
 step_options      what `decide` and `decide_rows` pass on to a race

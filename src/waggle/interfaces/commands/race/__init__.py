@@ -9,6 +9,7 @@ output           the result of a race and its summary
 step_programs    the agents, check and judge of a step that need a race
 table            one run of a table, for `race --rows` and `decide_rows`
 table_command    the options of `race --rows`
+table_labels     keeps its edited output, and takes labels
 table_output     its summary
 table_sharing    exchanges a table with a remote
 stop             the `stop` command
