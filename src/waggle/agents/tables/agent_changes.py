@@ -50,5 +50,6 @@ def describe_changed_agents(
         return ""
     return (
         f"the agents have changed since rows were answered ({'; '.join(changes)}). The recorded "
-        "samples still count, also in the scores. To ask about every row again, give a new --key"
+        "samples still count, so the scores and the estimate may describe the earlier agents. To "
+        "ask about every row again, give a new --key"
     )

@@ -361,6 +361,8 @@ def _explain_missing_header(
     closest = min(filled, key=rank_header)
     missing = _list_missing(closest, wanted)
     name = next(name for name in needed if normalize_column(name) in missing)
+    if missing != wanted:
+        return _build_column_error(source, name, closest.cells)
     advice = f" If line {closest.line} is a row, add a header above it that names the columns."
     return _build_column_error(source, name, closest.cells, advice)
 

@@ -14,11 +14,10 @@ from waggle.agents.tables.labels import (
     RowDecisions,
     RowLabel,
     find_objection,
-    fit_value,
     format_label,
     read_decisions,
 )
-from waggle.agents.tables.listing import load_listing
+from waggle.agents.tables.listing import TableListing, load_listing
 from waggle.agents.tables.output_rows import ANSWER_COLUMN, RENAMED_PREFIX
 from waggle.agents.tables.row_records import RowRecord, RowRecords
 from waggle.agents.tables.saved_rows import (
@@ -49,8 +48,8 @@ class StoredTable:
         self.name = space.name
 
     @cached_property
-    def question(self) -> str:
-        """Its prompt. Raise `not_found` if that is not stored."""
+    def listing(self) -> TableListing:
+        """That of its last run. Raise `not_found` if none is stored."""
         listing = load_listing(self.space.store_dir)
         if listing is None:
             raise WaggleError(
@@ -58,7 +57,7 @@ class StoredTable:
                 f"no run has listed the rows of {self.name} yet; nothing was asked",
                 "Repeat the command that has created it, with --budget 0.",
             )
-        return listing.question
+        return listing
 
     @cached_property
     def records(self) -> Mapping[str, RowRecord]:
@@ -85,7 +84,7 @@ class StoredTable:
         if step is None:
             return [""] * len(table.rows)
         body = list_tasks_of_step(self.space.refresh_view(), step)[0].body
-        return _list_steps(body, RowTemplate(self.question), table, is_output=is_output)
+        return _list_steps(body, RowTemplate(self.listing.question), table, is_output=is_output)
 
 
 def _list_steps(
@@ -138,6 +137,7 @@ class SavedOutput:
         """
         written = output_history.load_answers(self.writer.space.store_dir) if self.writer else {}
         records = self.writer.records if self.writer else {}
+        schema = self.writer.listing.schema if self.writer else ""
         for index, (row, step_of_cells) in enumerate(zip(self.rows, steps, strict=True)):
             # A spreadsheet changes cells such as 007, but leaves an id alone.
             step = self._steps_by_task.get(row.task, step_of_cells)
@@ -146,9 +146,11 @@ class SavedOutput:
             except NoLabelError as error:
                 yield index, step, str(error)
                 continue
-            if answer and step != step_of_cells and step_of_cells in records:
+            if answer is None or (row.status != "approved" and answer.is_respelled(schema)):
+                continue
+            if step != step_of_cells and step_of_cells in records:
                 yield index, step, "its cells and its answer_task belong to different rows"
-            elif answer:
+            else:
                 yield index, step, answer
 
     def keep_persons_cells(self, column: str) -> tuple[InputTable, int]:
@@ -246,7 +248,7 @@ class LabelFinder:
     def _fit(self, label: RowLabel, answer: TypedAnswer) -> RowLabel | None:
         schema = self._plan.body.schema
         try:
-            return replace(label, value=fit_value(answer.read_value(schema), schema))
+            return replace(label, value=answer.read_value(schema))
         except ValueError as error:
             shown = format_label(", ".join(answer.edits.values()) or answer.written)
             problem = f"it does not fit the schema ({sanitize_line(str(error), 200)})"

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from waggle.agents.steps import step_tasks
 from waggle.agents.tables.input_rows import InputRow, format_cell
-from waggle.agents.tables.known_answers import KnownFormat, is_same_answer
+from waggle.agents.tables.known_answers import is_same_answer
 from waggle.agents.tables.row_records import read_answer_value
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.unusable_replies import list_all_answers
@@ -22,7 +22,7 @@ from waggle.base.utils.text import quote_untrusted, sanitize_line
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task, find_task
-from waggle.core.votes import answer_schemas, conclusions, rulings
+from waggle.core.votes import rulings
 from waggle.core.votes.json_values import decode_json, encode_json
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.chosen_answers import AnswerReader
@@ -130,16 +130,6 @@ def find_objection(label: RowLabel, decisions: RowDecisions) -> str:
     return (
         f"the row was approved with {format_label(decode_json(decisions.approved))}, which stands"
     )
-
-
-def fit_value(value: object, schema: str) -> object:
-    """Return `value` as an answer under `schema` has it. Raise ValueError if it does not fit."""
-    if not schema:
-        return conclusions.remove_decoration(format_cell(value))
-    try:
-        return answer_schemas.read_value(encode_json(value), schema)
-    except ValueError:  # it is the text of a cell, or an answer under another schema
-        return decode_json(KnownFormat(schema).read_answer(format_cell(value)))
 
 
 def sort_labels(

@@ -13,6 +13,10 @@ _SHOWN_DIGITS_MIN = 9
 """Without an exponent, a spreadsheet rounds no number to fewer digits."""
 _WORD = re.compile(r"[^\W\d_]+")
 _WORDS_OF_DATE_MAX = 2
+_BOOLEAN_SPELLINGS = {"true": ("true", "1.0"), "false": ("false", "0.0")}
+"""pandas writes the numbers if the column also has an empty cell."""
+_MISSING_VALUE = re.compile(r"[#<-]?(n/?a|nan|null|none)>?", re.IGNORECASE)
+"""A data frame reads such text as a missing value, and saves an empty cell or NA."""
 _NOT_ASCII = re.compile(r"[^\0-\x7f]|\?")
 
 
@@ -28,10 +32,12 @@ class CellChange(Enum):
 def compare_cells(written: object, saved: object) -> CellChange:
     """Return what has turned the JSON value `written` into the cell `saved`."""
     old, new = (read_cell_text(cell).lstrip("'").strip() for cell in (written, saved))
-    if old == new or (old.casefold() in {"true", "false"} and old.upper() == new):
+    if old == new or new.casefold() in _BOOLEAN_SPELLINGS.get(old.casefold(), ()):
         return CellChange.NONE
     if _NUMBER.fullmatch(old) and _NUMBER.fullmatch(new):
         return _compare_numbers(old, new)
+    if (old, new) == ("", "NA") or (not new and _MISSING_VALUE.fullmatch(old)):
+        return CellChange.UNCLEAR
     if _may_be_converted(old, new) or _may_have_lost_letters(old, new):
         return CellChange.UNCLEAR
     return CellChange.EDITED

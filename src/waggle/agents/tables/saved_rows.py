@@ -8,8 +8,8 @@ from typing import cast, get_args
 
 from msgspec import Struct
 
-from waggle.agents.tables.input_rows import InputRow, InputTable, read_cell_text
-from waggle.agents.tables.known_answers import find_known_format
+from waggle.agents.tables.input_rows import InputRow, InputTable, format_cell, read_cell_text
+from waggle.agents.tables.known_answers import KnownFormat, find_known_format
 from waggle.agents.tables.output_history import WrittenAnswer
 from waggle.agents.tables.output_rows import (
     ANSWER_COLUMN,
@@ -21,7 +21,8 @@ from waggle.agents.tables.row_records import RowRecord
 from waggle.agents.tables.saved_cells import CellChange, compare_cells
 from waggle.agents.tables.table_result import RowStatus
 from waggle.agents.tables.template import normalize_column
-from waggle.core.votes.json_values import decode_json
+from waggle.core.votes import answer_schemas, conclusions
+from waggle.core.votes.json_values import decode_json, encode_json
 
 _ANSWERLESS_STATUSES = frozenset({"pending", "failed"})
 
@@ -54,7 +55,24 @@ class TypedAnswer(Struct, frozen=True):
     """The text of the edited ones among `SavedRow.cells`."""
 
     def read_value(self, schema: str) -> object:
-        """Return the answer, or the text of a whole one. Raise ValueError for an unfit field."""
+        """Return the answer as one under `schema`. Raise ValueError if it does not fit."""
+        value = self._apply_edits(schema)
+        if not schema:
+            return conclusions.remove_decoration(format_cell(value))
+        try:
+            return answer_schemas.read_value(encode_json(value), schema)
+        except ValueError:  # it is the text of a cell, or an answer under another schema
+            return decode_json(KnownFormat(schema).read_answer(format_cell(value)))
+
+    def is_respelled(self, schema: str) -> bool:
+        """Return whether the edits only write the same answer in another way."""
+        try:
+            value = self.read_value(schema)
+        except ValueError:
+            return False
+        return bool(self.edits) and encode_json(value) == encode_json(self.written)
+
+    def _apply_edits(self, schema: str) -> object:
         if whole := self.edits.get(""):
             return whole
         if not self.edits:
@@ -72,15 +90,12 @@ def _read_field(schema: str, field: str, text: str) -> dict[str, object]:
     if known_format.field != field:
         raise ValueError(f"the schema has no field {field!r}")
     if text:
-        return _decode_record(known_format.read_answer(text))
-    for empty in ("null", '""'):  # both are written as an empty cell
+        return cast("dict[str, object]", decode_json(known_format.read_answer(text)))
+    for empty in (None, ""):  # both are written as an empty cell
         with suppress(ValueError):  # the field may allow the other, or be optional
-            return _decode_record(known_format.read_answer(empty))
+            answer_schemas.read_value(encode_json({field: empty}), known_format.schema)
+            return {field: empty}
     return {}
-
-
-def _decode_record(answer: str) -> dict[str, object]:
-    return cast("dict[str, object]", decode_json(answer))
 
 
 def find_output_prefix(table: InputTable, column: str) -> str | None:
@@ -190,7 +205,7 @@ def _compare_with_closest(row: SavedRow, answers: Sequence[str]) -> TypedAnswer:
     changes = _list_changes(row, closest)
     if CellChange.UNCLEAR in changes.values():
         raise NoLabelError(
-            "a spreadsheet may have changed the format of its answer; if you did, use "
+            "the program that saved it may have changed its answer; if you did, use "
             "`waggle approve ROW --text ANSWER`"
         )
     edits = {field: read_cell_text(row.cells[field]) for field in changes}

@@ -195,6 +195,12 @@ class TableStanding:
         scored_classes = {score.name for score in scores}
         missing = tuple(name for name in classes if name not in scored_classes)
         overruled = (n for n, row in enumerate(listing.rows, 1) if self._is_approval_overruled(row))
+        estimate = track_record.estimate_accuracy(results)
+        decided = [row for row in listing.rows if estimate and self.get_status(row) == "decided"]
+        off_order = sum(not self._follows_order(self._records[row.step]) for row in decided)
+        # The vote may be wrong on every row of a missing class, however many there are.
+        if missing or 0 < off_order == len(decided):
+            estimate = None
         return DecidedTable(
             name=listing.name,
             question=listing.question,
@@ -202,8 +208,8 @@ class TableStanding:
             counts={status: counts[status] for status in get_args(RowStatus)},
             scored=len(self._outcomes),
             agents=self._score_agents(rows, usages),
-            # The vote may be wrong on every row of a missing class, however many there are.
-            estimate=None if missing else track_record.estimate_accuracy(results),
+            estimate=estimate,
+            decided_otherwise=off_order,
             has_schema=bool(listing.schema),
             has_other_evidence=listing.has_other_evidence,
             problems=_list_commonest_problems(rows),
@@ -216,6 +222,12 @@ class TableStanding:
             overruled_approvals=tuple(overruled),
             rows=rows,
         )
+
+    def _follows_order(self, record: RowRecord) -> bool:
+        """Return whether `record` has the samples that the vote would ask for now."""
+        spent = set(record.authors) - list_unspent(record.unusable, self._listing)
+        asked = set(map(self._get_name, spent)).intersection(self.order)
+        return asked.issuperset(self.order[: max(len(asked), self._listing.lead)])
 
     def _build_row(self, number: int, row: ListedRow) -> DecidedRow:
         status = self.get_status(row)

@@ -118,7 +118,7 @@ class TableSummary(Model, frozen=True, kw_only=True):
     agents: tuple[AgentScore, ...]
     """In the order in which they are asked. Those that are left out come last."""
     estimate: AccuracyEstimate | None
-    """None without scored rows that the vote would have decided, and with `missing_classes`."""
+    """None if the vote decides no known row, with `missing_classes`, or if it covers no row."""
     has_schema: bool
     has_other_evidence: bool
     """Whether a check or a judge also decides rows, which `estimate` does not reflect."""
@@ -141,6 +141,8 @@ class TableSummary(Model, frozen=True, kw_only=True):
     """A sentence for each operator whose decisions do not count on this device."""
     classes: tuple[ClassScore, ...] = ()
     """The values of the schema's enums that the scored rows have."""
+    decided_otherwise: int = 0
+    """How many decided rows `estimate` does not describe, since other agents were asked there."""
     missing_classes: tuple[str, ...] = ()
     """Those that no scored row has."""
     scores_from: str = ""

@@ -315,7 +315,8 @@ class TableRun:
         if self._outage_rows >= OUTAGE_ROWS_MAX and not self._stopped:
             self._stopped = (
                 f"{OUTAGE_ROWS_MAX} rows in succession have failed, the last with: "
-                f"{sanitize_line(outage, PROBLEM_CHARS_MAX)}. Fix that, and run the table again"
+                f"{sanitize_line(outage, PROBLEM_CHARS_MAX)}. Fix that or leave that agent out, "
+                "and run the table again"
             )
 
     # --- the budget and the progress -------------------------------------------------------------

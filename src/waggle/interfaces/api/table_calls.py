@@ -46,6 +46,19 @@ def convert_paths(
     )
 
 
+def convert_label_source(source: object) -> str | None:
+    """Return `labels_from` as an option. Raise `usage` if it is neither a path nor a name."""
+    if source is None:
+        return None
+    if not isinstance(source, str | os.PathLike):
+        raise WaggleError(
+            "usage",
+            f"labels cannot be taken from a {type(source).__name__}, so nothing was asked",
+            "Pass the path of an edited output, or the name of a table.",
+        )
+    return os.fspath(source)
+
+
 def prepare_job(
     path: str,
     step: StepRequest,

@@ -176,6 +176,18 @@ def test_a_budget_names_a_priced_endpoint_that_reports_no_usage(space, server):
         decide(space, build_rows(1), ["openai:one --price 1/1"], budget=1)
 
 
+@pytest.mark.filterwarnings("ignore:the agents have changed")
+def test_the_estimate_does_not_cover_the_rows_that_other_agents_have_decided(space):
+    panel = Panel(lambda name, _row: "sales" if name in "cd" else "legal")
+    known = {f"r{row}": "sales" for row in range(6)}
+    assert decide(space, build_rows(8, **known), panel.get_agents("ab"), known="team").estimate
+    table = decide(space, build_rows(8, **known), panel.get_agents("abcd"), known="team")
+    assert (table.estimate, table.decided_otherwise) == (None, 2)
+    with pytest.warns(UserWarning, match="does not cover all rows"):
+        table = decide(space, build_rows(9, **known), panel.get_agents("abcd"), known="team")
+    assert (table.estimate.right, table.decided_otherwise) == (6, 2)
+
+
 def test_only_tables_work_outside_a_repository_and_they_stay_after_git_init(tmp_path):
     panel = Panel(lambda *_: "sales")
     with waggle.open(tmp_path, init=True) as outside:

@@ -139,6 +139,28 @@ def test_an_edited_field_of_a_record_keeps_the_exact_other_fields(labeller):
     assert read_labels(table) == {1: {"team": "support", "code": "007"}}
 
 
+def test_an_answer_that_is_only_spelled_otherwise_is_neither_a_label_nor_known(labeller):
+    labeller.run()
+    labeller.edit(r0="Billing", r1='"billing"', r2="Sales", r3="BILLING")
+    assert list_statuses(labeller.run("out.csv", known="answer", out=None)).count("known") == 1
+    assert read_labels(labeller.run(labels_from="out.csv")) == {2: "sales"}
+
+
+def test_an_emptied_field_is_empty_unless_a_program_may_have_emptied_it(labeller):
+    fields = {"name": {"type": "string"}, "country": {"type": ["string", "null"]}}
+    schema = {"type": "object", "properties": fields, "required": list(fields)}
+    labeller.panel.reply = lambda _name, row: {"name": "Ada", "country": "DE" if row else "NA"}
+    labeller.run(schema=schema)
+    emptied = {0: "answer.country", 1: "answer.country", 2: "answer.name"}
+    edit_output(labeller.out, {row: {column: ""} for row, column in emptied.items()})
+    table = labeller.run(schema=schema, labels_from="out.csv")
+    assert read_labels(table) == {
+        1: {"name": "Ada", "country": None},
+        2: {"name": "", "country": "DE"},
+    }
+    assert len(table.labels_not_taken) == 1
+
+
 def test_only_a_persons_answers_in_an_output_are_known(labeller, space):
     space.approve(labeller.run().rows[0].task, text="sales")
     labeller.run()

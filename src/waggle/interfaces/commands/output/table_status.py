@@ -108,6 +108,8 @@ def describe_accuracy(table: TableSummary) -> str:
         names = format_truncated_list(table.missing_classes, CLASSES_SHOWN_MAX)
         return f"The accuracy of the decided rows is unknown, because the known rows lack {names}."
     estimate = table.estimate
+    if estimate is None and table.decided_otherwise:
+        return f"The accuracy of the decided rows is unknown: {describe_other_agents(table)}."
     if estimate is None:
         return "The vote would have decided none of the known rows, so its accuracy is unknown."
     interval = f"{100 * estimate.low:.0f} to {100 * estimate.high:.0f} %"
@@ -116,11 +118,21 @@ def describe_accuracy(table: TableSummary) -> str:
         f"(95 % interval: {interval}). The vote would have decided {estimate.decided} of the known "
         f"rows, {estimate.right} of them rightly. This assumes that the known rows are typical."
     )
+    if table.decided_otherwise:
+        text += f" It does not cover all: {describe_other_agents(table)}."
     if table.scores_from:
         text += " They are not from this run, so fill in some of these rows to check that."
     if table.has_other_evidence:
         text += " It leaves out the effect of the check and the judge."
     return text
+
+
+def describe_other_agents(table: TableSummary) -> str:
+    """Return why the estimate does not describe some decided rows."""
+    return (
+        f"other agents than those that are now asked first have decided "
+        f"{format_count(table.decided_otherwise, 'row')}. A new --key asks about every row again"
+    )
 
 
 def list_class_scores(table: TableSummary) -> list[tuple[str, str]]:

@@ -30,6 +30,7 @@ from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
+from waggle.interfaces.commands.output.table_status import describe_other_agents
 from waggle.interfaces.commands.race import table_sharing
 from waggle.interfaces.commands.race.request import (
     RaceRequest,
@@ -227,9 +228,11 @@ def _iter_warnings(table: DecidedTable) -> Iterator[str]:
         if agent.unusable_replies:
             yield (
                 f"{format_count(agent.unusable_replies, 'reply')} of {agent.name} cannot count: "
-                f"{sanitize_line(agent.problem, 400).removesuffix('.')}. A model is asked again "
-                "about the unsettled rows once its options, such as --max-tokens, have changed"
+                f"{sanitize_line(agent.problem, 400).removesuffix('.')}. Once its options, such "
+                "as --max-tokens, have changed, a model is asked again where the vote needs it"
             )
+    if table.estimate and table.decided_otherwise:
+        yield f"the estimate does not cover all rows: {describe_other_agents(table)}"
     if rows := table.overruled_approvals:
         yield (
             f"on {format_count(len(rows), 'row')}, the first of which is row {rows[0]}, the known "

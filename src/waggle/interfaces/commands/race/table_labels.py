@@ -132,7 +132,8 @@ class TableOutput:
         except WaggleError:  # it is no output; it is kept when it is replaced
             return False
         labels = self._sort(source.found)
-        if labels.new or labels.refused:
+        # Otherwise the run may write the same content, and then there is nothing to report.
+        if labels.new or self._is_taken(source):
             self._handled = present
             source = replace(source, name=self._keep(output_file.keep_copy(self._path, present)))
             self._offer(source, labels)
@@ -161,8 +162,11 @@ class TableOutput:
             self._offered = source.name
             condition = "If the prompts ask the same, take" if source.other_question else "Take"
             self._warn(f"{has}. {condition} them with {self._format_option(source.name)}")
-        if not self._sources:  # otherwise they are reported when they are taken
+        if not self._is_taken(source):  # otherwise they are reported when they are taken
             self._warn_about_refused(source.name, labels.refused)
+
+    def _is_taken(self, source: LabelSource) -> bool:
+        return any(item.found == source.found for item in self._sources)
 
     def _format_question(self, has: str, source: LabelSource) -> str:
         if not source.other_question:
@@ -200,7 +204,7 @@ class TableOutput:
             return LabelSource(path, found, self._find_other_question(output.writer))
 
     def _find_other_question(self, stored: StoredTable | None) -> str:
-        return stored.question if stored and stored.name != self._name else ""
+        return stored.listing.question if stored and stored.name != self._name else ""
 
     def _sort(self, found: FoundLabels) -> SortedLabels:
         with _open_tables(self._context) as open_table:
