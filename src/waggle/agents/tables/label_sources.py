@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from waggle.agents.tables import output_history
 from waggle.agents.tables.input_rows import InputTable, read_cell_text
 from waggle.agents.tables.labels import (
+    RefusedLabel,
     RowDecisions,
     RowLabel,
     find_objection,
-    format_label,
     read_decisions,
 )
 from waggle.agents.tables.listing import TableListing, load_listing
@@ -73,6 +73,12 @@ class StoredTable:
         steps = (step for step, record in self.records.items() if record.is_approved)
         return {step: read_decisions(self.space, step) for step in steps}
 
+    def has_other_devices(self) -> bool:
+        """Return whether another device has written to its log."""
+        self.space.refresh_view()
+        heads = self.space.view.get_accepted_heads()
+        return bool(heads.keys() - {self.space.replica})
+
     def find_steps_of_tasks(self, rows: Sequence[SavedRow]) -> dict[str, str]:
         """Return the step of each task of `rows` that this table has."""
         tasks = list_tasks_by_id(self.space.refresh_view(), {row.task for row in rows if row.task})
@@ -112,8 +118,7 @@ class FoundLabels(Struct):
     labels: list[RowLabel] = []
     absent: int = 0
     """How many labels are for rows that the input does not have."""
-    refused: list[str] = []
-    """The place of each row that may be a person's but gives no label, with the reason."""
+    refused: list[RefusedLabel] = []
 
 
 class SavedOutput:
@@ -138,11 +143,14 @@ class SavedOutput:
         written = output_history.load_answers(self.writer.space.store_dir) if self.writer else {}
         records = self.writer.records if self.writer else {}
         schema = self.writer.listing.schema if self.writer else ""
+        is_shared = self.writer is not None and self.writer.has_other_devices()
         for index, (row, step_of_cells) in enumerate(zip(self.rows, steps, strict=True)):
             # A spreadsheet changes cells such as 007, but leaves an id alone.
             step = self._steps_by_task.get(row.task, step_of_cells)
             try:
-                answer = find_typed_answer(row, written.get(step, ()), records.get(step))
+                answer = find_typed_answer(
+                    row, written.get(step, ()), records.get(step), is_shared=is_shared
+                )
             except NoLabelError as error:
                 yield index, step, str(error)
                 continue
@@ -182,10 +190,13 @@ class LabelFinder:
         self._rows_by_step = group_pairs((step, index) for index, step in enumerate(steps) if step)
         self._found = FoundLabels()
 
+    def _is_own_table(self) -> bool:
+        return self._stored is not None and self._stored.name == self._plan.listing.name
+
     def read_table(self, skipped: Sequence[str] = ()) -> FoundLabels:
         """Return the approvals of the source's table, apart from those of the `skipped` steps."""
         stored = self._stored
-        if stored is None or stored.name == self._plan.listing.name:
+        if stored is None or self._is_own_table():
             return self._found
         skipped_steps = set(skipped)
         for step, decisions in stored.approved.items():
@@ -213,7 +224,7 @@ class LabelFinder:
         for index, step, answer in output.iter_answers(steps):
             row = output.rows[index]
             if isinstance(answer, str):
-                self._found.refused.append(f"{row.row.place}: {answer}")
+                self._found.refused.append(RefusedLabel(row.row.place, answer))
                 continue
             label = RowLabel(
                 row=0,
@@ -230,7 +241,9 @@ class LabelFinder:
     def _add_from_file(self, step: str, label: RowLabel, answer: TypedAnswer) -> bool:
         """Add `label` unless the log of the file's table has it or knows better. Say if it did."""
         decisions = RowDecisions()
-        if self._stored and self._stored.name != self._plan.listing.name:
+        # `sort_labels` compares the present rows with the log of their own table.
+        is_sorted_later = step in self._rows_by_step and self._is_own_table()
+        if self._stored and not is_sorted_later:
             decisions = read_decisions(self._stored.space, step)
         if not answer.edits and encode_json(answer.written) == decisions.approved:
             return False
@@ -240,7 +253,7 @@ class LabelFinder:
         if encode_json(fitted.value) == decisions.approved:
             return False
         if objection := find_objection(fitted, decisions):
-            self._found.refused.append(f"{label.place}, {format_label(fitted.value)}: {objection}")
+            self._found.refused.append(fitted.refuse(objection))
             return False
         self._add(step, fitted)
         return True
@@ -250,9 +263,9 @@ class LabelFinder:
         try:
             return replace(label, value=answer.read_value(schema))
         except ValueError as error:
-            shown = format_label(", ".join(answer.edits.values()) or answer.written)
+            typed = replace(label, value=", ".join(answer.edits.values()) or answer.written)
             problem = f"it does not fit the schema ({sanitize_line(str(error), 200)})"
-            self._found.refused.append(f"{label.place}, {shown}: {problem}")
+            self._found.refused.append(typed.refuse(problem))
             return None
 
     def _add(self, step: str, label: RowLabel) -> None:

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 _ROW_ERROR_CODES = frozenset({"held", "invalid", "limit"})
+_TO_OVERRULE = "`waggle approve ROW --text ANSWER` changes that"
 
 
 class RowLabel(Struct, frozen=True, kw_only=True):
@@ -56,6 +57,11 @@ class RowLabel(Struct, frozen=True, kw_only=True):
         """The reason of its approval."""
         return f"a label from {self.source}"
 
+    def refuse(self, reason: str) -> RefusedLabel:
+        """Return the record of not taking it."""
+        shown = quote_untrusted(format_cell(self.value), 60)
+        return RefusedLabel(f"{self.place}, {shown}", reason)
+
 
 class RowDecisions(Struct, frozen=True):
     """What people have decided about one row. The answers are JSON."""
@@ -69,23 +75,24 @@ class RowDecisions(Struct, frozen=True):
     latest_ms: int = 0
 
 
+class RefusedLabel(Struct, frozen=True):
+    """A place that may have a person's answer, and why that is not taken."""
+
+    place: str
+    reason: str
+
+
 class SortedLabels(Struct):
     """Labels, by what taking them would do."""
 
     new: list[RowLabel] = []
     present: int = 0
     """How many the table has already."""
-    refused: list[str] = []
-    """The place of each that cannot be taken, with the reason."""
+    refused: list[RefusedLabel] = []
 
     def refuse(self, label: RowLabel, reason: str) -> None:
         """Note that `label` is not taken."""
-        self.refused.append(f"{label.place}, {format_label(label.value)}: {reason}")
-
-
-def format_label(value: object) -> str:
-    """Return the untrusted `value` for a message."""
-    return quote_untrusted(format_cell(value), 60)
+        self.refused.append(label.refuse(reason))
 
 
 def read_decisions(space: LocalSpace, step: str) -> RowDecisions:
@@ -121,28 +128,25 @@ def find_objection(label: RowLabel, decisions: RowDecisions) -> str:
         return ""
     # A file can be saved again long after its answer was taken back.
     if encode_json(label.value) in decisions.answers:
-        return "that answer was rejected or replaced, and this stands"
+        return f"that answer was once rejected or replaced; {_TO_OVERRULE}"
     if decisions.approved is None:
         return ""
     # Only then can the person be assumed to know of the approval.
     if is_later and (label.is_marked or decisions.reason == label.reason):
         return ""
-    return (
-        f"the row was approved with {format_label(decode_json(decisions.approved))}, which stands"
-    )
+    approved = quote_untrusted(format_cell(decode_json(decisions.approved)), 60)
+    return f"the row was approved with {approved}; {_TO_OVERRULE}"
 
 
-def sort_labels(
-    space: LocalSpace | None, plan: TablePlan, labels: Iterable[RowLabel]
-) -> SortedLabels:
-    """Return what `labels` would do to the table of `plan`, which is in `space` if it exists."""
+def sort_labels(space: LocalSpace, plan: TablePlan, labels: Iterable[RowLabel]) -> SortedLabels:
+    """Return what `labels` would do to the table of `plan`, which is in `space`."""
     listing = plan.listing
     result = SortedLabels()
     for step, equal in group_by(labels, lambda label: listing.rows[label.row].step).items():
         label = max(equal, key=lambda item: item.made_ms)
         row = listing.rows[label.row]
         answer = encode_json(label.value)
-        decisions = read_decisions(space, step) if space and step else RowDecisions()
+        decisions = read_decisions(space, step) if step else RowDecisions()
         if not step:
             result.refuse(label, row.problem)
         elif any(encode_json(other.value) != answer for other in equal):

@@ -57,18 +57,25 @@ def read_output(path: str) -> bytes:
         raise WaggleError("environment", message, "Give the output another name.") from error
 
 
+def list_copies(path: str) -> dict[int, str]:
+    """Return the names of the copies that are kept beside `path`, by their rising numbers."""
+    directory, name = os.path.split(path)
+    stem, suffix = os.path.splitext(name)
+    pattern = re.compile(rf"{re.escape(stem)}\.kept-([0-9]+){re.escape(suffix)}")
+    matches = filter(None, map(pattern.fullmatch, os.listdir(directory)))
+    return dict(sorted((int(match[1]), match[0]) for match in matches))
+
+
 def keep_copy(path: str, data: bytes) -> str:
     """Keep the `data` of the file `path` beside it, unless a copy has it. Return that name."""
     directory, name = os.path.split(path)
     stem, suffix = os.path.splitext(name)
-    pattern = re.compile(rf"{re.escape(stem)}\.kept-([0-9]+){re.escape(suffix)}")
-    copies = list(filter(None, map(pattern.fullmatch, sorted(os.listdir(directory)))))
-    for copy in copies:
-        copy_path = os.path.join(directory, copy[0])
+    copies = list_copies(path)
+    for copy in copies.values():
+        copy_path = os.path.join(directory, copy)
         if os.path.isfile(copy_path) and read_output(copy_path) == data:
-            return copy[0]
-    number = max((int(copy[1]) for copy in copies), default=0) + 1
-    copy_name = f"{stem}.kept-{number}{suffix}"
+            return copy
+    copy_name = f"{stem}.kept-{max(copies, default=0) + 1}{suffix}"
     with open_atomic_write(os.path.join(directory, copy_name)) as file:
         shutil.copymode(path, file.name)
         file.write(data)

@@ -18,11 +18,12 @@ from waggle.core.votes.record_fields import list_record_fields
 
 ANSWER_COLUMN = "answer"
 STATUS_COLUMN = "answer_status"
+VOTES_COLUMN = "answer_votes"
 TASK_COLUMN = "answer_task"
 RENAMED_PREFIX = "input."
 _SEPARATORS_BY_SUFFIX = {".csv": ",", ".tsv": "\t"}
 OUTPUT_SUFFIXES = (*_SEPARATORS_BY_SUFFIX, *JSON_LINES_SUFFIXES)
-_STATE_COLUMNS = (STATUS_COLUMN, "answer_votes", TASK_COLUMN)
+_STATE_COLUMNS = (STATUS_COLUMN, VOTES_COLUMN, TASK_COLUMN)
 
 
 class EncodedRows(Struct, frozen=True):

@@ -31,7 +31,7 @@ from waggle.core.winners.samples import extract_conclusion
 NEVER = SAMPLES_MAX + 1
 """The `attempts_needed` of a row that only a judge or a person can decide."""
 _CACHE_FILE = "rows.json"
-_RULES_VERSION = 2
+_RULES_VERSION = 3
 _STEPS_PER_READER = 256
 """A reader remembers each decision, which would add up over a large table."""
 
@@ -63,6 +63,8 @@ class RowRecord(Struct, frozen=True, array_like=True, gc=False):
     """The least limit on its samples with which the rule goes on by itself."""
     unusable: tuple[UnusableReply, ...]
     cost_microusd: int
+    dispute: str = ""
+    """Why its approval may be against another person's decision."""
 
 
 def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRecord | None:
@@ -84,6 +86,7 @@ def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRe
         attempts_needed=_count_attempts_needed(decision, uncounted.rejected_people),
         unusable=uncounted.unusable,
         cost_microusd=sum(usage.cost_microusd or 0 for usage in usages),
+        dispute=decision.conflict if decision.approved_ms else "",
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import cast, get_args
@@ -16,6 +17,7 @@ from waggle.agents.tables.output_rows import (
     RENAMED_PREFIX,
     STATUS_COLUMN,
     TASK_COLUMN,
+    VOTES_COLUMN,
 )
 from waggle.agents.tables.row_records import RowRecord
 from waggle.agents.tables.saved_cells import CellChange, compare_cells
@@ -25,6 +27,7 @@ from waggle.core.votes import answer_schemas, conclusions
 from waggle.core.votes.json_values import decode_json, encode_json
 
 _ANSWERLESS_STATUSES = frozenset({"pending", "failed"})
+_VOTES = re.compile(r"([0-9]{1,9}) of ([0-9]{1,9})")
 
 
 class NoLabelError(Exception):
@@ -37,6 +40,9 @@ class SavedRow(Struct, frozen=True):
     row: InputRow
     status: str
     task: str
+    votes: int
+    samples: int
+    """Both are 0 if the row does not have them."""
     cells: dict[str, object]
     """The cell of each field of its answer, and under "" that of a whole answer."""
 
@@ -121,28 +127,34 @@ def iter_saved_rows(table: InputTable, prefix: str = "") -> Iterator[SavedRow]:
         if name.startswith(prefix)
     }
     status_index = table.find_column(prefix + STATUS_COLUMN)
-    task_index = own.get(TASK_COLUMN)
     fields = {
         name.partition(".")[2]: index
         for name, index in own.items()
         if normalize_column(name).partition(".")[0] == ANSWER_COLUMN
     }
+
+    def read_cell(row: InputRow, column: str) -> str:
+        return read_cell_text(row.cells[own[column]]).casefold() if column in own else ""
+
     for row in table.rows:
+        counts = _VOTES.fullmatch(read_cell(row, VOTES_COLUMN))
         yield SavedRow(
             row=row,
             status=read_cell_text(row.cells[status_index]).casefold(),
-            task="" if task_index is None else read_cell_text(row.cells[task_index]).casefold(),
+            task=read_cell(row, TASK_COLUMN),
+            votes=int(counts[1]) if counts else 0,
+            samples=int(counts[2]) if counts else 0,
             cells={field: row.cells[index] for field, index in fields.items()},
         )
 
 
 def find_typed_answer(
-    row: SavedRow, written: Sequence[WrittenAnswer], record: RowRecord | None
+    row: SavedRow, written: Sequence[WrittenAnswer], record: RowRecord | None, *, is_shared: bool
 ) -> TypedAnswer | None:
     """Return a person's answer in `row`, or None if it is as waggle has written it.
 
-    `written` is what this device has ever written for the row. Raise NoLabelError if that does
-    not show whose the answer is.
+    `written` is what this device has ever written for the row, and `is_shared` whether others have
+    worked on its table. Raise NoLabelError if that does not show whose the answer is.
     """
     if row.row.problem:
         raise NoLabelError(row.row.problem)
@@ -153,22 +165,35 @@ def find_typed_answer(
         return None
     if row.is_blank:
         raise NoLabelError("its answer was emptied; `waggle reject` takes an answer back")
+    if row.status == "known" and not alike:  # no log has a known answer to compare it with
+        return None
     given = [answer.value for answer in record.answers] if record else []
     possible = alike or [*given, *(item.value for item in written)]
     answer = _compare_with_closest(row, possible)
-    if alike or row.status == "approved":
+    if row.status == "approved" or row.status in _ANSWERLESS_STATUSES:
         return answer
-    if row.status in _ANSWERLESS_STATUSES or (possible and answer.edits):
+    is_edited = bool(alike or (possible and answer.edits))
+    if is_edited and not _may_be_from_other_device(row, record, is_shared=is_shared):
         return answer
-    # An earlier version or another device has written the row, or its status was changed.
+    # An earlier version or another device may have written the row, or its status was changed.
     if row.status not in get_args(RowStatus):
         raise NoLabelError(f"its {STATUS_COLUMN} is not one of waggle's; write `approved` there")
-    if row.status == "known" or _is_only_answer(row, record):
+    if _is_only_answer(row, record):
         return None
     raise NoLabelError(
-        "this device has no record of the answer that waggle wrote there; if the answer is yours, "
-        f"write `approved` as its {STATUS_COLUMN}"
+        "waggle may have written its answer, on another device or in an earlier version; if the "
+        f"answer is yours, write `approved` as its {STATUS_COLUMN}"
     )
+
+
+def _may_be_from_other_device(row: SavedRow, record: RowRecord | None, *, is_shared: bool) -> bool:
+    """Return whether `row` can show a vote with more samples, or with a tie broken otherwise."""
+    if record is None:
+        return False
+    if row.samples > len(record.authors):
+        return True
+    leaders = (answer for answer in record.answers if len(answer.authors) >= max(row.votes, 1))
+    return is_shared and any(_is_shown(row, answer.value) for answer in leaders)
 
 
 def _is_only_answer(row: SavedRow, record: RowRecord | None) -> bool:

@@ -35,8 +35,9 @@ def read_table(space: LocalSpace) -> DecidedTable | None:
     records = RowRecords(space.store_dir, listing.list_steps())
     records.refresh(space)
     records.save()
-    table = TableStanding(listing, records.by_step).build_report(sum_usage_by_agent(space.view.db))
-    return msgspec.structs.replace(table, ignored_decisions=describe_ignored_decisions(space))
+    standing = TableStanding(listing, records.by_step)
+    usages = sum_usage_by_agent(space.view.db)
+    return standing.build_report(usages, describe_ignored_decisions(space))
 
 
 def summarize_table(table: DecidedTable) -> TableSummary:

@@ -182,8 +182,8 @@ class TableStanding:
 
     # --- the report ------------------------------------------------------------------------------
 
-    def build_report(self, usages: Sequence[AgentUsage]) -> DecidedTable:
-        """Return the whole table. `usages` are those of all of its runs."""
+    def build_report(self, usages: Sequence[AgentUsage], ignored: Sequence[str]) -> DecidedTable:
+        """Return the whole table, with the `usages` of all runs and the `ignored` decisions."""
         listing = self._listing
         rows = tuple(self._build_row(number, row) for number, row in enumerate(listing.rows, 1))
         counts = Counter(row.status for row in rows)
@@ -220,8 +220,17 @@ class TableStanding:
             missing_classes=missing,
             scores_from=listing.remembered_source,
             overruled_approvals=tuple(overruled),
+            ignored_decisions=(*ignored, *self._list_disputes()),
             rows=rows,
         )
+
+    def _list_disputes(self) -> list[str]:
+        sentences: dict[str, str] = {}
+        for number, row in enumerate(self._listing.rows, 1):
+            record = self._records.get(row.step)
+            if record and record.dispute:
+                sentences.setdefault(row.step, f"on row {number}, {record.dispute}")
+        return list(sentences.values())
 
     def _follows_order(self, record: RowRecord) -> bool:
         """Return whether `record` has the samples that the vote would ask for now."""

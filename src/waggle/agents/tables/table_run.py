@@ -121,9 +121,7 @@ class TableRun:
         self._records.save()
         usages = sum_usage_by_agent(self._hooks.space.view.db)
         ignored = describe_ignored_decisions(self._hooks.space)
-        return replace(
-            standing.build_report(usages), stopped=self._stopped, ignored_decisions=ignored
-        )
+        return replace(standing.build_report(usages, ignored), stopped=self._stopped)
 
     def _add_problems(self) -> TableListing:
         rows = list(self._listing.rows)

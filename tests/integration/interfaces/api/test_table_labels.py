@@ -3,11 +3,13 @@
 import json
 import os
 import random
+import re
 import shutil
 import subprocess
 import time
 
 import pytest
+from tests.conftest import git
 from tests.support.tables import Panel, build_rows, decide, edit_output, list_statuses
 
 import waggle
@@ -26,9 +28,9 @@ class Labeller:
         self.out = top / "out.csv"
         self.panel = Panel(lambda name, row: "sales" if (name, row) == ("b", 3) else "billing")
 
-    def run(self, rows=None, **options):
+    def run(self, rows=None, names="ab", **options):
         options = {"schema": TEAMS, "out": "out.csv", **options}
-        return decide(self.space, rows or build_rows(4), self.panel.get_agents("ab"), **options)
+        return decide(self.space, rows or build_rows(4), self.panel.get_agents(names), **options)
 
     def edit(self, **answers):
         edit_output(self.out, {int(row[1:]): {"answer": text} for row, text in answers.items()})
@@ -126,6 +128,72 @@ def test_an_output_of_a_deleted_table_gives_only_its_approved_rows(labeller, spa
     space.clean(table=first.name, yes=True)
     table = labeller.run(labels_from="out.csv")
     assert (read_labels(table), len(table.labels_not_taken)) == ({0: "billing"}, 3)
+
+
+def test_a_copy_is_offered_until_its_labels_are_taken_also_after_another_file(labeller):
+    labeller.run()
+    labeller.edit(r0="support")
+    with pytest.warns(UserWarning, match="1 label for rows that Python input does not have"):
+        assert labeller.run(build_rows(6)[4:]).labels_offered == ""
+    assert labeller.run().labels_offered == "out.kept-1.csv"
+    labeller.edit(r1="sales")
+    table = labeller.run(labels_from="out.csv")
+    assert table.labels_offered == "out.kept-1.csv"
+    table = labeller.run(labels_from=table.labels_offered)
+    assert (read_labels(table), table.labels_offered) == ({0: "support", 1: "sales"}, "")
+
+
+def test_the_corrections_in_an_input_that_is_an_output_are_offered(labeller):
+    labeller.run()
+    labeller.edit(r0="support")
+    assert labeller.run("out.csv", out="again.csv").labels_offered == "out.csv"
+
+
+def test_a_known_answer_in_an_earlier_versions_output_is_no_label(labeller, top):
+    table = labeller.run(build_rows(4, r0="support"), known="team")
+    [record] = top.glob(f".git/waggle/tables/{table.name}*/**/written.json")
+    record.unlink()
+    assert read_labels(labeller.run(labels_from="out.csv")) == {}
+
+
+@pytest.fixture
+def colleague(labeller, top):
+    """A clone that shares the table of `labeller`. Both trust each other."""
+    git(top, "init", "-q", "--bare", "remote.git")
+    git(top, "remote", "add", "origin", str(top / "remote.git"))
+    git(top, "clone", "-q", "remote.git", "other")
+    name = labeller.run(share="origin").name
+    with waggle.open(top / "other", init=True) as space:
+        other = Labeller(space, top / "other")
+        for device in (other, labeller):
+            with pytest.raises(waggle.NotAllowedError) as raised:
+                device.run(share="origin")
+            with waggle.open(device.out.parent, name) as table_space:
+                replica = re.search(r"[0-9a-f]{32}", raised.value.next_step)[0]
+                table_space.members.trust(replica, operator=True, reason="a colleague")
+            device.run(share="origin")
+        yield other
+
+
+def test_what_another_device_has_written_is_no_label(labeller, colleague):
+    assert colleague.run(names="ba", share="origin").rows[3].value == "sales"
+    assert read_labels(labeller.run(labels_from=colleague.out)) == {}
+    colleague.panel.reply = lambda *_: "support"
+    assert colleague.run(attempts=6).rows[3].value == "support"  # those samples are not sent
+    assert read_labels(labeller.run(labels_from=colleague.out)) == {}
+    labeller.edit(r0="sales")
+    assert read_labels(labeller.run(labels_from="out.csv")) == {0: "sales"}
+
+
+def test_a_run_says_that_two_people_have_decided_a_row_differently(labeller, colleague):
+    row = labeller.run().rows[3].task
+    assert not labeller.space.approve(row, text="sales").needs_sync
+    colleague.space.approve(row, text="support")
+    colleague.run(share="origin")
+    [sentence] = labeller.run(share="origin").ignored_decisions
+    assert sentence.startswith("on row 4, a person approved")
+    labeller.space.approve(row, text="sales")
+    assert labeller.run().ignored_decisions == ()
 
 
 def test_an_edited_field_of_a_record_keeps_the_exact_other_fields(labeller):

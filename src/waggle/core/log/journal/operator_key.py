@@ -157,11 +157,18 @@ def derive_public_key(key: Ed25519PrivateKey) -> str:
 
 def _make_passphrase_prompter() -> PassphrasePrompt | None:
     """Return a function that prompts on the terminal, or None if there is no terminal."""
+    if sys.stdin.isatty() and sys.stderr.isatty():
+        return _read_passphrase
+    return None
+
+
+def _read_passphrase(prompt: str) -> str:
     import getpass
 
-    if sys.stdin.isatty() and sys.stderr.isatty():
-        return getpass.getpass
-    return None
+    try:
+        return getpass.getpass(prompt)
+    except EOFError:  # Ctrl-D on an empty line
+        return ""
 
 
 def _raise_if_race_agent(environ: Mapping[str, str]) -> None:

@@ -95,7 +95,7 @@ class TableJob:
         self._output = TableOutput(
             context, self.plan, files.out, self._warn, files.format_labels_option
         )
-        self._output.find_labels(options.labels_from)
+        self._labels_from = options.labels_from
         owners = (home for home in homes if find_table_dir(home.store_dir, self.name))
         home = next(owners, self._project)
         self.repository = table_store.ensure_table_store(home, self.name, context.runtime)
@@ -150,6 +150,9 @@ class TableJob:
         ):
             if self._remotes:
                 await self._run_in_thread(self._receive_rows)
+            # Only the received log shows what other devices have answered and decided.
+            rows = self._files.rows
+            self._output.find_labels(self._labels_from, rows if isinstance(rows, str) else None)
             self._output.take_labels(context)
             hooks = TableHooks(
                 space=context.space,

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from waggle.agents.tables import input_rows, output_file, output_history
 from waggle.agents.tables.input_rows import InputTable
 from waggle.agents.tables.label_sources import FoundLabels, LabelFinder, SavedOutput, StoredTable
-from waggle.agents.tables.labels import SortedLabels, approve_labels, sort_labels
+from waggle.agents.tables.labels import RefusedLabel, SortedLabels, approve_labels, sort_labels
 from waggle.agents.tables.output_history import WrittenAnswer, WrittenFile
 from waggle.agents.tables.output_rows import STATUS_COLUMN, encode_rows
 from waggle.agents.tables.saved_rows import find_output_prefix
@@ -20,7 +20,13 @@ from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.table_result import DecidedTable, TakenLabel
 from waggle.base.errors import WaggleError
 from waggle.base.git.table_dirs import is_table_name
-from waggle.base.utils.text import format_count, quote_untrusted, sanitize_line
+from waggle.base.utils.grouping import group_by
+from waggle.base.utils.text import (
+    format_count,
+    format_truncated_list,
+    quote_untrusted,
+    sanitize_line,
+)
 from waggle.core.votes.json_values import encode_json
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.race.table_output import LABELS_SHOWN_MAX
@@ -36,6 +42,8 @@ class LabelSource(Struct, frozen=True):
     found: FoundLabels
     other_question: str = ""
     """The prompt of its table, if that is another one."""
+    is_own: bool = False
+    """Whether the table of this run has written it."""
 
 
 @contextmanager
@@ -93,17 +101,32 @@ class TableOutput:
         """What the output had when its labels were last taken or offered."""
         self._copies: list[str] = []
         self._offered = ""
+        self._offered_answers: set[tuple[int, str]] = set()
         self._taken: list[TakenLabel] = []
         self._refused: list[str] = []
 
     # --- before anything is paid -----------------------------------------------------------------
 
-    def find_labels(self, labels_from: str | None) -> None:
-        """Read the labels of `labels_from`, and offer those that the output is about to lose."""
+    def find_labels(self, labels_from: str | None, rows_path: str | None) -> None:
+        """Read the labels of `labels_from`, and offer those that the output would lack."""
         if labels_from is not None:
             self._sources.append(self._read_source(labels_from))
-        if self._out is None:
-            return
+        unread = []
+        if rows_path and self._has_ignored_answers():
+            unread.append(rows_path)
+        if self._out is not None:
+            copies = reversed(output_file.list_copies(self._path).values())
+            unread += [os.path.join(os.path.dirname(self._out), name) for name in copies]
+            self._offer_replaced_labels()
+        for name in unread:
+            self._offer_own_file(name)
+
+    def _has_ignored_answers(self) -> bool:
+        """Return whether the input is an output whose answers are not the known ones."""
+        table, known = self._plan.table, self._plan.request.known
+        return STATUS_COLUMN in table.columns and find_output_prefix(table, known or "") is None
+
+    def _offer_replaced_labels(self) -> None:
         present = output_file.read_output(self._path)
         writers = self._find_writers(output_history.hash_content(present))
         if self._name in writers:
@@ -111,6 +134,16 @@ class TableOutput:
         is_edited = bool(present) and not writers
         if not (is_edited and self._offer_file(present)):
             self._offer_earlier_table(present)
+
+    def _offer_own_file(self, name: str) -> None:
+        """Offer the labels that this table lacks, if it has once written the file `name`."""
+        try:
+            source = self._read_source(name)
+        except WaggleError:  # a person may have made anything of it
+            return
+        if source.is_own:
+            # Its other rows were reported when it was kept.
+            self._offer(source, replace(self._sort(source.found), refused=[]))
 
     @property
     def _name(self) -> str:
@@ -137,6 +170,8 @@ class TableOutput:
             self._handled = present
             source = replace(source, name=self._keep(output_file.keep_copy(self._path, present)))
             self._offer(source, labels)
+            if not self._is_taken(source):
+                self._warn_about_absent(source)
         return bool(labels.new)
 
     def _offer_earlier_table(self, present: bytes) -> None:
@@ -152,14 +187,16 @@ class TableOutput:
 
     def _offer(self, source: LabelSource, labels: SortedLabels) -> None:
         planned = {label.row for item in self._sources for label in item.found.labels}
-        count = sum(label.row not in planned for label in labels.new)
+        answers = {(label.row, encode_json(label.value)) for label in labels.new}
+        count = sum(row not in planned for row, _ in answers - self._offered_answers)
+        self._offered_answers |= answers
         has = (
             f"{sanitize_line(source.name)} has {format_count(count, 'label')} that this table lacks"
         )
         if count and self._context.confirm(self._format_question(has, source)):
             self._sources.append(source)
         elif count:
-            self._offered = source.name
+            self._offered = self._offered or source.name
             condition = "If the prompts ask the same, take" if source.other_question else "Take"
             self._warn(f"{has}. {condition} them with {self._format_option(source.name)}")
         if not self._is_taken(source):  # otherwise they are reported when they are taken
@@ -201,16 +238,15 @@ class TableOutput:
         with _open_tables(self._context) as open_table:
             output = SavedOutput(table, _iter_readable(self._context, open_table))
             found = LabelFinder(self._plan, output.writer).read_file(output, saved_ms)
-            return LabelSource(path, found, self._find_other_question(output.writer))
+            is_own = output.writer is not None and output.writer.name == self._name
+            return LabelSource(path, found, self._find_other_question(output.writer), is_own)
 
     def _find_other_question(self, stored: StoredTable | None) -> str:
         return stored.listing.question if stored and stored.name != self._name else ""
 
     def _sort(self, found: FoundLabels) -> SortedLabels:
         with _open_tables(self._context) as open_table:
-            exists = self._name in find_table_stores(self._context)
-            space = open_table(self._name).space if exists else None
-            labels = sort_labels(space, self._plan, found.labels)
+            labels = sort_labels(open_table(self._name).space, self._plan, found.labels)
         labels.refused[:0] = found.refused
         return labels
 
@@ -223,21 +259,26 @@ class TableOutput:
             )
             self._taken += [TakenLabel(row=label.row + 1, value=label.value) for label in taken]
             self._warn_about_refused(source.name, labels.refused)
-            name = sanitize_line(source.name)
-            if absent := source.found.absent:
-                self._warn(
-                    f"{name} has {format_count(absent, 'label')} for rows that "
-                    f"{self._plan.listing.source} does not have with the same cells; not taken"
-                )
-            elif not (taken or labels.refused or labels.present):
-                self._warn(f"{name} has no label of a person")
+            self._warn_about_absent(source)
+            if not (taken or labels.refused or labels.present or source.found.absent):
+                self._warn(f"{sanitize_line(source.name)} has no label of a person")
 
-    def _warn_about_refused(self, source: str, refused: list[str]) -> None:
-        sentences = [f"{sanitize_line(source)}, {sentence}" for sentence in refused]
-        self._refused += sentences
-        for sentence in sentences[:LABELS_SHOWN_MAX]:
-            self._warn(f"no label is taken from {sentence}")
-        if more := len(sentences[LABELS_SHOWN_MAX:]):
+    def _warn_about_absent(self, source: LabelSource) -> None:
+        if absent := source.found.absent:
+            self._warn(
+                f"{sanitize_line(source.name)} has {format_count(absent, 'label')} for rows that "
+                f"{self._plan.listing.source} does not have with the same cells. Only a run on "
+                f"those rows can take them, with {self._format_option(source.name)}"
+            )
+
+    def _warn_about_refused(self, source: str, refused: list[RefusedLabel]) -> None:
+        name = sanitize_line(source)
+        self._refused += [f"{name}, {item.place}: {item.reason}" for item in refused]
+        groups = list(group_by(refused, lambda item: item.reason).values())
+        for group in groups[:LABELS_SHOWN_MAX]:
+            places = format_truncated_list([item.place for item in group], LABELS_SHOWN_MAX)
+            self._warn(f"no label is taken from {name}, {places}: {group[0].reason}")
+        if more := sum(map(len, groups[LABELS_SHOWN_MAX:])):
             self._warn(f"nor from {format_count(more, 'more row')}; see labels_not_taken in JSON")
 
     # --- the output ------------------------------------------------------------------------------
@@ -286,3 +327,4 @@ class TableOutput:
         self._sources.clear()
         self._context.confirm = lambda _question: False  # the run is over
         self._offer(source, self._sort(source.found))
+        self._warn_about_absent(source)

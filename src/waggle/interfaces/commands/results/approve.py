@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import msgspec
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.table_dirs import is_table_name
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
@@ -159,6 +160,8 @@ class Approvals(Ruled, frozen=True, kw_only=True):
 
 
 def _needs_sync(context: Context, decisions: Sequence[Decision]) -> bool:
+    if is_table_name(context.space.name):  # only a run with --share sends it
+        return False
     return any(item.answer for item in decisions) and find_last_sync(context) is not None
 
 
