@@ -141,25 +141,46 @@ def test_a_terminal_shows_the_progress_and_ctrl_c_keeps_the_rows(tmp_path, serve
     assert statuses == ["decided", "decided", "pending"]
 
 
-def test_a_terminal_shows_both_prompts_and_asks_before_anything_is_paid(tmp_path, server):
-    write_rows(tmp_path, 1)
-    run_waggle(tmp_path, server, *TABLE, *AGENTS)
-    run_waggle(tmp_path, server, "approve", read_output(tmp_path)[0]["answer_task"], "--text", "x")
+def reword_in_terminal(directory, server, replies, *, is_interrupted=False):
+    """Reword a table with one label. Return what the terminal has shown, and the exit status."""
+    write_rows(directory, 1)
+    run_waggle(directory, server, *TABLE, *AGENTS)
+    row = read_output(directory)[0]["answer_task"]
+    run_waggle(directory, server, "approve", row, "--text", "x")
     terminal, its_end = pty.openpty()
     streams = dict.fromkeys(("stdin", "stdout", "stderr"), its_end)
-    with start_waggle(tmp_path, server, "race", "Who? {{text}}", *TABLE[2:], *AGENTS, **streams):
+    args = ("race", "Who? {{text}}", *TABLE[2:], *AGENTS)
+    with start_waggle(directory, server, *args, **streams) as process:
         os.close(its_end)
         shown = b""
-        for question, reply in ((b"Take them?", b"y\n"), (b"New passphrase", b"\n")):
-            while question not in shown:
-                shown += os.read(terminal, 4096)
-            os.write(terminal, reply)
-        with suppress(OSError):  # Linux reports the end of a terminal as an error
-            while os.read(terminal, 4096):
-                pass
-    os.close(terminal)
+        try:
+            for question, reply in replies.items():
+                while question not in shown:
+                    shown += os.read(terminal, 4096)
+                if is_interrupted:
+                    process.send_signal(signal.SIGINT)
+                os.write(terminal, reply)
+            with suppress(OSError):  # Linux reports the end of a terminal as an error
+                while chunk := os.read(terminal, 4096):
+                    shown += chunk
+        finally:
+            os.close(terminal)
+    return shown, process.returncode
+
+
+def test_a_terminal_shows_both_prompts_and_asks_before_anything_is_paid(tmp_path, server):
+    end_of_input = b"\x04"
+    replies = {b"Take them?": b"y\n", b"New passphrase": end_of_input}
+    shown, _ = reword_in_terminal(tmp_path, server, replies)
     assert re.search(rb"Which team\?.*\n.*Who\?", shown)
     assert (read_output(tmp_path)[0]["answer"], len(server.chat_requests)) == ("x", 2)
+
+
+def test_ctrl_c_at_the_offer_of_labels_stops_the_run(tmp_path, server):
+    # Python notices a signal that arrives just before it reads only once the line has come.
+    replies = {b"Take them?": b"y\n"}
+    _, status = reword_in_terminal(tmp_path, server, replies, is_interrupted=True)
+    assert (status in (130, -signal.SIGINT), len(server.chat_requests)) == (True, 2)
 
 
 def test_programs_and_a_check_see_the_project_and_nobody_judges_unasked(workspace: Workspace):

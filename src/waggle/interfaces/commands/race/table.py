@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
-from contextlib import closing
+from contextlib import closing, contextmanager
 from functools import partial
 
 from msgspec import Struct
@@ -59,7 +59,7 @@ class TableFiles(Struct, frozen=True, kw_only=True):
 
 
 class TableJob:
-    """A run that has passed every check which costs nothing."""
+    """A run that has passed every check which costs nothing. Call its three steps in order."""
 
     repository: Repository
     """The table's own."""
@@ -142,18 +142,30 @@ class TableJob:
     def _report_progress(self, progress: RowProgress) -> None:
         self._context.on_event(Event(event="doing", task="", rows=progress))
 
-    async def run(self) -> DecidedTable:
-        """Ask about the rows, and write the output, also after an error or a cancellation."""
+    @contextmanager
+    def _open_table(self) -> Iterator[Context]:
         with (
             table_store.keep_table(self.repository.git_dir),
             closing(self._create_context()) as context,
         ):
-            if self._remotes:
+            yield context
+
+    async def receive_rows(self) -> None:
+        """Exchange the table, if it is shared. Labels are then compared with the others' work."""
+        if self._remotes:
+            with table_store.keep_table(self.repository.git_dir):
                 await self._run_in_thread(self._receive_rows)
-            # Only the received log shows what other devices have answered and decided.
-            rows = self._files.rows
+
+    def take_labels(self) -> None:
+        """Take and offer labels. This can prompt, which Ctrl-C ends only outside an event loop."""
+        rows = self._files.rows
+        with self._open_table() as context:
             self._output.find_labels(self._labels_from, rows if isinstance(rows, str) else None)
             self._output.take_labels(context)
+
+    async def ask_rows(self) -> DecidedTable:
+        """Ask about the rows, and write the output, also after an error or a cancellation."""
+        with self._open_table() as context:
             hooks = TableHooks(
                 space=context.space,
                 run_programs=self._race_row,

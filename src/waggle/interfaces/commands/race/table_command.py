@@ -29,7 +29,9 @@ def race_rows(context: Context, request: RaceRequest) -> TableSummary:
     files = TableFiles(rows=request.rows or "", out=request.out, share=request.share)
     job = TableJob(context, _build_step_request(context, request), files, request)
     try:
-        table = context.run_async(job.run())
+        context.run_async(job.receive_rows())
+        job.take_labels()
+        table = context.run_async(job.ask_rows())
     except (KeyboardInterrupt, asyncio.CancelledError) as error:
         raise WaggleError(
             "interrupted",
