@@ -74,7 +74,7 @@ class TypedAnswer(Struct, frozen=True):
         """Return whether the edits only write the same answer in another way."""
         try:
             value = self.read_value(schema)
-        except ValueError:
+        except ValueError:  # it is reported when its label is read
             return False
         return bool(self.edits) and encode_json(value) == encode_json(self.written)
 
