@@ -11,11 +11,13 @@ from msgspec.structs import replace
 from waggle.agents.tables import output_history
 from waggle.agents.tables.input_rows import InputTable, read_cell_text
 from waggle.agents.tables.labels import (
+    TO_OVERRULE,
     RefusedLabel,
     RowDecisions,
     RowLabel,
     find_objection,
     read_decisions,
+    read_label_source,
 )
 from waggle.agents.tables.listing import TableListing, load_listing
 from waggle.agents.tables.output_rows import ANSWER_COLUMN, RENAMED_PREFIX
@@ -73,6 +75,19 @@ class StoredTable:
         steps = (step for step, record in self.records.items() if record.is_approved)
         return {step: read_decisions(self.space, step) for step in steps}
 
+    @cached_property
+    def written(self) -> Mapping[str, Sequence[output_history.WrittenAnswer]]:
+        """What this device's outputs have shown for each step."""
+        return output_history.load_answers(self.space.store_dir)
+
+    def is_approved_with(self, step: str, value: object) -> bool:
+        """Return whether `value` is the approved answer of the row `step`."""
+        record = self.records.get(step)
+        if record is None or not record.is_approved:
+            return False
+        chosen = (answer.value for answer in record.answers if answer.candidate == record.chosen)
+        return encode_json(value) in (encode_json(decode_json(text)) for text in chosen)
+
     def has_other_devices(self) -> bool:
         """Return whether another device has written to its log."""
         self.space.refresh_view()
@@ -118,6 +133,8 @@ class FoundLabels(Struct):
     labels: list[RowLabel] = []
     absent: int = 0
     """How many labels are for rows that the input does not have."""
+    present: int = 0
+    """How many were left out because the table of the run has them."""
     refused: list[RefusedLabel] = []
 
 
@@ -140,7 +157,7 @@ class SavedOutput:
 
         `steps` are those of the rows' cells.
         """
-        written = output_history.load_answers(self.writer.space.store_dir) if self.writer else {}
+        written = self.writer.written if self.writer else {}
         records = self.writer.records if self.writer else {}
         schema = self.writer.listing.schema if self.writer else ""
         is_shared = self.writer is not None and self.writer.has_other_devices()
@@ -204,7 +221,7 @@ class LabelFinder:
                 label = RowLabel(
                     row=0,
                     value=decode_json(decisions.approved),
-                    place=f"row {shorten_id(stored.records[step].task)} of {stored.name}",
+                    place=f"row {shorten_id(stored.records[step].task)}",
                     source=stored.name,
                     made_ms=decisions.approved_ms,
                     is_from_log=True,
@@ -213,7 +230,7 @@ class LabelFinder:
                     self._add(step, fitted)
         return self._found
 
-    def read_file(self, output: SavedOutput, saved_ms: int) -> FoundLabels:
+    def read_file(self, output: SavedOutput, source: str, saved_ms: int) -> FoundLabels:
         """Return the labels in `output`, and those that its table has got since it was written."""
         plan = self._plan
         if self._stored:
@@ -221,7 +238,9 @@ class LabelFinder:
         else:
             steps = _list_steps(plan.body, plan.template, output.table, is_output=True)
         from_file = []
-        for index, step, answer in output.iter_answers(steps):
+        answers = list(output.iter_answers(steps))
+        self._refuse_withdrawals(output, source, {step for _, step, _ in answers})
+        for index, step, answer in answers:
             row = output.rows[index]
             if isinstance(answer, str):
                 self._found.refused.append(RefusedLabel(row.row.place, answer))
@@ -230,7 +249,7 @@ class LabelFinder:
                 row=0,
                 value=answer.edits.get("", answer.written),
                 place=row.row.place,
-                source=output.table.source.encode(errors="replace").decode(),
+                source=source,
                 made_ms=saved_ms,
                 is_marked=row.status == "approved",
             )
@@ -238,23 +257,38 @@ class LabelFinder:
                 from_file.append(step)
         return self.read_table(skipped=from_file)
 
+    def _refuse_withdrawals(self, output: SavedOutput, source: str, edited: set[str]) -> None:
+        """Report the rows that show waggle's answer again, after their label was taken."""
+        stored = self._stored
+        if stored is None:
+            return
+        approved = {
+            record.task
+            for step, record in stored.records.items()
+            if record.is_approved and step not in edited
+        }
+        for row in output.rows:
+            if row.task in approved and read_label_source(stored.space, row.task) == source:
+                reason = f"it no longer has the label that was taken from it; {TO_OVERRULE}"
+                self._found.refused.append(RefusedLabel(row.row.place, reason))
+
     def _add_from_file(self, step: str, label: RowLabel, answer: TypedAnswer) -> bool:
         """Add `label` unless the log of the file's table has it or knows better. Say if it did."""
-        decisions = RowDecisions()
-        # `sort_labels` compares the present rows with the log of their own table.
-        is_sorted_later = step in self._rows_by_step and self._is_own_table()
-        if self._stored and not is_sorted_later:
-            decisions = read_decisions(self._stored.space, step)
-        if not answer.edits and encode_json(answer.written) == decisions.approved:
+        stored = self._stored
+        if stored and not answer.edits and stored.is_approved_with(step, answer.written):
+            self._found.present += self._is_own_table()
             return False
         fitted = self._fit(label, answer)
         if fitted is None:
             return False
-        if encode_json(fitted.value) == decisions.approved:
+        if stored and stored.is_approved_with(step, fitted.value):
+            self._found.present += self._is_own_table()
             return False
-        if objection := find_objection(fitted, decisions):
-            self._found.refused.append(fitted.refuse(objection))
-            return False
+        if stored:
+            decisions = read_decisions(stored.space, step)
+            if objection := find_objection(fitted, decisions, stored.written.get(step, ())):
+                self._found.refused.append(fitted.refuse(objection))
+                return False
         self._add(step, fitted)
         return True
 

@@ -5,7 +5,8 @@ An approval gets the time at which its label was made, so it undoes no later dec
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+import os
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
@@ -13,12 +14,13 @@ from msgspec import Struct
 from waggle.agents.steps import step_tasks
 from waggle.agents.tables.input_rows import InputRow, format_cell
 from waggle.agents.tables.known_answers import is_same_answer
+from waggle.agents.tables.output_history import WrittenAnswer, hash_content, load_answers
 from waggle.agents.tables.row_records import read_answer_value
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.unusable_replies import list_all_answers
 from waggle.base.errors import WaggleError
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.text import quote_untrusted, sanitize_line
+from waggle.base.utils.text import quote_untrusted, sanitize_line, shorten_id
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task, find_task
@@ -34,7 +36,10 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 _ROW_ERROR_CODES = frozenset({"held", "invalid", "limit"})
-_TO_OVERRULE = "`waggle approve ROW --text ANSWER` changes that"
+_REASON_PREFIX = "a label from "
+_FILE_CLOCK_LAG_MS = 20
+"""The time of a file comes from a coarser clock."""
+TO_OVERRULE = "`waggle approve ROW --text ANSWER` changes that"
 
 
 class RowLabel(Struct, frozen=True, kw_only=True):
@@ -45,17 +50,12 @@ class RowLabel(Struct, frozen=True, kw_only=True):
     place: str
     """Where it is, such as `line 7`."""
     source: str
-    """The name of its file or table."""
+    """The name of its table, or what `identify_file` returns."""
     made_ms: int
     is_from_log: bool = False
     """Whether `made_ms` is exact. A file only says when it was last saved."""
     is_marked: bool = False
     """Whether its row in a file has the status `approved`."""
-
-    @property
-    def reason(self) -> str:
-        """The reason of its approval."""
-        return f"a label from {self.source}"
 
     def refuse(self, reason: str) -> RefusedLabel:
         """Return the record of not taking it."""
@@ -68,8 +68,8 @@ class RowDecisions(Struct, frozen=True):
 
     approved: str | None = None
     approved_ms: int = 0
-    reason: str = ""
-    """That of the approval."""
+    source: str = ""
+    """That of the label which has become the approval."""
     answers: frozenset[str] = frozenset()
     """All that were ever approved or rejected."""
     latest_ms: int = 0
@@ -95,6 +95,21 @@ class SortedLabels(Struct):
         self.refused.append(label.refuse(reason))
 
 
+def identify_file(path: str, replica: str) -> str:
+    """Return the name of a file, with a hash that tells it from others of that name."""
+    place = hash_content(os.fsencode(f"{replica} {os.path.realpath(path)}"))
+    name = os.path.basename(path).encode(errors="replace").decode()
+    return f"{name} ({shorten_id(place)})"
+
+
+def read_label_source(space: LocalSpace, task: str) -> str:
+    """Return the source of the label that has become the approval of the row `task`, or ""."""
+    in_force = rulings.list_for_task(space.view.db, task)
+    if in_force and in_force[0].reason.startswith(_REASON_PREFIX):
+        return in_force[0].reason.removeprefix(_REASON_PREFIX)
+    return ""
+
+
 def read_decisions(space: LocalSpace, step: str) -> RowDecisions:
     """Return what people have decided about the row `step` of the table in `space`."""
     with space.hold_snapshot():
@@ -110,37 +125,48 @@ def read_decisions(space: LocalSpace, step: str) -> RowDecisions:
             if answer.id in decided and not answer.malformed
         }
         decision = reader.read_decision(task)
-        in_force = rulings.list_for_task(space.view.db, task.id)
+        source = read_label_source(space, task.id)
     approved = decision.chosen.id if decision.chosen and decision.approved_ms else ""
     return RowDecisions(
         approved=values.get(approved),
         approved_ms=decision.approved_ms,
-        reason=in_force[0].reason if in_force else "",
+        source=source,
         answers=frozenset(values.values()),
         latest_ms=max(decision.made for decision in past),
     )
 
 
-def find_objection(label: RowLabel, decisions: RowDecisions) -> str:
-    """Return why `label` must not replace the `decisions` on its row, or "" if it may."""
+def find_objection(
+    label: RowLabel, decisions: RowDecisions, written: Sequence[WrittenAnswer]
+) -> str:
+    """Return why `label` must not replace the `decisions` on its row, or "" if it may.
+
+    `written` is what this device's outputs have shown for the row.
+    """
     is_later = label.made_ms > decisions.latest_ms
     if is_later and label.is_from_log:
         return ""
     # A file can be saved again long after its answer was taken back.
     if encode_json(label.value) in decisions.answers:
-        return f"that answer was once rejected or replaced; {_TO_OVERRULE}"
+        return f"that answer was once rejected or replaced; {TO_OVERRULE}"
     if decisions.approved is None:
         return ""
-    # Only then can the person be assumed to know of the approval.
-    if is_later and (label.is_marked or decisions.reason == label.reason):
+    # A person can overrule only what they have seen in an output, or typed into the same file.
+    was_shown = any(
+        (item.status, item.value) == ("approved", decisions.approved)
+        and item.since_ms <= label.made_ms + _FILE_CLOCK_LAG_MS
+        for item in written
+    )
+    if is_later and ((label.is_marked and was_shown) or decisions.source == label.source):
         return ""
     approved = quote_untrusted(format_cell(decode_json(decisions.approved)), 60)
-    return f"the row was approved with {approved}; {_TO_OVERRULE}"
+    return f"the row was approved with {approved}; {TO_OVERRULE}"
 
 
 def sort_labels(space: LocalSpace, plan: TablePlan, labels: Iterable[RowLabel]) -> SortedLabels:
     """Return what `labels` would do to the table of `plan`, which is in `space`."""
     listing = plan.listing
+    written = load_answers(space.store_dir)
     result = SortedLabels()
     for step, equal in group_by(labels, lambda label: listing.rows[label.row].step).items():
         label = max(equal, key=lambda item: item.made_ms)
@@ -156,7 +182,7 @@ def sort_labels(space: LocalSpace, plan: TablePlan, labels: Iterable[RowLabel]) 
             result.present += 1
         elif row.known is not None and not _agrees_with_known(plan, row.known, answer):
             result.refuse(label, "the row has another known answer; correct that in the input")
-        elif objection := find_objection(label, decisions):
+        elif objection := find_objection(label, decisions, written.get(step, ())):
             result.refuse(label, objection)
         else:
             result.new.append(label)
@@ -194,7 +220,8 @@ def approve_labels(
                 raise
             labels.refuse(label, sanitize_line(error.message, 300))
             continue
-        ruling = sign_ruling(space, key, task.id, answer, label.reason, made_ms=label.made_ms)
+        reason = _REASON_PREFIX + label.source
+        ruling = sign_ruling(space, key, task.id, answer, reason, made_ms=label.made_ms)
         space.append(Draft(body=ruling), by)
         taken.append(label)
         tasks.append(task.id)

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.utils.files import read_cache_file, write_private_file
 
@@ -40,6 +41,10 @@ class WrittenAnswer(Struct, frozen=True, array_like=True, gc=False):
     status: str
     value: str
     """As JSON."""
+    votes: int
+    samples: int
+    since_ms: int
+    """When an output first had it."""
 
 
 def hash_content(data: bytes) -> str:
@@ -80,7 +85,7 @@ def record_answers(store_dir: str, answers: Iterable[tuple[str, WrittenAnswer]])
     has_changed = False
     for step, answer in answers:
         earlier = by_step.setdefault(step, [])
-        if answer not in earlier:
+        if all(replace(item, since_ms=answer.since_ms) != answer for item in earlier):
             earlier.append(answer)
             has_changed = True
     if has_changed:

@@ -160,7 +160,7 @@ def find_typed_answer(
         raise NoLabelError(row.row.problem)
     if row.is_blank and row.status in _ANSWERLESS_STATUSES:
         return None
-    alike = [item.value for item in written if item.status == row.status]
+    alike = _list_alike(row, written)
     if any(_is_shown(row, value) for value in alike) and row.status != "approved":
         return None
     if row.is_blank:
@@ -184,6 +184,13 @@ def find_typed_answer(
         "waggle may have written its answer, on another device or in an earlier version; if the "
         f"answer is yours, write `approved` as its {STATUS_COLUMN}"
     )
+
+
+def _list_alike(row: SavedRow, written: Sequence[WrittenAnswer]) -> list[str]:
+    """Return the answers that were written with the status of `row`, and its votes if any were."""
+    alike = [item for item in written if item.status == row.status]
+    exact = [item for item in alike if (item.votes, item.samples) == (row.votes, row.samples)]
+    return [item.value for item in exact or alike]
 
 
 def _may_be_from_other_device(row: SavedRow, record: RowRecord | None, *, is_shared: bool) -> bool:

@@ -1,5 +1,6 @@
 """A person's labels survive edits of the output and changes of the prompt."""
 
+import csv
 import json
 import os
 import random
@@ -194,6 +195,57 @@ def test_a_run_says_that_two_people_have_decided_a_row_differently(labeller, col
     assert sentence.startswith("on row 4, a person approved")
     labeller.space.approve(row, text="sales")
     assert labeller.run().ignored_decisions == ()
+
+
+@pytest.mark.parametrize("status", ["decided", "approved"])
+def test_a_file_overrules_no_colleague_whose_label_it_has_not_shown(labeller, colleague, status):
+    labeller.edit(r0="sales")
+    labeller.run(labels_from="out.csv", share="origin")
+    edit_output(colleague.out, {0: {"answer_status": status}})
+    colleague.edit(r0="support")
+    table = colleague.run(labels_from="out.csv", share="origin")
+    assert (read_labels(table), len(table.labels_not_taken)) == ({0: "sales"}, 1)
+    assert read_labels(colleague.run(labels_from=table.kept_copies[0])) == {0: "sales"}
+    colleague.edit(r0="support")
+    assert read_labels(colleague.run(labels_from="out.csv")) == {0: "support"}
+
+
+def test_a_sheet_that_stays_open_can_change_its_labels_and_is_told_what_it_cannot(labeller):
+    labeller.run()
+    sheet = labeller.out.read_bytes()
+    labeller.edit(r0="sales", r1="sales")
+    labeller.run(labels_from="out.csv")
+    labeller.out.write_bytes(sheet)
+    labeller.edit(r1="support")
+    table = labeller.run(labels_from="out.csv")
+    assert read_labels(table) == {0: "sales", 1: "support"}
+    assert ["no longer has" in text for text in table.labels_not_taken] == [True]
+
+
+def test_an_answer_that_led_before_more_samples_came_can_be_typed_as_a_label(labeller):
+    labeller.run()
+    labeller.panel.reply = lambda name, _row: "sales" if name == "a" else "support"
+    row = labeller.run(names="ba", attempts=5).rows[3]
+    assert (row.status, row.value != "billing") == ("open", True)
+    labeller.edit(r3="billing")
+    assert read_labels(labeller.run(labels_from="out.csv")) == {3: "billing"}
+
+
+def test_taking_one_copy_names_the_other_copys_label_for_the_same_row(labeller):
+    labeller.run()
+    for answer in ("sales", "support"):
+        labeller.edit(r0=answer)
+        labeller.run()
+    [refusal] = labeller.run(labels_from="out.kept-1.csv").labels_not_taken
+    assert refusal.startswith('out.kept-2.csv, line 2, "support"')
+
+
+def test_an_edited_output_that_is_passed_as_rows_gets_a_warning(labeller):
+    labeller.run()
+    labeller.edit(r0="support")
+    rows = list(csv.DictReader(labeller.out.read_text("utf-8-sig").splitlines()))
+    with pytest.warns(UserWarning, match="the rows have 1 label"):
+        labeller.run(rows, out=None)
 
 
 def test_an_edited_field_of_a_record_keeps_the_exact_other_fields(labeller):

@@ -106,7 +106,7 @@ def describe_accuracy(table: TableSummary) -> str:
         )
     if table.missing_classes:
         names = format_truncated_list(table.missing_classes, CLASSES_SHOWN_MAX)
-        return f"The accuracy of the decided rows is unknown, because the known rows lack {names}."
+        return f"The accuracy of the decided rows is unknown, because the scored rows lack {names}."
     estimate = table.estimate
     if estimate is None and table.decided_otherwise:
         return f"The accuracy of the decided rows is unknown: {describe_other_agents(table)}."

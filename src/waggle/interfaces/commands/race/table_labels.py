@@ -12,7 +12,14 @@ from msgspec.structs import replace
 from waggle.agents.tables import input_rows, output_file, output_history
 from waggle.agents.tables.input_rows import InputTable
 from waggle.agents.tables.label_sources import FoundLabels, LabelFinder, SavedOutput, StoredTable
-from waggle.agents.tables.labels import RefusedLabel, SortedLabels, approve_labels, sort_labels
+from waggle.agents.tables.labels import (
+    TO_OVERRULE,
+    RefusedLabel,
+    SortedLabels,
+    approve_labels,
+    identify_file,
+    sort_labels,
+)
 from waggle.agents.tables.output_history import WrittenAnswer, WrittenFile
 from waggle.agents.tables.output_rows import STATUS_COLUMN, encode_rows
 from waggle.agents.tables.saved_rows import find_output_prefix
@@ -112,8 +119,11 @@ class TableOutput:
         if labels_from is not None:
             self._sources.append(self._read_source(labels_from))
         unread = []
-        if rows_path and self._has_ignored_answers():
-            unread.append(rows_path)
+        if self._has_ignored_answers():
+            if rows_path:
+                unread.append(rows_path)
+            else:
+                self._warn_about_edited_rows()
         if self._out is not None:
             copies = reversed(output_file.list_copies(self._path).values())
             unread += [os.path.join(os.path.dirname(self._out), name) for name in copies]
@@ -125,6 +135,16 @@ class TableOutput:
         """Return whether the input is an output whose answers are not the known ones."""
         table, known = self._plan.table, self._plan.request.known
         return STATUS_COLUMN in table.columns and find_output_prefix(table, known or "") is None
+
+    def _warn_about_edited_rows(self) -> None:
+        """Say so if the rows that a program has passed are this table's output, with labels."""
+        table = self._plan.table
+        source = self._read_output(table, table.source, self._context.runtime.now_ms())
+        if source.is_own and (count := len(self._sort(source.found).new)):
+            self._warn(
+                f"the rows have {format_count(count, 'label')} that this table lacks. Save them "
+                f"as a file, and take them with {self._format_option('FILE')}"
+            )
 
     def _offer_replaced_labels(self) -> None:
         present = output_file.read_output(self._path)
@@ -186,9 +206,14 @@ class TableOutput:
                 return
 
     def _offer(self, source: LabelSource, labels: SortedLabels) -> None:
-        planned = {label.row for item in self._sources for label in item.found.labels}
-        answers = {(label.row, encode_json(label.value)) for label in labels.new}
-        count = sum(row not in planned for row, _ in answers - self._offered_answers)
+        planned = {label.row: label.value for item in self._sources for label in item.found.labels}
+        answers = set()
+        for label in labels.new:
+            if label.row not in planned:
+                answers.add((label.row, encode_json(label.value)))
+            elif label.value != planned[label.row]:
+                labels.refuse(label, f"another label is taken for that row; {TO_OVERRULE}")
+        count = len(answers - self._offered_answers)
         self._offered_answers |= answers
         has = (
             f"{sanitize_line(source.name)} has {format_count(count, 'label')} that this table lacks"
@@ -235,9 +260,14 @@ class TableOutput:
     def _read_file(self, path: str, data: bytes) -> LabelSource:
         table = input_rows.parse_table(os.path.basename(path), data, [STATUS_COLUMN])
         saved_ms = min(os.stat(path).st_mtime_ns // 1_000_000, self._context.runtime.now_ms())
+        return self._read_output(table, path, saved_ms)
+
+    def _read_output(self, table: InputTable, path: str, saved_ms: int) -> LabelSource:
         with _open_tables(self._context) as open_table:
             output = SavedOutput(table, _iter_readable(self._context, open_table))
-            found = LabelFinder(self._plan, output.writer).read_file(output, saved_ms)
+            stored = output.writer or open_table(self._name)
+            source = identify_file(path, stored.space.replica)
+            found = LabelFinder(self._plan, output.writer).read_file(output, source, saved_ms)
             is_own = output.writer is not None and output.writer.name == self._name
             return LabelSource(path, found, self._find_other_question(output.writer), is_own)
 
@@ -248,6 +278,7 @@ class TableOutput:
         with _open_tables(self._context) as open_table:
             labels = sort_labels(open_table(self._name).space, self._plan, found.labels)
         labels.refused[:0] = found.refused
+        labels.present += found.present
         return labels
 
     def take_labels(self, context: Context) -> None:
@@ -298,18 +329,20 @@ class TableOutput:
     def _replace_output(self, table: DecidedTable, store_dir: str) -> DecidedTable:
         plan = self._plan
         encoded = encode_rows(self._path, plan.table, table.rows, plan.body.schema)
-        shown = (
-            (listed.step, WrittenAnswer(row.status, encode_json(row.value)))
-            for listed, row in zip(plan.listing.rows, table.rows, strict=True)
-            if listed.step and (row.value is not None or row.answers)
-        )
+        now_ms = self._context.runtime.now_ms()
+        shown = []
+        for listed, row in zip(plan.listing.rows, table.rows, strict=True):
+            if listed.step and (row.value is not None or row.answers):
+                value = encode_json(row.value)
+                answer = WrittenAnswer(row.status, value, row.votes, row.samples, now_ms)
+                shown.append((listed.step, answer))
         # After a kill in between, an answer that is not on record would count as a person's.
         output_history.record_answers(store_dir, shown)
         copy_name = output_file.replace_output(
             self._path, encoded.data, lambda digest: bool(self._find_writers(digest))
         )
         digest = output_history.hash_content(encoded.data)
-        written = WrittenFile(digest, self._context.runtime.now_ms())
+        written = WrittenFile(digest, now_ms)
         output_history.record_file(store_dir, self._path, written)
         if copy_name:
             self._offer_late_copy(self._keep(copy_name))

@@ -26,7 +26,7 @@ def format_labels_option(source: str) -> str:
 
 
 def _format_value(value: object) -> str:
-    return quote_untrusted(value if isinstance(value, str) else format_json(value), 40)
+    return quote_untrusted(value if isinstance(value, str) else format_json(value), 120)
 
 
 def format_table_summary(table: TableSummary) -> Iterator[str]:
