@@ -172,7 +172,7 @@ def colleague(labeller, top):
             with waggle.open(device.out.parent, name) as table_space:
                 replica = re.search(r"[0-9a-f]{32}", raised.value.next_step)[0]
                 table_space.members.trust(replica, operator=True, reason="a colleague")
-            device.run(share="origin")
+            assert not device.run(share="origin", labels_from=labeller.out).labels_taken
         yield other
 
 

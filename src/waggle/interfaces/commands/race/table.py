@@ -17,6 +17,7 @@ from waggle.agents.steps.step_agents import is_program
 from waggle.agents.steps.step_request import StepRequest
 from waggle.agents.tables import input_rows, output_file, output_history, table_store
 from waggle.agents.tables.input_rows import InputTable
+from waggle.agents.tables.listing import load_listing, save_listing
 from waggle.agents.tables.table_plan import TablePlan, TableRequest
 from waggle.agents.tables.table_result import DecidedTable
 from waggle.agents.tables.table_run import TableHooks, TableRun
@@ -228,6 +229,9 @@ class TableJob:
             table_sharing.refuse_earlier_rows(context.space, steps, remote)
         table_sharing.exchange_table(context, self._remotes)
         table_sharing.refuse_unknown_devices(context.space)
+        # The received rows of a table that is new here can be read only with its prompt.
+        if load_listing(context.space.store_dir) is None:
+            save_listing(context.space.store_dir, self.plan.listing)
 
     async def _send_rows(self, table: DecidedTable) -> DecidedTable:
         try:
