@@ -142,6 +142,11 @@ def read_sole_edits(
     return edits
 
 
+def is_edited(db: sqlite3.Connection, task: str, field: Field) -> bool:
+    """Return whether an edit has written `field`. This is cheaper than reading its value."""
+    return _FIELDS.has_register(db, task, field)
+
+
 def read_edited_fields(
     db: sqlite3.Connection,
     task: str,

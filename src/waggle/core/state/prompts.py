@@ -15,6 +15,7 @@ from waggle.base.utils.clock import ENTRY_BYTES_MAX
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
 from waggle.core.state.entry_files import find_entry_files, read_entry_file
+from waggle.core.state.fields import is_edited
 from waggle.core.state.steps import list_twins
 from waggle.core.state.task_entries import TEXT_CHARS_MAX
 from waggle.core.state.tasks import read_task_fields
@@ -57,6 +58,8 @@ def build_prompt_attachment(prompt: str) -> Mapping[str, bytes]:
 def load_trusted_note(space: LocalSpace, task: Task) -> str:
     """Return the note on `task`, or "" if it has none or an untrusted device wrote it."""
     view = space.read_snapshot()
+    if not is_edited(view.db, task.id, "note"):  # a task is added without one
+        return ""
     note = read_task_fields(view.db, task.id, "note")["note"].latest_head
     if note.decoded_value and view.trusts(note.by, note.at):
         return str(note.decoded_value)

@@ -347,6 +347,11 @@ FROM {table} f WHERE NOT {_build_hidden_sql("f")}"""
         rows = db.execute(f"{query} ORDER BY r.attribute, {_LATEST_FIRST}", values)
         return {name: register for (_, name), register in self._group_into_registers(rows)}
 
+    def has_register(self, db: sqlite3.Connection, subject: str, attribute: str) -> bool:
+        """Return whether anything has been written to `attribute` of `subject`."""
+        query = f"SELECT 1 FROM {self._name}_register WHERE subject = ? AND attribute = ?"
+        return db.execute(query, (subject, attribute)).fetchone() is not None
+
     def list_conflicts(self, db: sqlite3.Connection, limit: int = -1) -> list[Register[W]]:
         """Return up to `limit` registers whose heads differ, by subject and attribute."""
         conflicted = (
