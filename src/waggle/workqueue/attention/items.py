@@ -18,11 +18,11 @@ from waggle.core.votes.verdicts import Verdict
 from waggle.workqueue.goals.goal_state import GoalStatus
 
 AttentionKind = Literal[
-    "paused", "blocked", "worker", "agent", "sync", "goal", "routine", "question", "tie-break",
-    "tie", "failed", "stopped", "review", "answer", "on hold", "answer conflict", "dependency",
-    "effect", "in doubt", "landing", "objection", "winner", "file conflict", "task conflict",
-    "fact conflict", "unresponsive", "fork", "invalid log", "untrusted", "ignored decision",
-    "secret", "unpushed", "upgrade", "budget",
+    "paused", "blocked", "worker", "agent", "budget", "sync", "goal", "routine", "question",
+    "tie-break", "tie", "failed", "stopped", "review", "answer", "on hold", "answer conflict",
+    "dependency", "effect", "in doubt", "landing", "objection", "winner", "file conflict",
+    "task conflict", "fact conflict", "unresponsive", "fork", "invalid log", "untrusted",
+    "ignored decision", "secret", "unpushed", "upgrade",
 ]  # fmt: skip
 
 
