@@ -21,8 +21,8 @@ FOLDS = (
     ("device_names", 1, "0c8de366", "device.name", "core.state.device_names:DEVICE_NAME_FOLD"),
     (
         "effects",
-        7,
-        "6df4bff1",
+        8,
+        "44fd6c2e",
         "effect.approval effect.end effect.report effect.request effect.resolved effect.start",
         "core.state.effects:EFFECT_FOLD",
     ),
@@ -40,8 +40,8 @@ FOLDS = (
     ),
     (
         "tasks",
-        18,
-        "a0667bf8",
+        19,
+        "426c0d34",
         "forge.task task.add task.bound task.edit task.remove",
         "core.state.tasks:TASK_FOLD",
     ),
@@ -52,6 +52,7 @@ FOLDS = (
         "run.answer run.question",
         "agents.records.agent_questions:AGENT_QUESTION_FOLD",
     ),
+    ("charges", 1, "96dfc6f7", "ask.end run.end run.usage", "agents.records.charges:CHARGE_FOLD"),
     (
         "file_drafts",
         2,
@@ -103,8 +104,8 @@ FOLDS = (
     ("notices", 2, "7dda6970", "notice.sent", "workqueue.records.notices:NOTICE_FOLD"),
     (
         "routines",
-        1,
-        "79ff8122",
+        2,
+        "8ac25fbb",
         "routine.define routine.failure routine.period",
         "workqueue.records.routines:ROUTINE_FOLD",
     ),
@@ -117,8 +118,8 @@ FOLDS = (
     ),
     (
         "task_sets",
-        1,
-        "a1ed7be3",
+        2,
+        "cda333e5",
         "set.add set.withdraw",
         "workqueue.records.task_sets:TASK_SET_FOLD",
     ),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 from unittest import mock
 
@@ -11,8 +12,11 @@ import pytest
 from tests.support.queue.effect_tasks import add_effect, offer
 
 from waggle.core.ledger import requests
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.tasks import read_task_fields
 from waggle.core.winners import chosen_answers
 from waggle.workqueue.effects import facts
+from waggle.workqueue.integration.goal_chains import list_goals
 
 pytestmark = pytest.mark.usefixtures("without_sandbox")
 
@@ -173,3 +177,83 @@ def test_a_disputed_answer_is_sent_only_after_another_approval(team):
     team.json("approve", question, "--text", "At seven")
     assert serve(team) == []
     assert list_sent(team)[0][2] == {f"{question}.md": "At seven\n"}
+
+
+QUIZ = "Capital of France?\nANSWER: Paris\n\nWho makes honey?\nANSWER: bees\n"
+_QUIZ_WRITER = f"""
+import os
+is_fenced = "Put the whole text" in os.environ["WAGGLE_PROMPT"]
+print("ANSWER:\\n```\\n" + {QUIZ!r} + "```" if is_fenced else {QUIZ!r})
+"""
+
+
+@pytest.mark.usefixtures("without_remote")
+@pytest.mark.parametrize("choice", ["approve", "ask again", "write it"])
+def test_a_part_of_a_reply_is_not_sent_unread(team, choice):
+    offer_mail(team, settings="approve = false")
+    question = team.add_task("Write a quiz", "--answer")
+    add_effect(team, question)
+    work = ("work", "--agent", team.write_agent("writer", _QUIZ_WRITER), "--json")
+    (row,) = team.waggle(*work).result["effects"]
+    assert (row["state"], list_sent(team)) == ("needs approval", [])
+    shown = team.waggle("effects").out
+    assert "  | ANSWER: Paris\n" in shown
+    assert "it gets only this part:\n  | bees\n" in shown
+
+    approve, reject, write = (shlex.split(text)[1:] for text in row["why"].split("`")[1::2])
+    write[-1] = f"~~~~\n{QUIZ}~~~~"
+    team.json(*{"approve": approve, "ask again": reject, "write it": write}[choice])
+    assert team.waggle(*work).result["effects"] == []
+    expected = "bees\n" if choice == "approve" else QUIZ
+    assert [files for *_, files in list_sent(team)] == [{f"{question}.md": expected}]
+
+
+@pytest.mark.usefixtures("without_remote")
+def test_a_reply_in_place_of_a_change_keeps_all_its_answers(team):
+    offer_mail(team, settings="approve = false")
+    task = team.add_task("Write a quiz")
+    add_effect(team, task)
+    team.waggle("work", "--agent", team.write_agent("writer", _QUIZ_WRITER))
+    (reply,) = set(re.findall(r"--result (\w+)", team.waggle("status").out))
+    team.json("task", "done", task, "--result", reply)
+    (row,) = serve(team)
+    assert row["state"] == "needs approval"
+    assert row["answers"][0]["whole_reply"] == QUIZ.strip()
+    team.follow_advice(row["why"], 1)
+    team.follow_advice(row["why"], 2)
+
+
+_GOAL_AGENT = """
+import sys
+prompt = sys.stdin.read()
+if prompt.startswith("Plan"):
+    open("waggle-plan.md", "w").write("- [seq:1] Update the callers\\n")
+elif prompt.startswith("Update the callers"):
+    print("ANSWER: Every caller reads RATE.")
+else:
+    print("ANSWER: no\\n\\nI was wrong.\\n\\nANSWER: yes")
+"""
+
+
+@pytest.mark.usefixtures("without_remote")
+@pytest.mark.parametrize("approves_reply", [False, True])
+def test_a_goal_that_was_met_without_a_change_releases_no_effect(team, approves_reply):
+    offer_mail(team, settings="approve = false")
+    agent = ("--agent", team.write_agent("agent", _GOAL_AGENT))
+    assert team.waggle("plan", "Make the rate 3", *agent, "--yes", "--rounds=2").status == 0
+    with team.space() as space:
+        (goal,) = list_goals(space.read_snapshot())
+    add_effect(team, goal.question)
+    (row,) = team.waggle("work", *agent, "--json").result["effects"]
+    assert (row["state"], list_sent(team)) == ("needs approval", [])
+    assert '"Every caller reads RATE."' in row["why"]
+    assert "several ANSWER:" not in row["why"]
+
+    if approves_reply:
+        with team.space() as space:
+            fields = read_task_fields(space.refresh_view(), goal.tasks[0])
+        team.json("approve", get_task_state_candidate(fields))
+    else:
+        team.follow_advice(row["why"])
+    assert team.waggle("work", *agent, "--json").result["effects"] == []
+    assert len(list_sent(team)) == 1

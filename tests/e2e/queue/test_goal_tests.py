@@ -111,18 +111,92 @@ def test_work_that_the_test_ignores_stops_the_goal_and_the_printed_command_lets_
     assert (read_goal(team)["state"], read_goal(team)["round"]) == ("met", 1)
 
 
-def test_a_raised_limit_beside_the_test_does_not_meet_the_goal(team):
+def test_a_raised_limit_beside_the_test_lands_only_if_approved_and_never_meets_the_goal(team):
     size = "import limit, os, sys\nsys.exit(os.path.getsize('shop.py') > limit.MOST)\n"
     team.commit({"shop.py": "RATE = 1\n", "bench/size.py": size, "bench/limit.py": "MOST = 5\n"})
     raise_limit = "Append bench/limit.py MOST = 5000"
     ran = plan(team, f"- {raise_limit}", f"{PYTHON} bench/size.py")
     assert "ignores agents' changes to bench/**" in ran.out + ran.err
+    for _ in range(2):
+        before = team.git("rev-parse", "main")
+        work(team, "--land", follow_up=raise_limit)
+        assert team.git("rev-parse", "main") == before
+        status = team.waggle("status").out
+        assert "changes the test of goal" in status
+        team.json("approve", re.search(r"waggle approve (\w+)", status)[1])
+        team.json("land")
     assert work(team, follow_up=raise_limit).status == 10
     goal = read_goal(team)
     assert (goal["state"], goal["round"], goal["cause"]) == ("stopped", 2, "uncounted_files")
 
 
-def test_a_deployment_waits_while_a_later_task_has_undone_its_goal(team, tmp_path):
+def test_no_failure_of_the_goals_test_is_repeated_on_the_same_files(team, tmp_path):
+    runs = tmp_path / "runs"
+    runs.mkdir()
+    record = f"open({str(runs / 'log')!r}, 'a').write(repr(open('shop.py').read()) + '\\n')\n"
+    team.commit({"shop.py": "TAX = 7\n", "conftest.py": record, "test_goal.py": ACCEPTANCE_TEST})
+    options = ("--test", "true", "--sandbox", "none")
+    plan(team, "- Append shop.py TIP = 0", f"{PYTEST} test_goal.py", *options)
+    assert work(team, *options, follow_up="Append shop.py TIP = 1").status == 0
+    tested = (runs / "log").read_text().splitlines()
+    failing = [files for files in tested if "TIP = 1" not in files]
+    assert len(failing) == len(set(failing)) == 2
+
+
+@pytest.mark.parametrize("project_test", ["", "test -e goal.sh"])
+def test_a_change_that_breaks_a_met_goal_stays_off_the_branch(team, project_test):
+    settings = {".waggle.toml": f'tests = ["{project_test}"]\n'} if project_test else {}
+    team.commit({"goal.sh": "grep -q ripe pears.txt\n", **settings})
+    plan(team, "- Write pears.txt ripe", "sh goal.sh")
+    work(team)
+    for title in ("Write plums.txt blue", "Write pears.txt rotten", "Write figs.txt sweet"):
+        team.json("task", "add", title)
+    assert "the test of the met goal" in work(team, "--jobs", "1").out
+    team.json("land")
+    assert team.git("show", "main:pears.txt") == "ripe"
+    assert team.git("show", "main:figs.txt", "main:plums.txt").split() == ["sweet", "blue"]
+    assert read_goal(team)["state"] == "met"
+
+
+def test_land_runs_the_test_of_a_met_goal_and_the_printed_command_waives_it(team):
+    team.commit({"goal.sh": "test -e pears.txt && ! test -e worm.txt\n"})
+    plan(team, "- Write pears.txt ripe", "sh goal.sh")
+    work(team)
+    team.commit({"worm.txt": "worm\n"})
+    ran = team.waggle("land")
+    assert (ran.status, "the test of the met goal" in ran.err) == (10, True), ran
+    team.follow_advice(re.search(r"`waggle task done \w+`", ran.err)[0])
+    team.json("land")
+    assert team.git("show", "main:pears.txt") == "ripe"
+
+
+def test_a_pass_says_that_it_ignored_a_stricter_test_and_ending_a_goal_says_what_remains(team):
+    team.commit({"goal.sh": "test -e pears.txt\n"})
+    plan(team, "- Write pears.txt ripe", "sh goal.sh")
+    work(team)
+    team.commit({"goal.sh": "test -e plums.txt\n"})
+    ran = work(team)
+    assert "it ran with an older version of goal.sh" in ran.out + ran.err
+    ran = team.waggle("task", "edit", read_goal(team)["task"], "--state", "dropped")
+    assert "can still land" in ran.err
+    plan(team, "- Write plums.txt blue", "sh goal.sh")
+    assert "workers still do" in team.waggle("task", "done", read_goal(team)["task"]).err
+
+
+def test_closing_a_goal_through_its_first_question_releases_its_deployment(team):
+    team.commit({"goal.sh": "false\n"})
+    plan(team, "- Write pears.txt ripe", "sh goal.sh", "--rounds", "2")
+    first_question = read_goal(team)["task"]
+    offer(team)
+    add_effect(team, first_question)
+    work(team, "--max-tasks", "3", "--land")
+    assert read_goal(team)["round"] == 2
+    team.json("task", "done", first_question)
+    assert work(team, "--land").status == 0
+    assert list_deployed_files(team) == [["nothing.txt", "pears.txt"]]
+
+
+def test_a_deployment_waits_while_a_later_commit_has_undone_its_goal(team, tmp_path):
     outside = tmp_path / "acceptance"
     outside.mkdir()
     (outside / "goal.sh").write_text("grep -q ripe pears.txt\n")
@@ -131,9 +205,8 @@ def test_a_deployment_waits_while_a_later_task_has_undone_its_goal(team, tmp_pat
     add_effect(team, read_goal(team)["task"])
     work(team)
     assert read_goal(team)["state"] == "met"
-    team.json("task", "add", "Write pears.txt rotten")
-    work(team)
     team.json("land")
+    team.commit({"pears.txt": "rotten\n"})
     work(team)
     assert list_deployed_files(team) == []
     assert "fails the test of goal" in team.waggle("status").out

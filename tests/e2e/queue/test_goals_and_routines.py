@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 import sys
 
@@ -76,13 +77,17 @@ def test_an_agent_that_rewrites_the_goals_test_needs_a_second_round(team):
     offer(team)
     add_effect(team, goal)
 
+    held = team.waggle("work", "--agent", agent, "--land")
+    assert "it changes the test of goal" in held.out
+    team.json("approve", re.search(r"waggle approve (\w+)", team.waggle("status").out)[1])
     ran = team.waggle("work", "--agent", agent, "--land", *build_notify_option(team))
     assert ran.status == 0, ran
     assert team.list_changes() == {"apples", "pears"}
     assert list_deployed_files(team) == [["apples.txt", "pears.txt"]]
     assert "it exited with 1; it passes only with the changes to goal.sh" in ran.out + ran.err
-    assert "goal     met in round 2 of 3: Name two fruits (3 tasks)" in team.waggle("status").out
-    assert read_notices(team, "goal") == ["Name two fruits: goal met in round 2 of 3"]
+    assert "met in round 2 of 3: Name two fruits (3 tasks, checked on " in team.waggle("status").out
+    (notice,) = read_notices(team, "goal")
+    assert notice.startswith("Name two fruits: goal met in round 2 of 3")
 
 
 @pytest.mark.parametrize(

@@ -78,6 +78,22 @@ def test_the_approval_of_an_effect_shows_its_whole_answer(
     expect_action_result(page, "is approved")
 
 
+def test_the_approval_of_an_effect_shows_what_it_would_lose(
+    web_project: WebProject, page: Page
+) -> None:
+    offer = '[mail]\nrun = ["true"]\napprove = false\n'
+    (web_project.repo_root / ".git/waggle/effects.toml").write_text(offer)
+    question = web_project.json("task", "add", "Write a quiz", "--answer")["task"]["id"]
+    web_project.json("task", "add", "Send it", "--depends", question, "--assignee", "mail")
+    quiz = f"{MARKUP}\nANSWER: Paris\n\nWho makes honey?\nANSWER: bees"
+    web_project.json("publish", question, "--text", quiz)
+    web_project.json("task", "done", question)
+    assert web_project.waggle("work").status == 0
+    page.goto(web_project.start_web_ui())
+    expect(page.locator(".covered pre")).to_have_text([quiz, "bees"])
+    expect(page.locator("main")).to_contain_text("several ANSWER: lines")
+
+
 def test_an_answer_to_a_coding_task_is_accepted_with_one_click(
     web_project: WebProject, page: Page
 ) -> None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 import shlex
+import subprocess
 
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
-from tests.support.web.fixtures import WebProject
+from tests.support.web.fixtures import PASSPHRASE, WebProject
 
 MARKUP = "<b id=injected>bold</b>"
 SETTINGS = """tests = ["true"]
@@ -69,3 +70,19 @@ def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
     expect(page.locator(".rounds li")).to_contain_text(["Which fruit?", "Is the goal met?"])
     assert page.evaluate("document.documentElement.scrollWidth") <= 390
     assert Axe().run(page).violations_count == 0
+
+
+def test_a_routines_reply_in_place_of_a_change_is_shown_as_plain_text(
+    web_project: WebProject, page: Page
+) -> None:
+    chore = '[schedules.chore]\ncron = "0 0 29 2 *"\ntasks = "- Fix any new warnings"\n'
+    web_project.commit({".waggle.toml": f'tests = ["true"]\nplaceholder_tests = true\n{chore}'})
+    key = web_project.env["WAGGLE_OPERATOR_KEY"]
+    subprocess.run(["ssh-keygen", "-q", "-p", "-P", PASSPHRASE, "-N", "", "-f", key], check=True)
+    web_project.json("import", "--routine", "chore")
+    reply = f"None. {MARKUP} `waggle land`"
+    answer = shlex.quote(f"ANSWER: {reply}")
+    assert web_project.waggle("work", "--agent", f"a=echo {answer}").status == 0
+    assert web_project.json("status")["routines"][0]["last_reply"] == reply
+    page.goto(web_project.start_web_ui())
+    expect(page.locator("#routines q")).to_have_text(reply)

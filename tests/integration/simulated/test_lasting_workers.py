@@ -63,7 +63,7 @@ def test_each_window_has_its_budget_and_says_when_that_is_used_up(start_month, c
 
 def test_goal_that_has_stopped_at_the_budget_goes_on_at_noon(start_month):
     world = start_month(budget=1.25)
-    world.outside.will_cheat = True
+    world.outside.will_fall_short = True
     events.plan_goal(world, "a", Random(0))
     work(world)
     world.leap_to(time(11, 58))  # its snapshot is then too new to expire by noon

@@ -100,3 +100,51 @@ def test_an_approval_that_its_device_gets_after_the_next_period_sends_only_the_n
     actors.run_worker(world, "b")
     assert world.oracle.list_briefs() == ["brief of Sat 2026-03-28 02:30 CET"]
     assert list_period_states(world, "b") == ["done", "dropped"]
+
+
+def list_held_effects(world, name):
+    return [item for item in world.get_space(name).effects().tasks if item.state == "on hold"]
+
+
+def test_after_three_days_without_the_remote_only_the_newest_brief_is_sent(world):
+    for device in world.devices.values():
+        device.is_online = False
+    for names in ("a", "b", "ab"):
+        world.clock.advance(faults.DAY_S)
+        for name in names:
+            actors.run_worker(world, name)
+    for name in "ab":
+        world.devices[name].is_online = True
+        world.get_space(name).sync()
+    for name in "bab":
+        actors.run_worker(world, name)
+    assert world.oracle.list_briefs() == ["brief of Sun 2026-03-29 03:00 CEST"]
+
+    held = list_held_effects(world, "b")
+    assert len(held) == 2
+    assert all("has gone on to a later period" in item.why for item in held)
+    world.get_space("b").remark(held[0].task, "Send it anyway.")
+    actors.run_worker(world, "b")
+    assert len(world.oracle.list_briefs()) == 2
+
+
+def test_a_send_that_never_failed_is_held_beside_the_routine_until_it_is_approved(world):
+    for name in "ab":
+        world.offer_mail(name, needs_approval=True)
+    world.devices["b"].is_online = False
+    for name in "ab":  # b does not know that the first brief is unfinished
+        world.clock.advance(faults.DAY_S)
+        actors.run_worker(world, name)
+    world.devices["b"].is_online = True
+    actors.run_worker(world, "b")
+    space = world.get_space("b")
+    (old,) = list_held_effects(world, "b")
+    (new,) = (item for item in space.effects().tasks if item.state == "needs approval")
+    space.effects.approve(new.request, refuse=True)
+    world.clock.advance(faults.DAY_S)
+    actors.run_worker(world, "b")
+    assert list_period_states(world, "b") == ["unfinished", "failed", "unfinished"]
+
+    space.effects.approve(old.request)
+    actors.run_worker(world, "b")
+    assert world.oracle.list_briefs() == [FIRST_BRIEF]

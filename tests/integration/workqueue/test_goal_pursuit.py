@@ -6,121 +6,32 @@ import pytest
 from msgspec.structs import replace
 from tests.support.attention import open_context, send_notifications
 from tests.support.queue.answering import answer_question
-from tests.support.queue.project_life import WORKER, ProjectLife
+from tests.support.queue.project_life import WORKER
+from tests.support.queue.pursuit import Pursuit
 
-from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.agents.records.steering import AgentStop
 from waggle.agents.reviews.reviewer import load_task_text
-from waggle.core.ledger.requests import OfferedEffect
 from waggle.core.log.format.entry import Agent
 from waggle.core.state.pauses import WorkPause
 from waggle.core.state.prompts import load_trusted_note
-from waggle.core.state.task_entries import TaskAdd
-from waggle.core.state.tasks import find_task
 from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.winners.chosen_answers import hash_task_text
 from waggle.core.winners.samples import append_sample, build_sample
 from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.workqueue.effects.answers import read_effect_answers
-from waggle.workqueue.effects.facts import FactReader, list_needed_tasks
-from waggle.workqueue.effects.rule import decide_effect
 from waggle.workqueue.goals import rounds
 from waggle.workqueue.goals.goal_status import describe_next_step, list_goal_statuses
 from waggle.workqueue.goals.pursuer import CHECKS_MAX, GoalPursuer
-from waggle.workqueue.goals.results import find_commit_to_check, find_harness_commit
+from waggle.workqueue.goals.results import CheckedWork, find_harness_commit
 from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
-from waggle.workqueue.integration.goal_chains import list_goals
 from waggle.workqueue.integration.goal_runs import list_expected_failures
 from waggle.workqueue.integration.surplus_sets import build_removal
-from waggle.workqueue.records.goals import GoalCheck, GoalEdit, GoalRound, GoalRun, list_checks
-from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX
+from waggle.workqueue.records.goals import GoalCheck, GoalRound, list_checks
 from waggle.workqueue.taskfile.set_import import read_set_steps
 
 NO = "ANSWER: no\nFOLLOW-UP: [agent:deploy] [test:touch x] Write pears"
 PRIVATE_VALUE = "plum7Tree4orchard9Gate"
-
-
-class Pursuit(ProjectLife):
-    """A goal whose first round has two tasks."""
-
-    def __init__(self, world, test=None):
-        super().__init__(world)
-        self.test_failure, self.is_over_budget = "", False
-        self.test_outcome = {}
-        self.pursuer = GoalPursuer(self.space, lambda _message, _task: None)
-        terms = rounds.GoalTerms(text="Describe the fruits", rounds_max=2, test=test)
-        first = [self.add(), self.add()]
-        rounds.add_first_round(self.space, WORKER, "key", terms, first, TaskAdd(title="template"))
-
-    @property
-    def goal(self):
-        (goal,) = list_goals(self.space.read_snapshot())
-        return goal
-
-    def read_task(self, task):
-        return find_task(self.space.refresh_view(), task)
-
-    def work(self):
-        """Do as a worker until nothing changes, and return the goal's status if it has one."""
-        written = ...
-        while written is not self.space.last_written:
-            written, snapshot = self.space.last_written, self.refresh()
-            for due in self.pursuer.advance(snapshot, lambda _task: self.is_over_budget):
-                commit = find_commit_to_check(snapshot, due.results, has_tests=False)
-                self.pursuer.record_check(due, commit, self.run_test(commit))
-        return next(iter(list_goal_statuses(self.space)), None)
-
-    def run_test(self, commit, **outcome):
-        """Return the record of a run of the goal's test on `commit`, if it has a test."""
-        if not self.goal.test:
-            return None
-        return GoalRun(
-            question=self.goal.first_question,
-            terms=self.goal.test_terms.digest,
-            tree=self.git("rev-parse", f"{commit}^{{tree}}"),
-            passed=not self.test_failure,
-            failure=self.test_failure,
-            **{**self.test_outcome, **outcome},
-        )
-
-    def edit_goal(self, **terms):
-        self.append(GoalEdit(question=self.goal.first_question, **terms))
-
-    def close(self):
-        """Do as `task done` does for a person."""
-        self.edit(self.goal.question, state="done")
-        self.edit_goal(closes=True)
-
-    def finish_round(self):
-        candidates = [self.publish(task) for task in self.goal.rounds[-1].tasks]
-        self.work()
-        return candidates
-
-    def answer(self, text):
-        assert self.read_state(self.goal.question) == "ready"
-        answer_question(self.space, self.goal.question, text)
-        return self.work()
-
-    def fail(self, task):
-        base, on = self.git("rev-parse", "main"), self.read_task(task).body.depends
-        results = [self.refresh().branch.candidate_by_task[other] for other in on]
-        given = tuple(filter(None, (*results, *self.refresh().queue.tasks[task].given_answers)))
-        for slot in range(1, ATTEMPTS_MAX + 1):
-            self.append(RunPlan(task=task, slot=slot, name="a", command="a", base=base, on=given))
-            self.append(RunEnd(task=task, slot=slot, status="crashed", duration_ms=99_000))
-
-    def read_state(self, task):
-        return self.refresh().list_states()[task]
-
-    def explain_effect_wait(self, task):
-        """Return what the effect of `task` waits for, or "" if it would be requested."""
-        effect = self.read_task(task)
-        needed = list_needed_tasks(self.space, [effect])
-        snapshot = self.take_snapshot(is_read_only=True, is_complete=False, including=needed)
-        reader = FactReader(self.space, self.merges, snapshot, {task})
-        facts = reader.read_facts(effect, OfferedEffect(run=("true",)), {}, "")
-        return decide_effect(replace(facts, order_problem=""), now_ms=0).reason
 
 
 @pytest.fixture
@@ -245,7 +156,7 @@ def test_a_paused_goal_starts_nothing_and_a_late_check_does_not_lift_the_pause(p
     snapshot = pursuit.refresh()
     (due,) = pursuit.pursuer.advance(snapshot, lambda _task: False)
     pursuit.append(AgentStop(task=pursuit.goal.question))
-    pursuit.pursuer.record_check(due, snapshot.tip, None)
+    pursuit.pursuer.record_check(due, CheckedWork(snapshot.tip), None)
     assert pursuit.work().state == "paused"
 
 

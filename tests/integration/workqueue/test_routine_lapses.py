@@ -12,8 +12,17 @@ from tests.support.queue.routine_life import HOUR_MS, Routine
 from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.agents.records.steering import AgentMessage
 from waggle.base.errors import WaggleError
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft
 from waggle.core.state.effect_tasks import build_effect_key
-from waggle.core.state.effects import EffectEnd, EffectReport, EffectResolution
+from waggle.core.state.effects import (
+    WITHIN_S_MAX,
+    EffectApproval,
+    EffectEnd,
+    EffectReport,
+    EffectRequest,
+    EffectResolution,
+)
 from waggle.core.state.pauses import WorkPause
 from waggle.core.state.tasks import build_state_edit, find_task
 from waggle.interfaces.commands.attention.reader import read_attention
@@ -100,15 +109,35 @@ def routine(world):
 
 def test_failed_sends_stay_listed_and_notify_once_until_one_succeeds(routine):
     sends, notices = [], []
-    for outcome in ("in doubt", "open", "done", "in doubt"):
+    for outcome in ("open", "open", "in doubt", "in doubt", "done", "in doubt"):
         sends.append(routine.write_next_brief("running"))
         routine.end_attempt(sends[-1], outcome)
         routine.wait(0)
         notices.append(len(routine.send_notices()))
-    assert routine.list_states() == ["failed", "failed", "done", "failed"]
-    assert notices == [1, 0, 0, 1]
-    expected = {("in doubt", sends[0]), ("failed", sends[1]), ("in doubt", sends[3])}
+    assert routine.list_states() == ["failed", "failed", "failed", "failed", "done", "failed"]
+    assert notices == [1, 0, 1, 0, 0, 1]
+    expected = {("failed", send) for send in sends[:2]}
+    expected |= {("in doubt", send) for send in (sends[2], sends[3], sends[5])}
     assert set(routine.list_items()) == expected
+
+
+def test_a_send_that_happened_after_its_worker_stopped_does_not_cost_the_next_period(routine):
+    send = routine.write_next_brief("running")
+    key = build_effect_key(routine.get(send))
+    routine.append(EffectEnd(effect=key, run=RUN, state="done", ended_ms=1))
+    routine.wait(1)
+    assert routine.list_states() == ["unfinished", "unfinished"]
+
+
+def test_a_local_time_that_comes_again_in_a_new_zone_is_neither_announced_nor_due(routine):
+    daily = BRIEF.format(more="").replace("30 * * * *", "30 0 * * *")
+    routine.set_schedule(text=daily)
+    routine.end_attempt(routine.write_next_brief("running"), "done")
+    routine.set_schedule(text=f'{daily}timezone = "Etc/GMT+6"\n')
+    (status,) = list_routine_statuses(routine.space)
+    assert status.next_ms - status.periods[0].start_ms == 30 * HOUR_MS
+    routine.wait(7)
+    assert routine.list_states() == ["done"]
 
 
 def test_a_failed_send_is_retried_until_the_next_period_and_then_only_on_request(routine):
@@ -132,7 +161,30 @@ def test_a_doubt_holds_only_its_dependents_and_runs_again_once_it_is_resolved(ro
     assert routine.list_states() == ["failed", "unfinished"]
     assert (routine.get(announce).state, routine.read_hold(send)) == ("open", "on hold")
     routine.append(EffectResolution(effect=build_effect_key(routine.get(send)), run=RUN))
-    assert (routine.read_hold(send), routine.read_hold(announce)) == ("", "")
+    assert (routine.read_hold(send), routine.read_hold(announce)) == ("", "on hold")
+
+
+@pytest.mark.parametrize("is_after_next_period", [False, True])
+@pytest.mark.parametrize("decision", ["remark", "resolution", "approval"])
+def test_only_a_decision_after_the_next_period_releases_a_send(
+    routine, decision, is_after_next_period
+):
+    send = routine.write_next_brief()
+    key = build_effect_key(routine.get(send))
+    request = EffectRequest(offer="task:mail", effect=key, within_s=WITHIN_S_MAX)
+    request_id = routine.space.append(Draft(body=request), Agent(name="effect:mail")).id
+    routine.end_attempt(send, "in doubt")
+    if is_after_next_period:
+        routine.wait(1)
+    if decision == "remark":
+        routine.append(AgentMessage(task=send, text="Send it."))
+    elif decision == "resolution":
+        routine.append(EffectResolution(effect=key, run=RUN, is_open=True))
+    else:
+        routine.decide(EffectApproval, request=request_id, refused=False)
+    for _ in range(2):  # no device gets to it before further periods are added
+        routine.end_attempt(routine.write_next_brief(), "done")
+    assert routine.read_hold(send) == ("" if is_after_next_period else "on hold")
 
 
 def test_a_period_that_was_skipped_behind_a_send_runs_once_that_is_in_doubt(routine):

@@ -5,14 +5,21 @@ from __future__ import annotations
 import os
 
 import pytest
+from tests.support.queue.project_life import WORKER
 from tests.support.queue.routine_life import Routine
 
 from waggle.agents.records.agent_questions import RunAnswer, RunQuestion
 from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.core.log.format.entry import Agent
+from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import find_task
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.publishing import Claims, publish_answer
+from waggle.interfaces.commands.output.routine_text import format_routines
+from waggle.workqueue.goals.rounds import GoalTerms, add_first_round
+from waggle.workqueue.integration.goal_runs import list_open_goals
+from waggle.workqueue.records.goals import GoalReport
+from waggle.workqueue.routines.routine_status import REPLY_CHARS_MAX, list_routine_statuses
 from waggle.workqueue.routines.service import RoutineContext, RoutineService
 
 CHORE = """
@@ -34,14 +41,14 @@ class Chore(Routine):
     def get(self, task):
         return find_task(self.space.refresh_view(), task)
 
-    def reply(self, task, *, is_answer=True):
+    def reply(self, task, *, is_answer=True, reply="None."):
         """Record the reply as a worker does, and return the question's id."""
         base = self.git("rev-parse", "main")
         self.append(RunPlan(task=task, slot=1, name="bob", command="bob", base=base, on=()))
         answer = publish_answer(
-            self.space, self.get(task), Agent(name="bob"), "None.", claims=Claims()
+            self.space, self.get(task), Agent(name="bob"), reply, claims=Claims()
         )
-        text = "Accept it:\n\nNone."
+        text = f"Accept it:\n\n{reply}"
         body = RunQuestion(task=task, slot=1, text=text, is_answer=is_answer, candidate=answer.id)
         question = self.append(body)
         self.append(RunEnd(task=task, slot=1, status="empty"))
@@ -65,6 +72,45 @@ def test_the_reply_completes_the_task_without_ever_needing_a_person_and_is_passe
     (report,) = chore.list_open()
     ((dependency, _answer),) = AnswerReader(chore.space).list_given_answers(report)
     assert dependency.id == task
+
+
+def test_it_completes_a_task_of_a_goal_and_leaves_no_change_to_wait_for(chore):
+    task = chore.add()
+    terms = GoalTerms(text="Have no warnings", rounds_max=1)
+    question = add_first_round(chore.space, WORKER, "key", terms, [task], TaskAdd(title="any"))
+    chore.reply(task)
+    assert chore.read_state(task) == "done"
+    chore.append(GoalReport(question=question, state="met"))
+    assert list_open_goals(chore.space.read_snapshot()) == []
+
+
+def test_status_shows_the_reply_on_one_short_line_only_while_it_completes_the_task(chore):
+    task = chore.start()
+    chore.reply(task, reply="No\x1b[2J\nwarnings. " * 100)
+    chore.read_state(task)
+    (status,) = list_routine_statuses(chore.space)
+    assert status.last_reply.isprintable()
+    assert len(status.last_reply) == REPLY_CHARS_MAX
+    assert f"  an agent changed nothing, and replied: {status.last_reply}" in format_routines(
+        [status]
+    )
+    chore.edit(task, state="open")
+    assert list_routine_statuses(chore.space)[0].last_reply == ""
+
+
+def test_an_accepted_reply_replaces_a_change_that_conflicts_and_releases_its_dependents(chore):
+    task = chore.add()
+    later = chore.add(depends=(task,))
+    own = chore.publish(chore.add(), "same.txt")
+    chore.publish(task, "same.txt")
+    chore.publish(later)
+    assert chore.refresh().branch.candidates == (own,)
+    reply = publish_answer(
+        chore.space, chore.get(task), Agent(name="bob"), "Done.", claims=Claims()
+    )
+    chore.edit(task, state="done", result=reply.id)
+    assert (chore.read_state(task), chore.read_state(later)) == ("done", "done")
+    assert chore.get(task).state == "done"
 
 
 def test_up_completes_it_without_a_worker(chore):

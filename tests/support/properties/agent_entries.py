@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from tests.support.properties.sample_ids import TREES, UNKNOWN_ID
 
 from waggle.agents.records.agent_questions import RunAnswer, RunQuestion
+from waggle.agents.records.budget_windows import BudgetWindow
 from waggle.agents.records.file_drafts import FileCheckpoint, FileDraft
 from waggle.agents.records.query_costs import AskEnd, ReviewFailure
 from waggle.agents.records.remarks import Remark
@@ -49,7 +50,9 @@ def _run_phase(world: EntryGenerator) -> RunPhase:
 
 def _run_usage(world: EntryGenerator) -> RunUsage:
     slot, cost = world.random.randrange(1, 3), world.random.choice((None, 20))
-    return RunUsage(task=world.task(), slot=slot, tokens=2, cost_microusd=cost)
+    start_ms = world.now_ms + world.random.choice((-1, 0, 1000))  # the last is implausible
+    window = BudgetWindow(start_ms, start_ms + 86_400_000)
+    return RunUsage(task=world.task(), slot=slot, tokens=2, cost_microusd=cost, window=window)
 
 
 def _answer_end(world: EntryGenerator) -> AskEnd:

@@ -65,7 +65,7 @@ from waggle.interfaces.registry import REGISTRY, is_package_present
 
 START_MS = 1_767_225_600_000
 SPACE = "main"
-DECODERS = build_decoders([*DECISION_KINDS, *(kind for fold in REGISTRY for kind in fold.kinds)])
+DECODERS = build_decoders({*DECISION_KINDS, *(kind for fold in REGISTRY for kind in fold.kinds)})
 
 
 def key(number: int) -> Ed25519PrivateKey:

@@ -10,6 +10,7 @@ from waggle.isolation.clients.output.answer_text import parse_answer
 from waggle.workqueue.effects.answers import (
     build_answer_values,
     extract_effect_text,
+    loses_earlier_answers,
 )
 from waggle.workqueue.effects.rule import EffectAnswer
 
@@ -44,6 +45,38 @@ def test_markers_are_removed_and_prose_is_never_cut(reply, expected, is_publishe
     part, is_marked = locate_answer(stored, is_marked=is_marked)
     conclusion = locate_conclusion(stored, part, is_marked=is_marked)
     assert extract_effect_text(stored, conclusion) == expected
+
+
+QUIZ = "Capital of France?\nANSWER: Paris\n\nWho makes honey?\nANSWER: bees"
+
+
+@pytest.mark.parametrize(
+    ("reply", "schema", "expected"),
+    [
+        (QUIZ, "", True),
+        ("ANSWER: a wasp\n\nNo.\n\nANSWER: a bee", "", True),
+        ("ANSWER: yes\n\nANSWER: no\n\nANSWER: yes", "", True),
+        (f"ANSWER: {LETTER}\n\nANSWER: Dear Ann,\n\nP.S.", "", True),
+        (f"Let me think.\n\nANSWER: {LETTER}", "", False),
+        (f"ANSWER:\n```\n{QUIZ}\n```", "", False),
+        (f"~~~~\n{QUIZ}\n~~~~", "", False),
+        ("> ANSWER: a wasp\n\nANSWER: a bee", "", False),
+        ("ANSWER: Yes.\n\nI checked it.\n\n**ANSWER: yes**", "", False),
+        (f"ANSWER: {LETTER}\n\nANSWER: {LETTER}", "", False),
+        ("ANSWER:\nANSWER: a bee", "", False),
+        ("ANSWER: 5\n\nNo.\n\nANSWER: 7", '{"type": "integer"}', False),
+        (QUIZ, '{"enum": ["Paris", "bees"]}', False),
+        (QUIZ, '{"type": "string"}', True),
+        ('ANSWER: "a wasp"\n\nANSWER: "a bee"', '{"type": "string"}', False),
+    ],
+)
+def test_only_another_answer_before_the_last_is_a_loss(reply, schema, expected):
+    parsed = parse_answer(reply)
+    for stored, was_marked in ((reply, False), (parsed.text, parsed.is_marked)):
+        part, is_marked = locate_answer(stored, is_marked=was_marked)
+        conclusion = locate_conclusion(stored, part, is_marked=is_marked)
+        assert loses_earlier_answers(stored, conclusion, schema) == expected
+        assert not loses_earlier_answers(stored, None, schema)
 
 
 def test_an_answer_without_a_recorded_conclusion_is_kept_whole():

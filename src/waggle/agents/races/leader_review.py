@@ -13,7 +13,7 @@ from waggle.agents.races.race_status import select_runs
 from waggle.agents.reviews import reviewer as single_review
 from waggle.agents.reviews.pair_review import PairReviewer
 from waggle.agents.runs.task_text import list_answer_files
-from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.outcome import Outcome
@@ -54,9 +54,7 @@ async def grade_leader(
         single_review.load_task_text(space, task),
         tempfile.mkdtemp(prefix="review-", dir=reviewer.directory),
         space.get_run_path(task.id, reviewer.get_log_name(leader.id)),
-        lambda answer: space.append(
-            Draft(body=answer.build_cost_entry("reviewer", task.id)), reviewer.by
-        ),
+        lambda answer: answer.record_cost(space, reviewer.by, "reviewer", task.id),
         verdict=leader.verdict,
         attachments=list_answer_files(space, task),
     )

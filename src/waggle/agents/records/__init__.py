@@ -8,4 +8,6 @@ steering         messages to running agents, and requests that they stop
 agent_questions  agents' questions to the operator, and the answers
 costs            what agents cost
 query_costs      the costs and failures of planning and judging queries
+budget_windows   the rule by which all devices agree on the window of the daily budget
+charges          the windows that runs and queries were charged to
 """

@@ -8,6 +8,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta, Struct
 
+from waggle.agents.records.budget_windows import ChargedBody
 from waggle.agents.records.runs import Usage, list_run_usage
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.core.log.format.entry import Body, Count, Entry, Id, Millis, Name, Oid, ShortText
@@ -19,7 +20,7 @@ SAMPLE_QUERY = "sample"
 AgentSpec = Annotated[str, Meta(min_length=1, max_length=SPEC_CHARS_MAX)]
 
 
-class AskEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
+class AskEnd(ChargedBody, frozen=True, kw_only=True, omit_defaults=True):
     """An agent has answered a query, or failed to."""
 
     KIND: ClassVar[str] = "ask.end"

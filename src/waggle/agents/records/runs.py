@@ -9,6 +9,7 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta, Struct
 
+from waggle.agents.records.budget_windows import ChargedBody
 from waggle.base.utils.clock import make_timestamp
 from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.sqlite import query_int
@@ -55,7 +56,7 @@ class FinishedWork(Struct, frozen=True, kw_only=True, omit_defaults=True):
     follow_ups: tuple[str, ...] = ()
 
 
-class RunEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
+class RunEnd(ChargedBody, frozen=True, kw_only=True, omit_defaults=True):
     """How a run ended."""
 
     KIND: ClassVar[str] = "run.end"
@@ -88,7 +89,7 @@ class RunEnd(Body, frozen=True, kw_only=True, omit_defaults=True):
     """Whether that error has come again for this task, although the endpoint serves others."""
 
 
-class RunUsage(Body, frozen=True, kw_only=True, omit_defaults=True):
+class RunUsage(ChargedBody, frozen=True, kw_only=True, omit_defaults=True):
     """What a run has used so far, so that it counts even if the run is killed and never ends."""
 
     KIND: ClassVar[str] = "run.usage"

@@ -163,9 +163,7 @@ class BallotCollector(Struct, frozen=True, kw_only=True):
             timeout_s=reviewer.REVIEW_TIMEOUT_S,
             run_label="vote",
             find_mark=find_vote_mark,
-            on_answer=lambda reply: space.append(
-                Draft(body=reply.build_cost_entry("judge", self.task)), self.by
-            ),
+            on_answer=lambda reply: reply.record_cost(space, self.by, "judge", self.task),
             attachments=material.attachments,
         )
 

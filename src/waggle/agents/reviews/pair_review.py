@@ -211,9 +211,7 @@ async def _ask_for_choice(
         run_label="review",
         find_mark=_find_choice_mark,
         attachments=list_answer_files(space, task),
-        on_answer=lambda answer: space.append(
-            Draft(body=answer.build_cost_entry("reviewer", task.id)), reviewer.by
-        ),
+        on_answer=lambda answer: answer.record_cost(space, reviewer.by, "reviewer", task.id),
     )
     answer = await ask_for_final_decision(ask, prompt, log_path)
     parsed = parse_pair_answer(answer.final_message, [item.name for item in pair])

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
 
+from waggle.agents.records.charges import build_charged_draft
 from waggle.agents.records.runs import Run, RunEnd, list_runs
 from waggle.agents.reviews import hidden_tests
 from waggle.agents.reviews.reviewer import ReviewerVote
@@ -111,7 +112,8 @@ def _publish_result(
     heads = read_task_fields(space.refresh_view(), task.id, "state")["state"].heads
     over = tuple(head.id for head in heads)
     done = TaskEdit(task=task.id, over=over, state="done", result=candidate)
-    space.append_all([Draft(body=done), Draft(body=_build_run_end(run, candidate))], _BOOKKEEPER)
+    end = build_charged_draft(space, _build_run_end(run, candidate))
+    space.append_all([Draft(body=done), end], _BOOKKEEPER)
     edit_checkpoints.drop_run_edits(space, task.id, run.label)
     on_event(Event(event="notice", task=task.id, message=f"the task is done: {run.name} {summary}"))
 

@@ -10,6 +10,7 @@ from types import MappingProxyType
 import msgspec
 
 from waggle.agents import command_lines
+from waggle.agents.records.charges import build_charged_draft
 from waggle.agents.records.runs import Run, RunEnd
 from waggle.agents.runs import agent_edits, reports, schema_options, sessions
 from waggle.agents.runs.checkpointer import Checkpointer
@@ -31,7 +32,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.files import write_private_file
 from waggle.base.utils.waiting import finish_despite_cancellation
 from waggle.core.events import EndStatus, Event, EventName
-from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.isolation.sandbox import mounts, process
 from waggle.isolation.sandbox.base import ProgramStart
@@ -422,7 +423,7 @@ class AgentRun:
             error_kind=request_error,
             task_at_fault=task_at_fault,
         )
-        self.space.append(Draft(body=body), self.by)
+        self.space.append(build_charged_draft(self.space, body), self.by)
         self._emit(
             "ended",
             status=status,

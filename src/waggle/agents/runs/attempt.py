@@ -493,4 +493,7 @@ def _find_unrequested_answer(report: AgentReport, message: str) -> str:
     """Return what an agent explicitly answered to a task that asks for a change, or ""."""
     if report.question or final_message.find_marked_question(message):
         return ""
-    return (report.answer or answer_text.find_marked_answer(message)).strip()
+    marked = answer_text.find_marked_answer(message)
+    if marked and answer_text.has_several_answers(message):
+        marked = message
+    return (report.answer or marked).strip()

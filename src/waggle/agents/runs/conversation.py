@@ -11,6 +11,7 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from waggle.agents.command_lines import AgentCommand
+from waggle.agents.records.charges import build_charged_draft
 from waggle.agents.records.runs import Run, RunUsage
 from waggle.agents.runs.session_files import read_session_files
 from waggle.agents.runs.sessions import EarlierWork, subtract_billed
@@ -18,7 +19,7 @@ from waggle.agents.runs.steering import RunBriefing
 from waggle.base.errors import WaggleError
 from waggle.base.utils.waiting import wait_at_most
 from waggle.core.log.format.entry import Agent
-from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.space import LocalSpace
 from waggle.isolation.clients import get_client
 from waggle.isolation.clients.output.client_errors import ClientFailure
 from waggle.isolation.clients.output.transcript_parser import (
@@ -141,7 +142,7 @@ class Conversation:
         if body == self._logged_usage:
             return False
         with contextlib.suppress(WaggleError):  # on a full disk, supervising the agent matters more
-            self._space.append(Draft(body=body), self._by)
+            self._space.append(build_charged_draft(self._space, body), self._by)
             self._logged_usage = body
         return True
 

@@ -97,12 +97,13 @@ def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") 
         f" by the commit message for your change. {commit_rules}".strip(),
         (
             "If the task needs no change, for example because it is already done, say why in a line"
-            f" that starts with `{ANSWER_MARKER}` instead."
+            f" that starts with `{ANSWER_MARKER}` instead. That line claims that nothing is left to"
+            " do, so never use it for work that you could not do or check."
         ),
         (
-            "Nobody is watching this session. If you cannot continue without a decision, end your"
-            f" final message with a line that starts with `{QUESTION_MARKER}` instead. You will be"
-            " resumed with the answer."
+            "Nobody is watching this session. If you cannot do the task, or cannot continue without"
+            f" a decision, end your final message with a line that starts with `{QUESTION_MARKER}`"
+            " instead, and say what you need. You will be resumed with the answer."
         ),
     ]
     return _format_rules(rules)
@@ -132,8 +133,9 @@ def describe_answer_format(command: command_lines.AgentCommand, task: Task) -> s
 nothing else, in one code block that starts on the line after `{ANSWER_MARKER}`.
 - You may change files to try things, but those changes are discarded.
 - {end} with a line `CONFIDENCE: N`, where N is from 0 to 100.
-- Nobody is watching this session. If you cannot answer without a decision, start your final \
-message with `{QUESTION_MARKER}` instead. You will be resumed with the reply."""
+- Nobody is watching this session. If you cannot do what is asked, or need a decision, start your \
+final message with `{QUESTION_MARKER}` instead, and say what you need. You will be resumed with \
+the reply."""
 
 
 def get_reply_schema(task: Task) -> str:

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
+from waggle.agents.records.charges import build_charged_draft
 from waggle.agents.records.query_costs import AskEnd
 from waggle.agents.runs import answer_copies
 from waggle.agents.runs.availability import find_outage
@@ -21,6 +22,8 @@ from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_
 from waggle.agents.runs.session_files import read_session_files
 from waggle.agents.runs.streams import read_stream
 from waggle.base.utils.files import remove_if_present, write_file
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import LocalSpace
 from waggle.isolation.clients.output.client_errors import ClientFailure
 from waggle.isolation.clients.output.erasures import apply_erasures
 from waggle.isolation.clients.output.final_message import (
@@ -75,10 +78,10 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
         """The client's error, if it is one for which an agent is paused."""
         return find_outage(self.summary.error)
 
-    def build_cost_entry(self, name: str, task: str | None = None) -> AskEnd:
-        """Return the log entry for this query's cost and outage. `name` is the agent's role."""
+    def record_cost(self, space: LocalSpace, by: Agent, name: str, task: str | None = None) -> None:
+        """Append the entry for this query's cost and outage. `name` is the agent's role."""
         outage = self.outage
-        return AskEnd(
+        body = AskEnd(
             command=command_lines.abbreviate_home(self.spec),
             name=name,
             task=task,
@@ -87,6 +90,7 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
             outage=outage.kind if outage else "",
             until=outage.until_ms if outage else None,
         )
+        space.append(build_charged_draft(space, body), by)
 
 
 async def query_agent(  # noqa: PLR0913 - the arguments are independent

@@ -115,7 +115,8 @@ def _get_answer_bytes_max(run: AgentRun) -> int:
 def _skip_notices(run: AgentRun, output: str) -> str:
     """Return the reply in the `output` of a client without events, which only a marker shows."""
     if marked := answer_text.find_marked_answer(output):
-        if run.task.body.wants_reasoning:  # nothing tells that from the client's notices
+        # Nothing tells the earlier part of such a reply from the client's notices.
+        if run.task.body.wants_reasoning or answer_text.has_several_answers(output):
             return output
         return f"{ANSWER_MARKER} {marked}"
     if final_message.find_marked_question(output):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 
 from waggle.agents.command_lines import resolve_agent_spec
+from waggle.agents.records.charges import build_charged_draft
 from waggle.agents.records.query_costs import SAMPLE_QUERY, AskEnd
 from waggle.agents.runs.endpoint_calls import EndpointCall
 from waggle.agents.runs.instructions import build_endpoint_prompt, get_reply_schema
@@ -17,7 +18,7 @@ from waggle.agents.steps.step_samples import SampleRecorder
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal.journal import PendingLine
-from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.winners import samples
 from waggle.isolation.clients.endpoints.replies import EndpointFailure, EndpointReply
@@ -94,7 +95,7 @@ class ModelTurn:
             tokens=reply.tokens,
             cost_microusd=reply.cost_microusd,
         )
-        return space.prepare(Draft(body=body), by)
+        return space.prepare(build_charged_draft(space, body), by)
 
     def _identify_author(self, reply: EndpointReply) -> Agent:
         model = reply.model or self._command.model

@@ -20,7 +20,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import (
     list_doubted_effects,
     list_logged_attempts,
-    list_resolving_replicas,
+    read_resolution_times,
 )
 
 if TYPE_CHECKING:
@@ -61,7 +61,7 @@ def list_doubts(space: LocalSpace) -> list[EffectDoubt]:
         doubt
         for doubt in doubts.values()
         if doubt.run not in reading.resolved
-        and not any(map(view.trusts, list_resolving_replicas(db, doubt.run)))
+        and not any(map(view.trusts, read_resolution_times(db, doubt.run)))
     ]
 
 

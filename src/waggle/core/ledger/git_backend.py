@@ -20,6 +20,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from hashlib import blake2b
 from typing import NoReturn
+from weakref import WeakKeyDictionary
 
 import msgspec
 from msgspec import Struct
@@ -70,6 +71,15 @@ class LedgerMetadata(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Where the ledger was created. A mirror has a different address and must not be written to."""
     closed: str = ""
     """The address of the successor ledger."""
+
+
+class _Shard(Struct, frozen=True):
+    tree: str
+    values: Mapping[str, bytes]
+
+
+_READ_SHARDS: WeakKeyDictionary[LocalSpace, dict[str, dict[bytes, _Shard]]] = WeakKeyDictionary()
+"""The directories of each ledger as an open space last read them. A write changes only one."""
 
 
 class GitLedger(Ledger):
@@ -134,6 +144,12 @@ class GitLedger(Ledger):
             tip = self._fetch_verified_tip()
         return {key: value for key, value in self._iter_values(tip) if key.startswith(prefix)}
 
+    def fetch_value(self, key: str) -> bytes | None:
+        """Fetch the ledger and return the value of `key`, without reading the others."""
+        with self._lock_locally():
+            tip = self._fetch_verified_tip()
+        return self._read_value(tip, key)
+
     def get_cached_values(self, prefix: str) -> Mapping[str, bytes]:
         """Return the values whose keys start with `prefix`, as of this device's last fetch."""
         return {
@@ -174,12 +190,22 @@ class GitLedger(Ledger):
     def _iter_values(self, tip: str | None) -> Iterator[tuple[str, bytes]]:
         if tip is None:
             return
+        shards = _READ_SHARDS.setdefault(self._space, {}).setdefault(self._verified_ref, {})
+        for name, (mode, tree) in self._read_root_tree(tip).items():
+            if mode != TREE_MODE:
+                continue
+            shard = shards.get(name)
+            if shard is None or shard.tree != tree:
+                shard = shards[name] = self._read_shard(tree)
+            yield from shard.values.items()
+
+    def _read_shard(self, tree: str) -> _Shard:
         objects = self._space.objects
-        for mode, directory in self._read_root_tree(tip).values():
-            if mode == TREE_MODE:
-                for _, file in parse_tree(objects.read_bytes(directory)).values():
-                    key, _, value = objects.read_bytes(file, VALUE_BYTES_MAX).partition(b"\n")
-                    yield key.decode(), value
+        values = {}
+        for _, file in parse_tree(objects.read_bytes(tree)).values():
+            key, _, value = objects.read_bytes(file, VALUE_BYTES_MAX).partition(b"\n")
+            values[key.decode()] = value
+        return _Shard(tree, values)
 
     def _read_root_tree(self, tip: str) -> TreeEntries:
         objects = self._space.objects

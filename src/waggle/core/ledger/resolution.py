@@ -20,7 +20,7 @@ from waggle.core.ledger.effects import (
 from waggle.core.ledger.logged_attempts import list_possible_attempts
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.state.effect_tasks import build_completion, build_effect_key, list_current_reports
+from waggle.core.state.effect_tasks import build_completion, build_effect_key, read_standing_reports
 from waggle.core.state.effects import (
     EffectOutcome,
     EffectReport,
@@ -112,22 +112,20 @@ def require_resolvable(key: str, stored: Effect | None, *, is_over: bool) -> Eff
 
 
 def _is_task_in_doubt(space: LocalSpace, key: str) -> bool:
-    """Return whether a task's last report has `key` in doubt, and this device may correct it."""
+    """Return whether a task's report has `key` in doubt, and this device may correct it."""
     if space.is_enrolled:
         return False
     view = space.read_snapshot()
-    latest = {report.body.task: report.body for report in list_current_reports(view)}
-    doubted = (task for task, report in latest.items() if report.state == "in doubt")
+    reports = read_standing_reports(view)
+    doubted = (task for task, report in reports.items() if report.body.state == "in doubt")
     return any(build_effect_key(find_task(view.db, task)) == key for task in doubted)
 
 
 def _report_to_tasks(space: LocalSpace, key: str, by: Agent, *, is_done: bool) -> None:
     """Record a resolution for the tasks with `key`, since their device may be off or gone."""
     db = space.refresh_view()
-    offers = {
-        item.body.task: item.body.offer for item in list_current_reports(space.read_snapshot())
-    }
-    for task, offer in offers.items():
+    for task, standing in read_standing_reports(space.read_snapshot()).items():
+        offer = standing.body.offer
         if build_effect_key(find_task(db, task)) != key:
             continue
         if is_done:

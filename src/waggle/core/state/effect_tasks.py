@@ -8,12 +8,19 @@ from __future__ import annotations
 
 import re
 import sqlite3
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 
 from waggle.base.utils.clock import NAME_CHARS_MAX
+from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.state.effects import RecordedReport, list_reports
+from waggle.core.state.effects import (
+    FINAL_STATES,
+    RecordedReport,
+    RecordedRequest,
+    iter_requests_for_key,
+    list_reports,
+)
 from waggle.core.state.fields import FieldWrite
 from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.task_lists import list_open_assigned_tasks
@@ -76,19 +83,57 @@ def list_all_dependencies(db: sqlite3.Connection, tasks: Iterable[Task]) -> list
     return list(found)
 
 
+def list_task_requests(view: ViewSnapshot, key: str) -> list[RecordedRequest]:
+    """Return the requests that offering devices have made for `key`, even expired ones."""
+    requests = iter_requests_for_key(view.db, key)
+    return [item for item in requests if is_effect_writer(item.by) and view.may_decide(item.by)]
+
+
 def list_current_reports(view: ViewSnapshot) -> list[RecordedReport]:
     """Return each device's last report on each open effect task, oldest first."""
+    return _filter_current(_list_reports_on_open_tasks(view))
+
+
+def read_standing_reports(view: ViewSnapshot) -> dict[str, RecordedReport]:
+    """Return the report that says how each open effect task stands, by task."""
+    reports = _list_reports_on_open_tasks(view)
+    by_task = group_by(reports, lambda report: report.body.task)
+    latest = {report.body.task: report for report in _filter_current(reports)}
+    return {task: find_standing_failure(by_task[task]) or last for task, last in latest.items()}
+
+
+def find_standing_failure(reports: Sequence[RecordedReport]) -> RecordedReport | None:
+    """Return the last of one task's `reports` that has it failed or in doubt, unless that is over.
+
+    A device that waits or withdraws has not tried the effect, so it only takes back its own report.
+    """
+    taken_back = set()
+    for report in reversed(reports):
+        state = report.body.state
+        # A person who resolves a doubt also reports `waiting`, which holds for every device.
+        if state == "withdrawn" or (state == "waiting" and is_effect_writer(report.by)):
+            taken_back.add(report.replica)
+        elif state not in {"failed", "in doubt"}:
+            return None
+        elif report.replica not in taken_back:
+            return report
+    return None
+
+
+def _list_reports_on_open_tasks(view: ViewSnapshot) -> list[RecordedReport]:
     assignees = {task.id: task.body.assignee for task in list_open_assigned_tasks(view.db)}
     if not assignees:
         return []
-    reports = list_reports(view.db, assignees)
+    return [
+        report
+        for report in list_reports(view.db, assignees)
+        if view.may_decide(report.replica) and report.body.offer == assignees[report.body.task]
+    ]
+
+
+def _filter_current(reports: Iterable[RecordedReport]) -> list[RecordedReport]:
     latest = {(report.body.task, report.replica): report for report in reports}
-    current = []
-    for report in latest.values():
-        if not view.may_decide(report.replica) or report.body.state in {"done", "withdrawn"}:
-            continue
-        if assignees[report.body.task] == report.body.offer:
-            current.append(report)
+    current = (report for report in latest.values() if report.body.state not in FINAL_STATES)
     return sorted(current, key=lambda report: report.at)
 
 

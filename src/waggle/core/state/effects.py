@@ -37,6 +37,8 @@ TaskEffectState = Literal[
     "withdrawn",
 ]  # fmt: skip
 """The state of a task that is an effect. A device withdraws from a task that is no longer one."""
+FINAL_STATES = frozenset({"done", "withdrawn"})
+"""The states in which a device has finished with a task."""
 
 
 class EffectRequest(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -189,7 +191,7 @@ class EffectFold:
     """The fold of effect requests, approvals and outcomes."""
 
     name = "effects"
-    version = 7
+    version = 8
     kinds: tuple[type[Body], ...] = (
         EffectRequest,
         EffectApproval,
@@ -202,24 +204,30 @@ class EffectFold:
 CREATE TABLE effect_request(id TEXT PRIMARY KEY, by TEXT NOT NULL, at_ms INTEGER NOT NULL,
   until_ms INTEGER NOT NULL, body TEXT NOT NULL) WITHOUT ROWID;
 CREATE INDEX effect_request_until ON effect_request(until_ms);
+CREATE INDEX effect_request_key ON effect_request(json_extract(body, '$.effect'));
 CREATE TABLE effect_approval(request TEXT, id TEXT, body TEXT NOT NULL, PRIMARY KEY(request, id))
   WITHOUT ROWID;
 CREATE TABLE effect_end(effect TEXT, run TEXT, replica TEXT, at INTEGER NOT NULL,
   body TEXT NOT NULL, PRIMARY KEY(effect, run, replica)) WITHOUT ROWID;
 CREATE TABLE effect_start(effect TEXT, run TEXT, replica TEXT, at INTEGER,
   PRIMARY KEY(effect, run, replica, at)) WITHOUT ROWID;
-CREATE TABLE effect_resolution(run TEXT, replica TEXT, is_open INTEGER,
-  PRIMARY KEY(run, replica, is_open)) WITHOUT ROWID;
+CREATE TABLE effect_resolution(run TEXT, replica TEXT, is_open INTEGER, at INTEGER,
+  PRIMARY KEY(run, replica, is_open, at)) WITHOUT ROWID;
 CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, body))
   WITHOUT ROWID;
+CREATE INDEX effect_report_task ON effect_report(json_extract(body, '$.task'));
+CREATE TABLE effect_last_report(task TEXT, by TEXT, at INTEGER NOT NULL, body TEXT NOT NULL,
+  is_final INTEGER NOT NULL, PRIMARY KEY(task, by)) WITHOUT ROWID;
+CREATE INDEX effect_unended_report ON effect_last_report(at) WHERE NOT is_final;
 """
     digest_queries_by_table: Mapping[str, str] = {
         "effect_request": "SELECT * FROM effect_request ORDER BY id",
         "effect_approval": "SELECT * FROM effect_approval ORDER BY request, id",
         "effect_end": "SELECT * FROM effect_end ORDER BY effect, run, replica",
         "effect_start": "SELECT * FROM effect_start ORDER BY effect, run, replica, at",
-        "effect_resolution": "SELECT * FROM effect_resolution ORDER BY run, replica, is_open",
+        "effect_resolution": "SELECT * FROM effect_resolution ORDER BY 1, 2, 3, 4",
         "effect_report": "SELECT * FROM effect_report ORDER BY at, by, body",
+        "effect_last_report": "SELECT * FROM effect_last_report ORDER BY task, by",
     }
 
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
@@ -242,6 +250,10 @@ CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, b
                     "INSERT OR IGNORE INTO effect_report VALUES(?,?,?)",
                     (entry.at, entry.writer, body_json),
                 )
+                is_final = body.state in FINAL_STATES
+                tables.db.execute(
+                    _UPSERT_REPORT, (body.task, entry.writer, entry.at, body_json, is_final)
+                )
             elif isinstance(body, EffectStart):
                 tables.db.execute(
                     "INSERT OR IGNORE INTO effect_start VALUES(?,?,?,?)",
@@ -249,8 +261,8 @@ CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, b
                 )
             elif isinstance(body, EffectResolution):
                 tables.db.execute(
-                    "INSERT OR IGNORE INTO effect_resolution VALUES(?,?,?)",
-                    (body.run, entry.replica, body.is_open),
+                    "INSERT OR IGNORE INTO effect_resolution VALUES(?,?,?,?)",
+                    (body.run, entry.replica, body.is_open, entry.at),
                 )
             elif isinstance(body, EffectEnd):
                 tables.db.execute(
@@ -260,17 +272,29 @@ CREATE TABLE effect_report(at INTEGER, by TEXT, body TEXT, PRIMARY KEY(at, by, b
 
 
 _UPSERT_END = build_upsert_sql("effect_end", "effect, run, replica", "at, body")
+_UPSERT_REPORT = build_upsert_sql(
+    "effect_last_report", "task, by", "at, body, is_final", "at, body"
+)
 _REPORTED_TASK = "json_extract(body, '$.task')"
 EFFECT_FOLD = EffectFold()
 
 
 def iter_unexpired_requests(db: sqlite3.Connection, now_ms: int) -> Iterator[RecordedRequest]:
     """Yield the requests that have not expired, oldest first."""
-    rows = db.execute(
-        """SELECT id, by, at_ms, until_ms, body FROM effect_request
-        WHERE until_ms > ? ORDER BY at_ms, id""",
-        (now_ms,),
-    )
+    return _iter_requests(db, "until_ms > ?", now_ms)
+
+
+def iter_requests_for_key(db: sqlite3.Connection, key: str) -> Iterator[RecordedRequest]:
+    """Yield the requests for the effect `key`, even expired ones, oldest first."""
+    return _iter_requests(db, "json_extract(body, '$.effect') = ?", key)
+
+
+def _iter_requests(
+    db: sqlite3.Connection, condition: str, parameter: int | str
+) -> Iterator[RecordedRequest]:
+    columns = "id, by, at_ms, until_ms, body"
+    query = f"SELECT {columns} FROM effect_request WHERE {condition} ORDER BY at_ms, id"
+    rows = db.execute(query, (parameter,))
     for request_id, by, requested_ms, until_ms, body in rows:
         request = decode_json(body, EffectRequest)
         yield RecordedRequest(
@@ -321,10 +345,10 @@ def list_doubted_effects(db: sqlite3.Connection) -> list[str]:
     return [effect for (effect,) in db.execute(f"{query} ORDER BY effect", ("in doubt",))]
 
 
-def list_resolving_replicas(db: sqlite3.Connection, run: str) -> list[str]:
-    """Return the devices that say they have resolved the attempt `run`."""
-    rows = db.execute("SELECT replica FROM effect_resolution WHERE run = ?", (run,))
-    return [replica for (replica,) in rows]
+def read_resolution_times(db: sqlite3.Connection, run: str) -> dict[str, int]:
+    """Return the devices that say they have resolved the attempt `run`, and when, in ms."""
+    query = "SELECT replica, max(at) FROM effect_resolution WHERE run = ? GROUP BY replica"
+    return {replica: timestamp_to_millis(at) for replica, at in db.execute(query, (run,))}
 
 
 def list_devices_finding_nothing(
@@ -364,8 +388,11 @@ def list_reports(
 
 def list_unended_reports(db: sqlite3.Connection, writer_prefix: str) -> list[RecordedReport]:
     """Return the last report on each task by writers with this prefix, unless it is a final one."""
-    latest = f"""SELECT max(at) AS at, by, body FROM effect_report WHERE instr(by, ?) = 1
-        GROUP BY {_REPORTED_TASK}"""
-    is_unended = "json_extract(body, '$.state') NOT IN ('done', 'withdrawn')"
-    rows = db.execute(f"SELECT * FROM ({latest}) WHERE {is_unended} ORDER BY at", (writer_prefix,))
+    rows = db.execute(
+        """SELECT at, by, body FROM effect_last_report own INDEXED BY effect_unended_report
+        WHERE NOT is_final AND instr(by, ?1) = 1 AND NOT EXISTS (SELECT 1 FROM effect_last_report
+          WHERE task = own.task AND instr(by, ?1) = 1 AND at > own.at)
+        ORDER BY at""",
+        (writer_prefix,),
+    )
     return [RecordedReport(at, by, decode_json(body, EffectReport)) for at, by, body in rows]

@@ -96,8 +96,6 @@ class Suspicion(Struct, frozen=True, kw_only=True):
     level: int
     phi_milli: int
     """Phi in thousandths."""
-    silent_ms: int
-    """Milliseconds since the last arrival."""
     intervals_ms: tuple[int, ...]
 
 
@@ -146,7 +144,6 @@ def _compute_suspicion(history: ArrivalHistory, now_s: float) -> Suspicion:
     return Suspicion(
         level=get_suspicion_level(phi),
         phi_milli=round(phi * 1000),
-        silent_ms=max(0, round((now_s - history.last_s) * 1000)),
         intervals_ms=tuple(round(interval * 1000) for interval in history.intervals),
     )
 

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from waggle.core.log.space import LocalSpace
     from waggle.core.state.tasks import Task
 
+NOTES_SEPARATOR = "\n\nBelow it in the list stands:\n\n"
+"""Ends the title in the stored prompt of a list's item. Imports match tasks by it, so it stays."""
 _PROMPT_FILE = "prompt.md"
 _BYTES_MAX = ENTRY_BYTES_MAX * 3 // 4
 """Leaves room for the entry's other fields."""

@@ -20,6 +20,7 @@ from waggle.core.state.tasks import (
     BLOCKED,
     CHAIN,
     COLUMNS,
+    HAS_ASSIGNEE,
     HAS_TARGET,
     IS_STEP,
     READY,
@@ -189,12 +190,19 @@ def add_all_dependents(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]
     return {task for (task,) in rows}
 
 
-def list_assigned_tasks(db: sqlite3.Connection, assignees: Iterable[str]) -> list[Task]:
-    """Return the tasks in any state that are assigned to one of `assignees`, by priority."""
+def list_assigned_tasks(
+    db: sqlite3.Connection, assignees: Iterable[str], *, closed_among: Iterable[str] | None = None
+) -> list[Task]:
+    """Return the tasks in any state that are assigned to one of `assignees`, by priority.
+
+    With `closed_among`, leave out the closed ones that it does not list.
+    """
     assignee = "json_extract(coalesce(now, body), '$.worker')"
-    condition = f"visible = 1 AND {assignee} IN (SELECT value FROM json_each(?))"
+    is_listed, ids = build_filter_sql("+id", closed_among)
+    condition = f"+visible = 1 AND {HAS_ASSIGNEE} AND (state = 'open' OR {is_listed})"
+    condition += f" AND {assignee} IN (SELECT value FROM json_each(?))"
     query = f"SELECT {COLUMNS} FROM task WHERE {condition} {_ORDER}"
-    return [row_to_task(db, row) for row in db.execute(query, (encode_json_array(assignees),))]
+    return [row_to_task(db, row) for row in db.execute(query, (ids, encode_json_array(assignees)))]
 
 
 def list_tasks_with_file_id(db: sqlite3.Connection, file_id: str) -> list[Task]:
@@ -382,11 +390,15 @@ def read_task_states(db: sqlite3.Connection, ids: Iterable[str]) -> dict[str, St
     return dict(db.execute(f"{query} ORDER BY 1", (encode_json_array(ids),)))
 
 
-def list_added_targets(db: sqlite3.Connection) -> list[tuple[str, int, str]]:
-    """Return the id, timestamp and branch of each task that was added for a branch."""
+def list_added_targets(
+    db: sqlite3.Connection, tasks: Iterable[str] | None = None
+) -> list[tuple[str, int, str]]:
+    """Return the id, timestamp and branch of all tasks, or of `tasks`, that were added for one."""
+    has_id, ids = build_filter_sql("id", tasks)
+    index = "INDEXED BY task_onto" if tasks is None else ""
     columns = "id, at, json_extract(body, '$.onto')"
-    query = f"SELECT {columns} FROM task INDEXED BY task_onto WHERE {HAS_TARGET}"
-    return db.execute(query).fetchall()
+    query = f"SELECT {columns} FROM task {index} WHERE {HAS_TARGET} AND {has_id}"
+    return db.execute(query, (ids,)).fetchall()
 
 
 def list_open_tasks_matching_prefix(

@@ -100,7 +100,8 @@ READY = "visible = 1 AND state = 'open' AND blockers = 0"
 """The condition for a ready task. Its partial index is used only for exactly this text."""
 BLOCKED = "visible = 1 AND state = 'open' AND blockers > 0"
 STUCK = "visible = 1 AND state = 'open' AND gone > 0"
-ASSIGNED = """visible = 1 AND state = 'open' AND instr(coalesce(now, body), '"worker":')"""
+HAS_ASSIGNEE = """instr(coalesce(now, body), '"worker":')"""
+ASSIGNED = f"visible = 1 AND state = 'open' AND {HAS_ASSIGNEE}"
 HAS_TARGET = """instr(body, '"onto":')"""
 """The condition for a task that was added for a branch. Within text, JSON escapes the quotes."""
 WANTS_ANSWER = """instr(coalesce(now, body), '"wants_answer":')"""
@@ -125,7 +126,7 @@ CREATE INDEX task_stuck ON task(priority, at) WHERE {STUCK};
 CREATE INDEX task_assigned ON task(priority, at) WHERE {ASSIGNED};
 CREATE INDEX task_conflict ON task(priority, at) WHERE visible = 1 AND conflicts > 0;
 CREATE INDEX task_onto ON task(at) WHERE {HAS_TARGET};
-CREATE INDEX task_answer ON task(id) WHERE {WANTS_ANSWER};
+CREATE INDEX task_answer ON task(id, state, visible) WHERE {WANTS_ANSWER};
 CREATE INDEX task_terms ON task(id) WHERE {HAS_EDITED_TERMS};
 CREATE INDEX task_step ON task({STEP}) WHERE {IS_STEP};
 CREATE INDEX task_chain ON task({CHAIN}) WHERE {IS_STEP};
@@ -162,7 +163,7 @@ class TaskFold:
     """The fold of the set of tasks. See view/folds.py for the contract of a fold."""
 
     name = "tasks"
-    version = 18
+    version = 19
     kinds: tuple[type[Body], ...] = KINDS
     schema = SCHEMA
     digest_queries_by_table: Mapping[str, str] = DIGESTS

@@ -299,6 +299,12 @@ class LiveHeartbeats:
         """The highest counter of this replica's heartbeats that the detector has seen."""
         self._next_check_s = self._next_save_s = 0.0
         self._levels: dict[AgentKey, int] = {}
+        self._arrivals_ms: dict[AgentKey, int] = {}
+        """When each agent's last heartbeat reached the detector, by the wall clock.
+
+        Readers ignore a suspicion that is older than the stored heartbeat, so this time is read
+        after the heartbeat was stored. One derived from the monotonic clock can be earlier.
+        """
         for state in self._call_or_default(
             self._heartbeats.load_detector_states, list[DetectorState]()
         ):
@@ -377,7 +383,9 @@ class LiveHeartbeats:
         self, replica: str, new_heartbeats: Iterable[Heartbeat], now_s: float
     ) -> None:
         for heartbeat in new_heartbeats:
-            self._detector.record_arrival((replica, heartbeat.name), now_s, heartbeat.lease)
+            agent = (replica, heartbeat.name)
+            self._detector.record_arrival(agent, now_s, heartbeat.lease)
+            self._arrivals_ms[agent] = self._space.runtime.now_ms()
 
     # --- monitoring -------------------------------------------------------------------------------
 
@@ -401,14 +409,15 @@ class LiveHeartbeats:
         }
         for agent in suspicions.keys() - present:
             self._detector.forget_agent(agent)
-        now_ms = self._space.runtime.now_ms()
+        for agent in self._arrivals_ms.keys() - present:
+            del self._arrivals_ms[agent]
         self._heartbeats.save_detector_states(
             DetectorState(
                 replica=agent[0],
                 name=agent[1],
                 level=item.level,
                 phi_milli=item.phi_milli,
-                received_ms=now_ms - item.silent_ms,
+                received_ms=self._arrivals_ms[agent],
                 intervals_ms=item.intervals_ms,
             )
             for agent, item in suspicions.items()

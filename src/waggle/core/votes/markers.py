@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from itertools import accumulate
 
 ANSWER_MARKER = "ANSWER:"
 FENCE = re.compile(r"\s*+(`{3,}+|~{3,}+)[^`]*+$")
@@ -53,11 +54,19 @@ def find_marker_end(message: str) -> int | None:
 
     A model that corrects itself repeats the marker.
     """
+    markers = locate_markers(message)
+    return markers[-1][1] if markers else None
+
+
+def locate_markers(message: str) -> list[tuple[int, int]]:
+    """Return the offsets of each `ANSWER:` that starts a line outside a code block."""
     lines = message.split("\n")
-    for index, line in reversed(list(enumerate_outside_fences(lines))):
-        if marker := ANSWER_LINE.match(line):
-            return sum(len(earlier) + 1 for earlier in lines[:index]) + marker.end()
-    return None
+    starts = list(accumulate((len(line) + 1 for line in lines), initial=0))
+    return [
+        (starts[index], starts[index] + marker.end())
+        for index, line in enumerate_outside_fences(lines)
+        if (marker := ANSWER_LINE.match(line))
+    ]
 
 
 def list_stray_answers(answer: str) -> list[str]:

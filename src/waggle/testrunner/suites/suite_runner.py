@@ -193,6 +193,12 @@ class SuiteRunner:
             return None
         return self._cache_stored_result(commit, stored)
 
+    def recall_stored_result(self, commit: str) -> None:
+        """Use the result that an earlier process has stored for `commit`, even a failing one."""
+        notes = self.compute_notes_name(commit)
+        if notes not in self._tested and (stored := baselines.load_baseline(self.space, notes)):
+            self._cache_stored_result(commit, stored)
+
     def adopt_baseline(self, commit: str, stored: Mapping[str, BaselineRun]) -> TestedTree:
         """Use the `stored` results of an earlier baseline run for `commit`."""
         self._set_target(commit)
@@ -247,9 +253,9 @@ class SuiteRunner:
             test_runs = [runs[command] for command in dict.fromkeys(self.commands)]
             first = summarize_runs(test_runs)
             self._baseline = first.suite.commands
-            known = find_known_failures(first.suite, self.settings.excuses)
+            listed = frozenset(filter(self.settings.excuses.is_listed, first.suite.failing))
             tested = await self.drop_flaky_failures(
-                commit, first, flaky.Expectation(failures=known)
+                commit, first, flaky.Expectation(failures=listed)
             )
             self._baseline = tested.suite.commands
             self.latest_baseline = tested

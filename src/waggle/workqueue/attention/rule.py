@@ -150,9 +150,12 @@ def _attribute_to_routine(
 ) -> AttentionItem:
     """Return the failure `item` as that of `routine`, so that each period is not news again."""
     reason = f"{sanitize_line(item.title, 60)}: {item.cause}"
+    notice_id = _build_routine_id(routine, period)
+    if item.kind == "in doubt":  # unlike an earlier failure, it will not go away by itself
+        notice_id = build_item_id("routine", notice_id, item.kind)
     return replace(
         item,
-        notice_id=_build_routine_id(routine, period),
+        notice_id=notice_id,
         routine=routine.name,
         summary=f"routine {routine.name}: {period.time} has failed: {reason}; {item.action}",
     )

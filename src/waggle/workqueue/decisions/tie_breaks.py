@@ -118,9 +118,7 @@ def have_judge_answer(
             Question(pending.question.call, tuple(sides)),
             tempfile.mkdtemp(prefix="judge-", dir=worktrees_dir),
             space.get_run_path(task.id, "judge.log"),
-            lambda answer: space.append(
-                Draft(body=answer.build_cost_entry("judge", task.id)), asker
-            ),
+            lambda answer: answer.record_cost(space, asker, "judge", task.id),
             attachments=list_answer_files(space, task),
         )
     )

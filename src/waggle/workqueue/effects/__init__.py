@@ -6,6 +6,7 @@ facts             reads what the rule needs from the log and the target
 answers           the texts that an effect gets, and whether a request covers them
 dependency_holds  holds an effect whose imports left it unclear what it depends on
 routine_holds     holds the effect of a routine's period that is no longer wanted
+doubtful_replies  the replies because of which even an unattended effect needs approval
 unreviewed_prose  warns before an approval that a dependency only left notes
 later_progress    what an effect waits for, if this device knows more than its last report
 deployments       which effects have run with a change, for `waggle reject`

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import pairwise
 
 from waggle.base.errors import NotFoundError
 from waggle.base.utils.text import shorten_id
@@ -12,10 +13,10 @@ from waggle.core.ledger.once import compute_command_digest
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import EffectRequest
 from waggle.core.state.tasks import Task, find_task
-from waggle.core.votes import conclusions, json_values
+from waggle.core.votes import answer_schemas, conclusions, json_values
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.candidates import list_tasks_of
-from waggle.core.votes.markers import find_marker_end, locate_answer
+from waggle.core.votes.markers import find_marker_end, locate_answer, locate_markers
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.samples import format_conclusion
 from waggle.workqueue.effects.rule import EffectAnswer
@@ -28,8 +29,10 @@ def read_effect_answers(space: LocalSpace, task: Task) -> tuple[EffectAnswer, ..
     """Return the answers of the direct dependencies of `task`, as its effect gets them."""
     answers = []
     for dependency, given in AnswerReader(space).list_given_answers(task):
-        question, candidate = _find_last_goal_answer(space, dependency) or (dependency, given)
+        verdict = _find_last_goal_answer(space, dependency)
+        question, candidate = verdict or (dependency, given)
         text: str | None
+        whole_reply = ""
         try:
             stored = read_answer_text(space, candidate)
         except NotFoundError:  # the callers say that it has not arrived
@@ -40,8 +43,13 @@ def read_effect_answers(space: LocalSpace, task: Task) -> tuple[EffectAnswer, ..
                 with suppress(ValueError):  # a person has approved an answer that does not fit
                     text = format_conclusion(question, candidate, stored)
             text = text.rstrip() + "\n"
+            is_cut = loses_earlier_answers(stored, candidate.conclusion, question.body.schema)
+            if is_cut and verdict is None:  # a goal asks for yes or no, so that is a correction
+                whole_reply = stored
         title = question.body.title
-        answers.append(EffectAnswer(dependency.id, title, candidate.id, text, question.id))
+        answers.append(
+            EffectAnswer(dependency.id, title, candidate.id, text, question.id, whole_reply)
+        )
     return tuple(sorted(answers, key=lambda answer: answer.task))
 
 
@@ -78,6 +86,38 @@ def extract_effect_text(stored: str, conclusion: conclusions.Span | None) -> str
     if start:
         return _remove_emphasis_end(answer, marker=stored[:start].rpartition("\n")[2])
     return answer
+
+
+def loses_earlier_answers(stored: str, conclusion: conclusions.Span | None, schema: str) -> bool:
+    """Return whether `stored` has an `ANSWER:` that says something else than the effect gets.
+
+    A model that corrects itself looks just like one that writes a quiz.
+    """
+    if conclusion is None:  # the effect gets all of it
+        return False
+    markers = locate_markers(stored[: conclusion[0]])
+    if len(markers) < 2 or _is_one_value(stored, stored[slice(*conclusion)], schema):
+        return False
+    given = conclusions.normalize_conclusion(extract_effect_text(stored, conclusion))
+    for (_, start), (end, _) in pairwise(markers):
+        earlier = stored[start:end].strip()
+        readings = (earlier, conclusions.find_conclusion(earlier, is_marked=True))
+        if earlier and given not in map(conclusions.normalize_conclusion, readings):
+            return True
+    return False
+
+
+def _is_one_value(stored: str, concluded: str, schema: str) -> bool:
+    """Return whether `schema` shows that `concluded` was meant, and not all of `stored`."""
+    if not schema:
+        return False
+    if concluded.startswith('"') and json_values.is_json(concluded):
+        return True
+    try:
+        answer_schemas.read_recorded_value(stored, schema)
+    except ValueError:  # it asks for something else than free text
+        return True
+    return False
 
 
 def _is_only_code_block(answer: str, concluded: str) -> bool:

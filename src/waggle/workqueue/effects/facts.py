@@ -21,7 +21,6 @@ from waggle.core.state.effects import (
     WITHIN_S_MAX,
     EffectRequest,
     RecordedRequest,
-    iter_unexpired_requests,
 )
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.task_entries import Field
@@ -37,6 +36,7 @@ from waggle.workqueue.effects.answers import (
     read_effect_answers,
 )
 from waggle.workqueue.effects.dependency_holds import explain_unclear_dependencies
+from waggle.workqueue.effects.doubtful_replies import describe_warnings, list_doubtful_replies
 from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
 from waggle.workqueue.effects.routine_holds import find_routine_hold
 from waggle.workqueue.effects.rule import (
@@ -48,7 +48,6 @@ from waggle.workqueue.effects.rule import (
     EffectFacts,
     GoalGuard,
 )
-from waggle.workqueue.effects.unreviewed_prose import describe_unreviewed_prose
 from waggle.workqueue.integration.goal_chains import Goal
 from waggle.workqueue.integration.goal_outcomes import list_needed_work, list_unmet_questions
 from waggle.workqueue.integration.goal_runs import find_run, list_guarding_goals
@@ -153,9 +152,10 @@ class FactReader:
         dependencies = tuple(self._check_answer(item, task, answers) for item in dependencies)
         terms = self._compute_terms(key, dependencies, records)
         dependencies += self._list_disputes(answers)
-        history = self._list_requests(key)
+        history = effect_tasks.list_task_requests(self._view, key)
         was_refused = any(requests.is_approved(self._space, item.id) is False for item in history)
-        needs_approval = offer.approve or task.body.review or was_refused
+        doubts = list_doubtful_replies(self._space, task, answers)
+        needs_approval = offer.approve or task.body.review or was_refused or bool(doubts)
         if needs_approval:
             # A request of an older version names no answers, so its approval covers none.
             history = [item for item in history if covers_answers(item.body, answers)]
@@ -182,7 +182,7 @@ class FactReader:
             terms=terms,
             request=self._find_current_request(history, terms, offer, goals),
             needs_approval=needs_approval,
-            warning=describe_unreviewed_prose(self._space, task) if needs_approval else "",
+            warning=describe_warnings(self._space, task, doubts) if needs_approval else "",
         )
         return replace(facts, goal_guards=self._list_goal_guards(goals, facts.commit))
 
@@ -338,16 +338,6 @@ class FactReader:
         candidates = self._snapshot.queue.candidates.values()
         parts += [item.id for item in candidates if item.rejected and item.id in landed]
         return compute_command_digest(self._snapshot.target.name, *sorted(parts))[:16]
-
-    def _list_requests(self, key: str) -> list[RecordedRequest]:
-        """Return the requests that offering devices have made for `key`, even expired ones."""
-        return [
-            request
-            for request in iter_unexpired_requests(self._db, 0)
-            if request.body.effect == key
-            and effect_tasks.is_effect_writer(request.by)
-            and self._view.may_decide(request.by)
-        ]
 
     def _find_current_request(
         self,

@@ -20,8 +20,8 @@ _REASON_BY_HOLD: dict[rule.HoldCause, str] = {
         f"`waggle remark {{task}} TEXT` runs it anyway, and {_DROP}"
     ),
     "overtaken": (
-        "it has failed, and the routine {name} has gone on without it. "
-        f"`waggle remark {{task}} TEXT` tries it again, and {_DROP}"
+        "the routine {name} has gone on to a later period without it. "
+        f"`waggle remark {{task}} TEXT` allows one attempt, and {_DROP}"
     ),
 }
 
@@ -35,7 +35,7 @@ def find_routine_hold(lapses: LapseReader, task: Task) -> EffectDecision | None:
     if drop := rule.decide_drop(facts):
         reason = f"it does not run, and is about to be dropped: {REASON_BY_CAUSE[drop]}"
         return EffectDecision("waiting", reason)
-    if hold := rule.decide_hold(facts, is_overtaken=lapses.is_overtaken(item, task)):
+    if hold := rule.decide_hold(facts, lapses.read_effect_times(item, task)):
         reason = _REASON_BY_HOLD[hold].format(name=item.name, task=shorten_id(task.id))
         return EffectDecision("on hold", reason)
     return None

@@ -94,6 +94,8 @@ class EffectAnswer(Struct, frozen=True):
     """The file's content, or None if the answer's text has not arrived."""
     question: str = ""
     """The task that it answers. For a goal, that is the question of its last round."""
+    whole_reply: str = ""
+    """The reply, if it has several answers and `text` is only the last of them."""
 
 
 class CommitRequest(Struct, frozen=True, kw_only=True):

@@ -35,7 +35,7 @@ from waggle.core.state.effects import (
 from waggle.core.state.task_lists import list_assigned_tasks, list_open_assigned_tasks
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes.candidate_entries import split_candidates
-from waggle.core.votes.candidates import exist_for_task, get_origin
+from waggle.core.votes.candidates import get_origin, iter_task_ids
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.effects.dependency_holds import build_dependency_link
 from waggle.workqueue.effects.facts import (
@@ -159,7 +159,8 @@ class EffectService:
     # --- reading ---------------------------------------------------------------------------------
 
     def _list_pending_tasks(self, offers: Collection[str]) -> list[Task]:
-        assigned = list_assigned_tasks(self._space.refresh_view(), offers)
+        db = self._space.refresh_view()
+        assigned = list_assigned_tasks(db, offers, closed_among=iter_task_ids(db))
         pending = list(filter(self._is_pending, assigned))
         duplicates = find_duplicate_tasks(self._space) if pending else {}
         return [task for task in pending if task.id not in duplicates]
@@ -169,8 +170,6 @@ class EffectService:
         if task.state != "done":
             return task.state == "open"
         db = self._space.refresh_view()
-        if not exist_for_task(db, task.id):  # as for nearly all finished effects
-            return False
         registers = read_task_fields(db, task.id)
         result = fields.get_task_state_candidate(registers)
         if not result or not fields.is_bookkeeping("state", registers["state"].latest_head):
@@ -370,11 +369,9 @@ class EffectService:
             self._append(name, report)
 
     def _is_contradicted(self, report: EffectReport) -> bool:
-        """Return whether the latest report of any device, which `status` shows, differs."""
-        space = self._space
-        current = effect_tasks.list_current_reports(space.read_snapshot())
-        latest = {item.body.task: item.body for item in current}
-        return latest.get(report.task, report) != report
+        """Return whether `status` shows another report on the task than `report`."""
+        standing = effect_tasks.read_standing_reports(self._space.read_snapshot()).get(report.task)
+        return standing is not None and standing.body != report
 
 
 def read_own_open_reports(space: LocalSpace) -> dict[str, EffectReport]:

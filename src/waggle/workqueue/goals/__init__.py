@@ -4,6 +4,7 @@ pursuer        checks finished rounds, adds the next ones and reports, for `work
 facts          gathers what the rule needs
 rule           decides what a goal needs next, and what has stopped it
 results        reads the results of its tasks, and finds the commits to test
+branch_runs    runs the test of a goal in the log on a commit of the branch
 goal_test      runs the goal's test with its files from before the goal
 text           the goal's one current wording
 briefing       what planners, authors and reviewers are told about the goal

@@ -4,23 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from waggle.agents.runs.prompt_parts import format_blockquote
 from waggle.agents.runs.task_text import TaskPurpose
-from waggle.base.utils.text import format_test_names, sanitize_line
+from waggle.base.utils.text import format_test_names, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
+from waggle.core.votes.candidates import list_landable
 from waggle.core.votes.skipped_tests import append_skipped_count
 from waggle.testrunner.runs.settings import Excuses
 from waggle.workqueue.goals.text import read_goal_text
 from waggle.workqueue.integration.failure_output import format_output_for_prompt
 from waggle.workqueue.integration.goal_chains import TITLE_PREFIX, Goal, list_goals, list_test_runs
-from waggle.workqueue.integration.goal_runs import list_expected_failures
+from waggle.workqueue.integration.goal_runs import list_expected_failures, list_protected_goals
 from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.records.goals import GoalRun
 from waggle.workqueue.scheduling import status_cache
 
 NAMES_SHOWN_MAX = 20
 NAMES_CHARS_MAX = 2000
+_TEST_OUTPUT = "The output of the goal's test"
 _GOAL = """
 
 This task is one step towards the goal below, and other tasks do the rest. This is the goal's
@@ -30,14 +34,27 @@ current wording, which replaces any other:
 
 
 def describe_purpose(space: LocalSpace, task: Task) -> TaskPurpose | None:
-    """Return what an agent has to know about the goal of `task`, if it has one."""
+    """Return what an agent has to know about the goal of `task`, and about the met ones."""
+    purpose = TaskPurpose()
     for goal in list_goals(space.read_snapshot()):
         if task.id == goal.question:  # it has the goal and the test's outcome as its own text
             run = _find_latest_run(space, goal)
-            return TaskPurpose(text=format_output_for_prompt(run.output).rstrip() if run else "")
+            output = run.output if run else ""
+            return TaskPurpose(text=format_output_for_prompt(output, _TEST_OUTPUT).rstrip())
         if task.id in goal.tasks or task.body.parent in goal.tasks:
-            return _describe_goal(space, goal, task)
-    return None
+            purpose = _describe_goal(space, goal, task)
+            break
+    if not task.body.wants_answer:
+        purpose = replace(purpose, text=purpose.text + _describe_met_goals(space))
+    return purpose if purpose.text else None
+
+
+def _describe_met_goals(space: LocalSpace) -> str:
+    return "".join(
+        f"\n\nThe goal {shorten_id(goal.question)} is met, and its test, `{goal.test}`, must still "
+        "pass with this task's change. If that is impossible, ask what to do."
+        for goal in list_protected_goals(space)
+    )
 
 
 def _describe_goal(space: LocalSpace, goal: Goal, task: Task) -> TaskPurpose:
@@ -47,7 +64,9 @@ def _describe_goal(space: LocalSpace, goal: Goal, task: Task) -> TaskPurpose:
         text = _GOAL.format(format_blockquote(wording.wording))
         titles = dict.fromkeys(goal.questions, TITLE_PREFIX + wording.heading)
     if goal.test:
-        text += describe_test(goal.test, _find_latest_run(space, goal))
+        others = [other for other in goal.rounds[-1].tasks if other != task.id]
+        has_progress = bool(list_landable(space.read_snapshot(), others))
+        text += describe_test(goal.test, _find_latest_run(space, goal), is_outdated=has_progress)
     return TaskPurpose(text=text + _describe_other_failures(space, task), titles=titles)
 
 
@@ -72,22 +91,32 @@ def _find_latest_run(space: LocalSpace, goal: Goal) -> GoalRun | None:
     return next((run for _, run in reversed(runs) if not run.problem), None)
 
 
-def describe_test(command: str, run: GoalRun | None) -> str:
-    """Return the paragraphs about a goal's test `command`, whose latest result is `run`."""
+def describe_test(command: str, run: GoalRun | None, *, is_outdated: bool = False) -> str:
+    """Return the paragraphs about a goal's test `command`, whose latest result is `run`.
+
+    That `is_outdated` if the agent's checkout may have changes that were made since.
+    """
     text = (
         f"\n\nThe goal's test, `{command}`, must pass once all tasks are done. It runs with the "
         "tests and settings from before the goal, so only work on the code can make it pass."
     )
-    if run is None or run.problem:
+    if run is None:
         return text
+    if run.problem:
+        return f"{text} It cannot start yet, which a person has to correct: {run.problem}"
     if run.frozen:
         files = sanitize_line(", ".join(run.frozen), NAMES_CHARS_MAX)
-        text += f" Leave its files as they are: {files}."
+        text += f" Its files are to stay as they are, and an edit waits for a person: {files}."
     if run.passed:
         return f"{text} {append_skipped_count('It passed when it last ran', run.skipped_tests)}."
+    if is_outdated:
+        return (
+            f"{text} It has not run since other tasks changed the code, so run it to see what is "
+            "left. A part of it may fail until that part of the goal is done."
+        )
     if run.failing:
         names = _format_names(run.failing)
-        text += f" These already fail, and may until their part of the goal is done: {names}."
+        text += f" These failed when it last ran, and may until their part is done: {names}."
     else:
         text += " It failed when it last ran."
     return text + format_output_for_prompt(run.output).rstrip()

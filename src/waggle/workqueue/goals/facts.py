@@ -23,12 +23,13 @@ from waggle.workqueue.integration.goal_chains import (
     is_done_without_answer,
     is_question_prepared,
 )
+from waggle.workqueue.integration.goal_outcomes import is_check_undone
 from waggle.workqueue.integration.goal_runs import find_checked_run
 from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.records.goals import (
     MISSING_MAX,
     find_last_check_time,
-    list_checks,
+    list_timed_checks,
 )
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.task_outcomes import OutcomeReader
@@ -63,7 +64,10 @@ def read_goal(
     ended = read_results(space, goal, snapshot, reader)
     results = tuple(ended or ())
     basis = hash_basis(space, goal, question, results)
-    checks = list_checks(view, question.id)
+    timed = list_timed_checks(view, question.id)
+    checks = [check for at, check in timed if not is_check_undone(view, at, check)]
+    if timed and is_check_undone(view, *timed[-1]):
+        checks = []
     # The question has the results of the last check, which may differ from an earlier one's.
     current = [check for check in checks if check.basis == basis == checks[-1].basis]
     failed = [check for check in current if not check.passed]
@@ -73,6 +77,7 @@ def read_goal(
     done = {result.task for result in results if result.is_done}
     run = find_checked_run(view, goal, question.id) if failed else None
     passing = find_checked_run(view, goal, question.id) if current and not failed else None
+    has_caveat = passing is not None and bool(passing.skipped_tests or passing.uncounted)
     previous = find_checked_run(view, goal, goal.questions[-2]) if len(goal.rounds) > 1 else None
     facts = GoalFacts(
         number=len(goal.rounds),
@@ -84,7 +89,7 @@ def read_goal(
         # A failure stands against any pass, as it does for the integration branch.
         has_passed=bool(current) and not failed,
         test_failure=failed[-1].failure if failed else "",
-        pass_caveat=describe_run(passing) if passing and passing.skipped_tests else "",
+        pass_caveat=describe_run(passing) if passing and has_caveat else "",
         lasting_cause=find_lasting_cause(run, previous) if run else "",
         is_extended=goal.extended_at > find_last_check_time(view, question.id),
         is_marked_done=is_done_without_answer(view, question),

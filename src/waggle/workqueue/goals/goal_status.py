@@ -83,5 +83,5 @@ def _describe_remedy(goal: GoalStatus) -> str:
         rounds = max(goal.rounds_max, goal.round + 1)
         return f"`{edit} --rounds {rounds}` allows another round"
     if goal.limit in {"rounds", "unchanged"}:
-        return f"`waggle task done {name}` closes it as it is"
+        return f"`waggle task done {name}` closes it"
     return f"`{edit} --note TEXT` asks its question again with your hint"

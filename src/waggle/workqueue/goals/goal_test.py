@@ -1,13 +1,14 @@
 """Runs a goal's test on a commit, with the test's files from before the goal.
 
-A candidate's own tests do not include this command, so nothing has held an agent's edit of the
-files that it runs. Such edits are therefore left out, even if they have landed.
+Agents' edits of those files are left out, even if they have landed. A failure is never rerun,
+because a flaky test does not meet a goal either.
 """
 
 from __future__ import annotations
 
 import asyncio
 import glob
+import posixpath
 from collections.abc import Collection, Iterable, Sequence
 from itertools import islice
 
@@ -59,6 +60,7 @@ class GoalTester:
     def __init__(self, runner: SuiteRunner, test: GoalTest, base: str) -> None:
         """Use `runner`, whose only command is that of `test`. `base` has the test's files."""
         self._runner = runner
+        runner.runs_once = True
         self._space = runner.space
         self._test = test
         self._base = base
@@ -80,7 +82,6 @@ class GoalTester:
     async def run_before_work(self) -> GoalRun:
         """Run the test once on its own commit. If it cannot start, the result says why."""
         files = await asyncio.to_thread(self.find_files)
-        self._runner.runs_once = True  # it is meant to fail
         try:
             tested = await self._test_commit(self._base)
         except WaggleError as error:
@@ -91,7 +92,12 @@ class GoalTester:
         problem = self._explain_start_problem(tested, files)
         sign = "" if problem else await self._find_machine_sign(self._base, tested)
         problem = make_safe_line(self._space, problem)
-        return replace(run, is_first=True, problem=problem, machine_sign=sign)
+        if problem or sign:  # such a result must not serve as the baseline of a later run
+            self._runner.forget_result(self._base)
+        more_frozen = self._limit_names(_widen_globs(files.globs[RUN_FILES_MAX:]), RUN_NAMES_MAX)
+        return replace(
+            run, is_first=True, problem=problem, machine_sign=sign, more_frozen=more_frozen
+        )
 
     async def run_on_work(self, commit: str) -> GoalRun:
         """Run the test on the work in `commit`. Raise `environment` if this device cannot."""
@@ -109,6 +115,9 @@ class GoalTester:
         else:
             failure = await _explain_empty_pass(self._runner, self._base, mixed, tested.suite)
             run = self._build_run(commit, tested, files, failure)
+            if run.passed:
+                edited = await asyncio.to_thread(self._list_edited_files, files, commit)
+                run = replace(run, uncounted=self._limit_names(edited, RUN_FILES_MAX))
         return replace(run, counted=get_tree_id(self._space.repository, mixed))
 
     def _build_mixer(self, paths: WorkPaths) -> TreeMixer:
@@ -117,11 +126,18 @@ class GoalTester:
 
     def _build_work_paths(self, files: JudgingFiles, commit: str) -> WorkPaths:
         """Return the paths for a run on `commit`. A person can open one file of a frozen glob."""
+        closed = (*map(glob.escape, self._list_frozen_changes(files, commit)), *self._test.protect)
+        return WorkPaths(opened=self._test.work, closed=closed)
+
+    def _list_frozen_changes(self, files: JudgingFiles, commit: str) -> list[str]:
         changed = self._get_tree(self._base).list_changed_paths(self._get_tree(commit))
         frozen = set(filter_protected_paths(changed, files.globs))
-        frozen.difference_update(filter_matching_paths(changed, self._test.work))
-        closed = (*map(glob.escape, sorted(frozen)), *self._test.protect)
-        return WorkPaths(opened=self._test.work, closed=closed)
+        return sorted(frozen.difference(filter_matching_paths(changed, self._test.work)))
+
+    def _list_edited_files(self, files: JudgingFiles, commit: str) -> list[str]:
+        """Return the files of the test of which `commit` has another version than the one used."""
+        used = self._get_tree(self._base).paths
+        return [path for path in self._list_frozen_changes(files, commit) if path in used]
 
     async def _test_commit(self, commit: str) -> TestedTree:
         self._runner.forget_result(commit)  # a person who edits the goal asks for another run
@@ -147,6 +163,7 @@ class GoalTester:
             return
         before = await self._runner.test_commit(self._base, "base")
         if problem := self._explain_start_problem(before, files):
+            self._runner.forget_result(self._base)
             raise WaggleError(
                 "environment",
                 f"the goal's test cannot start on this device: {problem}",
@@ -169,6 +186,7 @@ class GoalTester:
         before = await self._runner.test_commit(self._base, "base")
         if not await self._find_machine_sign(self._base, before):
             return run
+        self._runner.forget_result(self._base)
         failure = make_safe_line(self._space, f"{run.failure}; as before the work, {sign}")
         return replace(run, failure=failure, machine_sign=sign)
 
@@ -245,6 +263,14 @@ def build_unstarted_run(
     )
 
 
+def _widen_globs(globs: Sequence[str]) -> Sequence[str]:
+    """Return `globs`, or their directories if the log cannot hold that many."""
+    if len(globs) <= RUN_NAMES_MAX:
+        return globs
+    directories = {posixpath.dirname(item) for item in globs}
+    return sorted(f"{directory}/**" if directory else "*" for directory in directories)
+
+
 def make_safe_line(space: LocalSpace, text: str, chars_max: int = REASON_CHARS_MAX) -> str:
     """Return `text` as one line that the log accepts."""
     line = sanitize_line(text, chars_max)
@@ -308,6 +334,7 @@ async def _explain_empty_pass(runner: SuiteRunner, base: str, mixed: str, run: S
     """Return why the passing `run` of the commit `mixed` proves nothing, or "" if it does."""
     if mixed == base:
         return ""
+    runner.recall_stored_result(base)  # it is known to fail, and each round would repeat it
     baseline = (await runner.test_commit(base, "base")).suite
     # Without that run, nothing shows whether the changes have skipped or fooled a test.
     if baseline.setup_error:

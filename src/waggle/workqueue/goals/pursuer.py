@@ -28,7 +28,8 @@ from waggle.workqueue.goals.facts import GoalReading, IsOverBudget, hash_basis, 
 from waggle.workqueue.goals.goal_test import REASON_CHARS_MAX, make_safe_line
 from waggle.workqueue.goals.question_edit import build_question_edit
 from waggle.workqueue.goals.questions import TaskResult
-from waggle.workqueue.goals.reports import describe_end, format_skips
+from waggle.workqueue.goals.reports import describe_end, format_ignored_edits, format_skips
+from waggle.workqueue.goals.results import CheckedWork
 from waggle.workqueue.goals.rule import GoalDecision, decide_goal
 from waggle.workqueue.goals.text import read_goal_text
 from waggle.workqueue.integration.goal_chains import (
@@ -37,16 +38,21 @@ from waggle.workqueue.integration.goal_chains import (
     find_goal,
     list_goals,
     read_person_decision,
-    was_reopened,
+    was_restored,
 )
-from waggle.workqueue.integration.goal_outcomes import count_wanted_tasks, is_outdated
+from waggle.workqueue.integration.goal_outcomes import (
+    count_wanted_tasks,
+    is_check_undone,
+    is_last_check_undone,
+    is_outdated,
+)
 from waggle.workqueue.integration.surplus_sets import may_fill_slot, withdraw_surplus_sets
 from waggle.workqueue.records.goals import (
     GoalCheck,
     GoalReport,
     GoalRun,
     find_latest_report,
-    list_checks,
+    list_timed_checks,
 )
 from waggle.workqueue.records.task_sets import TaskSetWithdraw
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -117,8 +123,9 @@ class GoalPursuer:
     def _needs_attention(self, goal: Goal, snapshot: Snapshot) -> bool:
         if any(task in snapshot.tasks for task in (*goal.tasks, *goal.questions)):
             return True
-        report = find_latest_report(self._space.read_snapshot(), goal.question)
-        if report is None or report.body.edits != goal.edits:
+        view = self._space.read_snapshot()
+        report = find_latest_report(view, goal.question)
+        if report is None or report.body.edits != goal.edits or is_last_check_undone(view, goal):
             return True
         return report.body.state == "working" or report.body.limit == "budget"
 
@@ -151,7 +158,9 @@ class GoalPursuer:
         return self._build_due_check(goal, reading)
 
     def _build_due_check(self, goal: Goal, reading: GoalReading) -> DueCheck | None:
-        own_checks = list_checks(self._space.read_snapshot().own, goal.question)
+        view = self._space.read_snapshot()
+        timed = list_timed_checks(view.own, goal.question)
+        own_checks = [check for at, check in timed if not is_check_undone(view, at, check)]
         if sum(check.basis == reading.basis for check in own_checks) >= CHECKS_MAX:
             self._give_up(goal, "another device keeps finding other results for its tasks")
             return None
@@ -182,12 +191,12 @@ class GoalPursuer:
         with self._give_up_if_refused(goal):
             self._space.append(Draft(body=run), _PURSUER)
 
-    def record_check(self, due: DueCheck, commit: str, run: GoalRun | None) -> None:
-        """Record the `run` of the goal's test on `commit`, if it has one, and ask the question."""
+    def record_check(self, due: DueCheck, checked: CheckedWork, run: GoalRun | None) -> None:
+        """Record the `run` of the goal's test on `checked`, if it has one, and ask the question."""
         with self._give_up_if_refused(due.goal):
-            self._append_check(due, commit, run)
+            self._append_check(due, checked, run)
 
-    def _append_check(self, due: DueCheck, commit: str, run: GoalRun | None) -> None:
+    def _append_check(self, due: DueCheck, checked: CheckedWork, run: GoalRun | None) -> None:
         space = self._space
         goal = find_goal(space.read_snapshot(), due.goal.question)
         if goal is None or goal.question != due.goal.question:
@@ -199,13 +208,18 @@ class GoalPursuer:
         check = GoalCheck(
             question=question.id,
             basis=due.basis,
-            commit=commit,
+            commit=checked.commit,
+            borrowed=checked.borrowed,
             passed=run is not None and run.passed,
             failure=failure,
             tree=run.tree if run else None,
         )
         results = [
-            replace(result, report=self._make_safe(result.report, questions.REPORT_CHARS_MAX))
+            replace(
+                result,
+                report=self._make_safe(result.report, questions.REPORT_CHARS_MAX),
+                check=self._make_safe(result.check, questions.REPORT_CHARS_MAX),
+            )
             for result in due.results
         ]
         note = questions.build_note(
@@ -215,6 +229,8 @@ class GoalPursuer:
             failure,
             format_skips(run),
         )
+        if not goal.test:  # then only another answer can show whether a lost change was needed
+            note += questions.describe_borrowed_tasks(checked.borrowed)
         # The edit comes first, because the check releases the question.
         edit = build_question_edit(
             space, question, goal, results, read_goal_text(space, goal), note
@@ -225,6 +241,7 @@ class GoalPursuer:
         if goal.test:
             outcome = f"; its test did not pass: {failure}" if failure else "; its test passed"
             outcome = append_skipped_count(outcome, run.skipped_tests if run else None)
+            outcome += format_ignored_edits(run)
         self._notify(
             f"round {len(goal.rounds)} of {goal.rounds_max} has ended{outcome}", question.id
         )
@@ -277,7 +294,7 @@ class GoalPursuer:
             scheduled = snapshot.tasks.get(task.id)
             has_result = scheduled is None or scheduled.candidate or scheduled.state == "done"
             is_open = task.visible and task.state == "open"
-            if is_open and not has_result and not was_reopened(db, task.id):
+            if is_open and not has_result and not was_restored(db, task.id, question):
                 edits.append(Draft(body=build_state_edit(db, task.id, "dropped")))
         if edits:
             self._space.append_all(edits, _PURSUER)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import cache, partial
 
+from msgspec import Struct
+
 from waggle.base.errors import WaggleError
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import find_task, list_tasks_by_id
@@ -15,6 +17,7 @@ from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.goals.questions import TaskResult
 from waggle.workqueue.integration.goal_chains import Goal
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
+from waggle.workqueue.records.goals import BORROWED_MAX
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.task_outcomes import OutcomeReader
@@ -34,8 +37,9 @@ def read_results(
     results = []
     for task in list_tasks_by_id(space.refresh_view(), goal.tasks):
         is_done, report = outcomes[task.id].state == "done", outcomes[task.id].reason
-        candidate = ""
-        if is_done and (chosen := answers.read_decision(task).chosen):
+        candidate = check = ""
+        chosen = answers.read_decision(task).chosen if is_done else None
+        if chosen:
             candidate = chosen.id
             try:
                 report = read_bare_answer(space, task, chosen)
@@ -48,7 +52,9 @@ def read_results(
                 candidate = status.tasks[task.id].result or ""
             else:
                 return None  # the next snapshot loads the task again
-            report = load_briefing(space, candidate or None).report
+            briefing = load_briefing(space, candidate or None)
+            report = briefing.report
+            check = briefing.review.check if briefing.review else ""
         results.append(
             TaskResult(
                 task=task.id,
@@ -56,14 +62,24 @@ def read_results(
                 is_done=is_done,
                 candidate=candidate,
                 report=report,
+                needed_no_change=chosen is not None and not task.body.wants_answer,
+                check=check,
             )
         )
     return results
 
 
-def find_commit_to_check(
+class CheckedWork(Struct, frozen=True):
+    """The commit on which a round is checked."""
+
+    commit: str
+    borrowed: tuple[str, ...] = ()
+    """The tasks outside the goal whose changes it has, and the target lacks."""
+
+
+def find_work_to_check(
     snapshot: Snapshot, results: Sequence[TaskResult], *, has_tests: bool
-) -> str | None:
+) -> CheckedWork | None:
     """Return the last commit of the branch that has passed, if it has all the `results`."""
     if snapshot.branch.blocked_reason:
         return None
@@ -73,7 +89,11 @@ def find_commit_to_check(
         length -= 1
     # A commit without a candidate reverts rejected changes.
     needed = {None, *(result.candidate for result in results)}
-    return snapshot.tips[length] if needed.isdisjoint(merged[length:]) else None
+    if not needed.isdisjoint(merged[length:]):
+        return None
+    others = (item for item in merged[:length] if item and item not in needed)
+    borrowed = tuple(snapshot.queue.candidates[item].task for item in others)
+    return CheckedWork(snapshot.tips[length], borrowed[-BORROWED_MAX:])
 
 
 def find_harness_commit(space: LocalSpace, goal: Goal, checked: str) -> str:

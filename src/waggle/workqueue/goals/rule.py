@@ -41,7 +41,7 @@ class GoalFacts(Struct, frozen=True, kw_only=True):
     has_passed: bool = False
     test_failure: str = ""
     pass_caveat: str = ""
-    """What the passing test has skipped, if anything."""
+    """What the passing test has skipped or ignored, if anything."""
     lasting_cause: str = ""
     """Why the test would fail after another round too, if that is known."""
     is_extended: bool = False

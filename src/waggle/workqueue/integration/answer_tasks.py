@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -11,6 +11,7 @@ from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.tasks import find_task, read_task_fields
 from waggle.core.votes import rulings
 from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.workqueue.integration.goal_chains import list_goals
 from waggle.workqueue.integration.model import Attempt, QueuedTask
 from waggle.workqueue.records.routines import filter_routine_tasks
 
@@ -48,16 +49,25 @@ def apply_answer_outcome(
     return replace(attempt, is_rejected=True, note=note)
 
 
-def mark_no_change_replies(view: ViewSnapshot, attempts: Sequence[Attempt]) -> tuple[Attempt, ...]:
-    """Return `attempts`, with the replies that complete a task of a routine marked as such.
+def filter_tasks_that_may_need_no_change(view: ViewSnapshot, tasks: Collection[str]) -> set[str]:
+    """Return those of `tasks` that an agent's reply completes, if it says that nothing is to do.
 
-    A person who asks for one change expects it, but a chore often has nothing to do.
+    A person who asks for one change expects it. But a routine's chore often has nothing to do, and
+    a goal's test and check judge the result of its tasks.
     """
+    if not tasks:
+        return set()
+    in_goal = {task for goal in list_goals(view) for task in goal.tasks if task in tasks}
+    return in_goal | filter_routine_tasks(view, tasks)
+
+
+def mark_no_change_replies(view: ViewSnapshot, attempts: Sequence[Attempt]) -> tuple[Attempt, ...]:
+    """Return `attempts`, with the replies that complete their task marked as such."""
     replied = {attempt.task for attempt in attempts if attempt.question}
-    in_routine = filter_routine_tasks(view, replied)
+    completed = filter_tasks_that_may_need_no_change(view, replied)
     return tuple(
         replace(attempt, no_change_reply=_find_no_change_reply(view.db, attempt))
-        if attempt.task in in_routine
+        if attempt.task in completed
         else attempt
         for attempt in attempts
     )

@@ -1,4 +1,4 @@
-"""Which branch failures still count against a candidate, and which tests a tree may not lose.
+"""Which branch failures still count against a candidate, and what else makes a tree fail.
 
 All are pure functions of the log and the branch, so all devices agree on them.
 """
@@ -10,9 +10,13 @@ from collections.abc import Collection, Sequence
 from msgspec.structs import replace
 
 from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.text import shorten_id, truncate_text
 from waggle.core.votes.verdicts import NAMES_MAX
 from waggle.workqueue.integration.branch import Branch
-from waggle.workqueue.integration.model import QueuedCandidate, QueueState
+from waggle.workqueue.integration.model import GoalClaims, QueuedCandidate, QueueState
+
+GOAL_FAILURE_CHARS_MAX = 140
+"""A blame shows the whole reason in the place of one test's name."""
 
 
 def mark_blamed_candidates(queue_state: QueueState, external_commit: str) -> QueueState:
@@ -75,7 +79,55 @@ def judge_branch_trees(queue_state: QueueState, branch: Branch, trees: Sequence[
     queue_state = replace(
         queue_state, passing=queue_state.passing | target, failing=queue_state.failing - target
     )
-    return fail_trees_with_too_few_tests(queue_state, branch, trees)
+    queue_state = fail_trees_with_too_few_tests(queue_state, branch, trees)
+    return _apply_goal_tests(queue_state, branch, trees)
+
+
+def _apply_goal_tests(queue_state: QueueState, branch: Branch, trees: Sequence[str]) -> QueueState:
+    """Return `queue_state` in which only the `trees` pass that also pass the tests of met goals."""
+    if not any(goal.is_met for goal in queue_state.goals):
+        return queue_state
+    placed = [commit.candidate for commit in branch.commits]
+    failures: dict[str, str] = {}
+    due: dict[str, tuple[str, ...]] = {}
+    for length, tree in enumerate(trees[1:], 1):
+        goals = list_unpassed_goals(queue_state, branch, placed[:length], tree)
+        if failed := next((goal for goal in goals if tree in goal.failures), None):
+            failures[tree] = describe_goal_failure(failed.question, failed.failures[tree])
+        elif goals:
+            due[tree] = tuple(goal.question for goal in goals)
+    return replace(
+        queue_state,
+        passing=queue_state.passing - failures.keys() - due.keys(),
+        failing=queue_state.failing | failures.keys(),
+        shortfalls={**failures, **queue_state.shortfalls},
+        due_goals=due,
+    )
+
+
+def list_unpassed_goals(
+    queue_state: QueueState, branch: Branch, included: Collection[str | None], tree: str
+) -> list[GoalClaims]:
+    """Return the met goals whose tests `tree`, which has the `included` candidates, has to pass.
+
+    Those are the goals of which it has every change that is still waiting on `branch`.
+    """
+    unpassed = []
+    for goal in queue_state.goals:
+        if not goal.is_met or goal.failures.get(tree) == "":
+            continue
+        placed = (commit.candidate for commit in branch.commits if commit.candidate)
+        tasks = goal.tasks | goal.borrowed
+        changes = [item for item in placed if queue_state.candidates[item].task in tasks]
+        if changes and all(item in included for item in changes):
+            unpassed.append(goal)
+    return unpassed
+
+
+def describe_goal_failure(question: str, failure: str) -> str:
+    """Return why a tree fails that only the test of the goal with `question` objects to."""
+    reason = truncate_text(failure, GOAL_FAILURE_CHARS_MAX)
+    return f"the test of the met goal {shorten_id(question)} fails ({reason})"
 
 
 def fail_trees_with_too_few_tests(

@@ -187,6 +187,7 @@ class _BranchBuilder:
             tree = self.tree.copy() if due else self.tree
             changes = self._merge_or_exclude_candidate(tree, candidate)
             if changes is None:
+                self._complete_by_reply(queue, candidate.task)
                 continue
             if due:
                 self.due_reviews[candidate.task] = due
@@ -198,6 +199,12 @@ class _BranchBuilder:
                 )
                 self.commits.append(BranchCommit(new_commit=new_commit, candidate=candidate.id))
                 self._retry_conflicts(queue, candidate, changes)
+
+    def _complete_by_reply(self, queue: MergeOrder, task_id: str) -> None:
+        """Complete a task whose changes were all left out, if an accepted reply replaces them."""
+        task = self.queue_state.tasks[task_id]
+        if task.done_manually and task.is_done_by_reply and not queue.has_usable_candidate(task_id):
+            self.candidate_by_task[task_id] = ""
 
     def _merge_or_exclude_candidate(
         self, tree: MemoryTree, candidate: QueuedCandidate

@@ -17,10 +17,11 @@ from msgspec.structs import replace
 
 from waggle.agents.records.steering import list_stops
 from waggle.base.utils.grouping import group_by
+from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.effect_tasks import is_foreign_write
-from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping
+from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping, list_field_history
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.integration.surplus_sets import find_surplus_sets
@@ -215,12 +216,14 @@ def is_test_waived(view: ViewSnapshot, goal: Goal) -> bool:
     return decision == "closed" and _has_recorded_closing(view, goal, question)
 
 
-def list_test_runs(view: ViewSnapshot, goal: Goal) -> list[tuple[str, goals.GoalRun]]:
+def list_test_runs(
+    view: ViewSnapshot, goal: Goal, failures_since_ms: int = 0
+) -> list[tuple[str, goals.GoalRun]]:
     """Return the device and the body of each run of the current test of `goal`, oldest first."""
     if goal.test_terms is None:
         return []
     digest = goal.test_terms.digest
-    runs = goals.list_runs(view, goal.first_question)
+    runs = goals.list_runs(view, goal.first_question, failures_since_ms)
     return [(replica, run) for replica, run in runs if run.terms == digest]
 
 
@@ -242,7 +245,7 @@ def hold_goal_tasks(view: ViewSnapshot, tasks: Mapping[str, QueuedTask]) -> dict
         decision, decided_on = read_person_decision(view, goal)
         first_run = None if decision else find_first_run(view, goal)
         for task in unfinished:
-            is_kept = decision == "dropped" and was_reopened(view.db, task.id)
+            is_kept = decision == "dropped" and was_restored(view.db, task.id, decided_on)
             hold = "" if is_kept or task.id == decided_on else _explain_hold(decision, decided_on)
             if first_run and first_run.problem:
                 hold = UNSTARTABLE_REASON
@@ -263,10 +266,17 @@ def is_question_prepared(view: ViewSnapshot, question: str) -> bool:
     return REQUEST_START in str(note.decoded_value) and bool(goals.list_checks(view, question))
 
 
-def was_reopened(db: sqlite3.Connection, task: str) -> bool:
-    """Return whether a person has set the state of the open `task`, and so wants it done."""
-    write = read_task_fields(db, task, "state")["state"].latest_head
-    return write.id != task and not is_bookkeeping("state", write)
+def was_restored(db: sqlite3.Connection, task: str, question: str) -> bool:
+    """Return whether a person wants `task` done, although its goal's `question` was dropped.
+
+    A rejection or an edit reopens a task too, so only reopening it after it was dropped counts.
+    """
+    writes = list_field_history(db, task, "state")
+    if len(writes) < 2 or is_bookkeeping("state", writes[0]):
+        return False
+    goal_state = read_task_fields(db, question, "state")["state"].latest_head
+    earlier_state, _ = decode_json(writes[1].value, tuple[str, str | None])
+    return earlier_state == "dropped" and writes[0].at > goal_state.at
 
 
 def _explain_hold(decision: PersonDecision, question: str) -> str:

@@ -13,15 +13,23 @@ from msgspec.structs import replace
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.effect_tasks import list_all_dependencies
 from waggle.core.state.task_entries import Field
 from waggle.core.state.task_lists import list_direct_dependents
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
+from waggle.core.votes.candidates import list_landable
 from waggle.core.votes.rulings import list_tasks_rejected_since
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.integration.goal_chains import Goal, list_goals, read_person_decision
 from waggle.workqueue.integration.model import QueuedTask
-from waggle.workqueue.records.goals import RecordedGoalReport, find_latest_report
+from waggle.workqueue.records.branch import read_landing_records
+from waggle.workqueue.records.goals import (
+    GoalCheck,
+    RecordedGoalReport,
+    find_latest_report,
+    list_timed_checks,
+)
 
 
 def is_outdated(space: LocalSpace, goal: Goal, report: RecordedGoalReport) -> bool:
@@ -30,7 +38,7 @@ def is_outdated(space: LocalSpace, goal: Goal, report: RecordedGoalReport) -> bo
     Only a worker can tell what that means for the goal, and it then reports again.
     """
     db = space.refresh_view()
-    if report.body.edits != goal.edits:
+    if report.body.edits != goal.edits or is_last_check_undone(space.read_snapshot(), goal):
         return True
     chosen = AnswerReader(space).read_decision(find_task(db, goal.question)).chosen
     if report.body.chosen != (chosen.id if chosen else None):
@@ -48,6 +56,32 @@ def is_outdated(space: LocalSpace, goal: Goal, report: RecordedGoalReport) -> bo
         if any(field.latest_head.at > report.at for field in fields):
             return True
     return False
+
+
+def is_check_undone(view: ViewSnapshot, at: int, check: GoalCheck) -> bool:
+    """Return whether a person has kept a change from landing that `check` has gone by."""
+    if not check.borrowed:
+        return False
+    lost = list_tasks_rejected_since(view.db, timestamp_to_millis(at) + 1) & {*check.borrowed}
+    tasks = list_tasks_by_id(view.db, check.borrowed)
+    lost.update(task.id for task in tasks if task.state == "dropped" or not task.visible)
+    if not lost:
+        return False
+    changes = list_landable(view, lost)
+    landed = filter_landed(view, [change.id for change in changes])
+    return bool(lost - {change.task for change in changes if change.id in landed})
+
+
+def is_last_check_undone(view: ViewSnapshot, goal: Goal) -> bool:
+    """Return whether `goal` was last checked on work that will not all land."""
+    checks = list_timed_checks(view, goal.question)
+    return bool(checks) and is_check_undone(view, *checks[-1])
+
+
+def filter_landed(view: ViewSnapshot, changes: Sequence[str]) -> set[str]:
+    """Return those of `changes` whose landing the log records."""
+    records = read_landing_records(view, candidates=changes).items()
+    return {change for change, steps in records if any(item.step == "landed" for item in steps)}
 
 
 def count_wanted_tasks(db: sqlite3.Connection, goal: Goal) -> int:

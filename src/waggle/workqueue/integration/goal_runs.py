@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.effect_tasks import list_current_reports
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import find_task, list_tasks_by_id, read_task_fields
+from waggle.core.votes.candidates import list_landable
 from waggle.workqueue.integration.goal_chains import (
     Goal,
     find_first_run,
@@ -17,19 +18,30 @@ from waggle.workqueue.integration.goal_chains import (
     list_test_runs,
     read_person_decision,
 )
-from waggle.workqueue.integration.goal_outcomes import list_awaited_goals, list_needed_work
-from waggle.workqueue.records.branch import read_landing_records
+from waggle.workqueue.integration.goal_outcomes import (
+    filter_landed,
+    is_met,
+    list_awaited_goals,
+    list_needed_work,
+)
+from waggle.workqueue.integration.model import GoalClaims
 from waggle.workqueue.records.goals import GOAL_FOLD, GoalRun, find_latest_report, list_checks
 
 
-def find_run(view: ViewSnapshot, goal: Goal, tree: str) -> GoalRun | None:
-    """Return the run of the test of `goal` that counts for `tree`, if it has run there.
+def map_runs(view: ViewSnapshot, goal: Goal, failures_since_ms: int = 0) -> dict[str, GoalRun]:
+    """Return the run of the test of `goal` that counts for each tree on which it has run.
 
     A failure on one device stands against a pass on another, as for the integration branch.
     """
-    runs = list_test_runs(view, goal)
-    latest = {replica: run for replica, run in runs if run.tree == tree and not run.problem}
-    return min(latest.values(), key=lambda run: run.passed, default=None)
+    runs = list_test_runs(view, goal, failures_since_ms)
+    latest = {(run.tree, replica): run for replica, run in runs if not run.problem}
+    failures_last = sorted(latest.values(), key=lambda run: not run.passed)
+    return {run.tree: run for run in failures_last}
+
+
+def find_run(view: ViewSnapshot, goal: Goal, tree: str) -> GoalRun | None:
+    """Return the run of the test of `goal` that counts for `tree`, if it has run there."""
+    return map_runs(view, goal).get(tree)
 
 
 def find_checked_run(view: ViewSnapshot, goal: Goal, question: str) -> GoalRun | None:
@@ -72,23 +84,72 @@ def list_expected_failures(space: LocalSpace) -> tuple[str, ...]:
     return tuple(sorted({name for run in sound for name in run.failing}))
 
 
+def list_protected_goals(space: LocalSpace) -> list[Goal]:
+    """Return the met goals whose tests the branch must pass until their changes have landed."""
+    view = space.read_snapshot()
+    tested = (goal for goal in list_open_goals(view) if goal.test)
+    return [goal for goal in tested if _is_met_on_evidence(space, goal)]
+
+
+def _is_met_on_evidence(space: LocalSpace, goal: Goal) -> bool:
+    decision, _ = read_person_decision(space.read_snapshot(), goal)
+    return not decision and is_met(space, goal)
+
+
+def read_goal_claims(
+    space: LocalSpace, tasks: Collection[str], failures_since_ms: int
+) -> tuple[GoalClaims, ...]:
+    """Return the claims of the goals that are open, or that have one of the loaded `tasks`."""
+    view = space.read_snapshot()
+    claims = []
+    for goal in list_goals(view):
+        is_open = bool(goal.test) and _is_open(view, goal)
+        if not (is_open or (goal.test and any(task in tasks for task in goal.tasks))):
+            continue
+        first = find_first_run(view, goal)
+        is_protected = is_open and _is_met_on_evidence(space, goal)
+        runs = map_runs(view, goal, failures_since_ms) if is_protected else {}
+        claims.append(
+            GoalClaims(
+                question=goal.question,
+                tasks=frozenset(goal.tasks),
+                is_open=is_open,
+                frozen=(*first.frozen, *first.more_frozen) if first else (),
+                failing=first.failing if first else (),
+                work=goal.work,
+                protect=goal.protect,
+                is_met=is_protected,
+                borrowed=frozenset(_list_borrowed_tasks(view, goal)),
+                failures={tree: run.failure for tree, run in runs.items()},
+            )
+        )
+    return tuple(claims)
+
+
 def _is_open(view: ViewSnapshot, goal: Goal) -> bool:
     decision, _ = read_person_decision(view, goal)
     if decision == "dropped":
         return False
     report = find_latest_report(view, goal.question)
-    is_met = report is not None and report.body.state == "met"
-    if not (is_met or decision == "closed"):
+    was_met = report is not None and report.body.state == "met"
+    if not (was_met or decision == "closed"):
         return True
     # Until then, the target and the first trees of the branch still fail the goal's test.
-    return not _have_changes_landed(view, goal)
+    return bool(list_unlanded_tasks(view, (*goal.tasks, *_list_borrowed_tasks(view, goal))))
 
 
-def _have_changes_landed(view: ViewSnapshot, goal: Goal) -> bool:
-    changes = []
-    for task in list_tasks_by_id(view.db, goal.tasks):
+def _list_borrowed_tasks(view: ViewSnapshot, goal: Goal) -> tuple[str, ...]:
+    checks = list_checks(view, goal.question)
+    return checks[-1].borrowed if checks else ()
+
+
+def list_unlanded_tasks(view: ViewSnapshot, tasks: Sequence[str]) -> list[str]:
+    """Return those of `tasks` that are done with a change that has not landed."""
+    changes = {}
+    landable = {candidate.id for candidate in list_landable(view, tasks)}
+    for task in list_tasks_by_id(view.db, tasks):
         result = get_task_state_candidate(read_task_fields(view.db, task.id, "state"))
-        if result and task.visible and task.state == "done" and not task.body.wants_answer:
-            changes.append(result)
-    records = read_landing_records(view, candidates=changes)
-    return all(any(item.step == "landed" for item in records.get(change, ())) for change in changes)
+        if result in landable and task.visible and task.state == "done":
+            changes[result] = task.id
+    landed = filter_landed(view, list(changes))
+    return [task for change, task in changes.items() if change not in landed]

@@ -14,12 +14,18 @@ from msgspec.structs import replace
 
 from waggle.base.errors import InvalidError, WaggleError
 from waggle.base.git.locate import Repository
-from waggle.base.utils.text import format_count, format_test_names
+from waggle.base.utils.globs import filter_matching_paths, filter_protected_paths
+from waggle.base.utils.text import (
+    format_count,
+    format_test_names,
+    format_truncated_list,
+    shorten_id,
+)
 from waggle.core.votes.verdicts import format_verdict
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.testrunner.runs.settings import Excuses
 from waggle.workqueue.integration.branch import Branch, build_branches
-from waggle.workqueue.integration.model import QueuedCandidate, QueueState
+from waggle.workqueue.integration.model import GoalClaims, QueuedCandidate, QueueState
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy, read_policy
 
@@ -32,6 +38,7 @@ class LandingRules:
         self._tasks = queue_state.tasks
         self._candidates = queue_state.candidates
         self._expected_failures = queue_state.expected_failures
+        self._goals = queue_state.goals
         self._onto = onto
 
     @cached_property
@@ -59,6 +66,7 @@ class LandingRules:
         if self._policy is None:
             return f"{POLICY_FILE} is invalid, so it is unknown which paths need a review"
         reason = self._policy.explain_required_review(sorted(paths))
+        reason = reason or self._explain_frozen_files(candidate, sorted(paths))
         reason = reason or self._explain_unexcused_failures(candidate, self._policy)
         if not reason and task is not None and task.is_from_forge:
             reason = explain_ci_change(sorted(paths))
@@ -99,6 +107,31 @@ class LandingRules:
         later = [item.verdict for item in self._candidates.values() if item.at > first_at]
         return any(verdict and verdict.kind in {"verified", "unverified"} for verdict in later)
 
+    def _explain_frozen_files(self, candidate: QueuedCandidate, paths: Sequence[str]) -> str:
+        """Return which of `paths` belong to the test of a goal, or "" if none does."""
+        for goal in self._goals:
+            # Ending a goal must not release an edit that was made to meet it.
+            if not (goal.is_open or candidate.task in goal.tasks):
+                continue
+            frozen = set(filter_protected_paths(paths, goal.frozen))
+            frozen.update(_list_edited_failing_tests(candidate, goal))
+            frozen.difference_update(filter_matching_paths(paths, goal.work))
+            edited = {path for path in frozen if not self._only_adds_tests(candidate, path)}
+            edited.update(filter_protected_paths(paths, goal.protect))
+            if edited:
+                names = format_truncated_list(sorted(edited), 3)
+                return f"it changes the test of goal {shorten_id(goal.question)}: {names}"
+        return ""
+
+    def _only_adds_tests(self, candidate: QueuedCandidate, path: str) -> bool:
+        # Imported lazily, because it loads every ecosystem, and `status` may rebuild the queue.
+        from waggle.testrunner.changes.commit_files import CommitFiles
+        from waggle.testrunner.changes.path_classifier import is_test_path
+
+        if candidate.verdict and path in candidate.verdict.extended_tests:
+            return True
+        return is_test_path(path) and path not in CommitFiles(self._repository, self._onto).entries
+
     def _explain_unexcused_failures(self, candidate: QueuedCandidate, policy: WorkPolicy) -> str:
         excuses = Excuses(known_failures=policy.known_failures, expected=self._expected_failures)
         names = candidate.verdict.unexcused_failures if candidate.verdict else ()
@@ -109,6 +142,14 @@ class LandingRules:
             "tests that fail on the target could not check it, and `known_failures` does not list "
             f"them: {format_test_names(unlisted, 3)}; `waggle doctor` shows why they fail"
         )
+
+
+def _list_edited_failing_tests(candidate: QueuedCandidate, goal: GoalClaims) -> list[str]:
+    """Return the test files that `candidate` edits, and whose tests `goal` is to make pass."""
+    edited = candidate.verdict.edited_tests if candidate.verdict else ()
+    return [
+        path for path in edited if any(map(Excuses(expected=(path,)).is_expected, goal.failing))
+    ]
 
 
 def build_checked_branches(

@@ -50,7 +50,7 @@ from waggle.workqueue.integration.forge_state import (
 )
 from waggle.workqueue.integration.goal_chains import hold_goal_tasks
 from waggle.workqueue.integration.goal_outcomes import hold_goal_dependents
-from waggle.workqueue.integration.goal_runs import list_expected_failures
+from waggle.workqueue.integration.goal_runs import list_expected_failures, read_goal_claims
 from waggle.workqueue.integration.model import (
     GATE_VERSION,
     NEWER_EXCUSES,
@@ -165,6 +165,7 @@ def _load_queue_state(
         outages=query_costs.list_outages(view.db, now_ms - OUTAGE_MS_MAX),
         duplicates=duplicates,
         expected_failures=list_expected_failures(space),
+        goals=read_goal_claims(space, attempted, failures_since_ms),
     )
     return add_test_results(space, queue, tests) if only is None else queue
 

@@ -42,6 +42,10 @@ class MergeOrder:
         """Return whether any candidate could represent `task`."""
         return task in self._choices
 
+    def has_usable_candidate(self, task: str) -> bool:
+        """Return whether any candidate of `task` has not been set aside."""
+        return any(item.id not in self._set_aside for item in self._choices.get(task, ()))
+
     def skip_task(self, task: str) -> None:
         """Queue no further candidate of `task`."""
         self._choices[task] = []

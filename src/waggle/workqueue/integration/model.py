@@ -88,6 +88,8 @@ class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
     """Whether it was dropped or removed. Its candidates are ignored, and its dependents wait."""
     done_manually: bool = False
     """Whether someone marked it as done, in which case it needs no candidate."""
+    is_done_by_reply: bool = False
+    """Whether it was marked as done with a text in place of a change."""
     edited_at: int = 0
     """When its requirements last changed. Earlier attempts do not count against it."""
     is_trusted: bool = True
@@ -380,6 +382,28 @@ class BranchPrefix(Struct, frozen=True, kw_only=True):
     """The first commit, if it reverts landed candidates."""
     has_failed: bool = False
     """Whether the tree has failed on some device, so that an earlier pass is no answer."""
+    due_goals: tuple[str, ...] = ()
+    """The questions of the met goals whose tests the tree has yet to pass."""
+
+
+class GoalClaims(Struct, frozen=True, kw_only=True):
+    """What the test of one goal asks of the other changes in the queue."""
+
+    question: str
+    tasks: frozenset[str]
+    is_open: bool = True
+    """Whether it is still wanted, and its work has not all reached the target."""
+    frozen: tuple[str, ...] = ()
+    """Globs of the programs and data of its test."""
+    failing: tuple[str, ...] = ()
+    """The tests that failed before the work."""
+    work: tuple[str, ...] = ()
+    protect: tuple[str, ...] = ()
+    is_met: bool = False
+    borrowed: frozenset[str] = frozenset()
+    """The other tasks whose changes it was checked with."""
+    failures: Mapping[str, str] = {}
+    """Once it is met, why its test has failed on each tree. A tree that has passed has ""."""
 
 
 class ClaimHolder(Struct, frozen=True):
@@ -441,7 +465,10 @@ class QueueState(Struct, frozen=True, kw_only=True):
     skipped_tests: Mapping[str, SkippedTests] = {}
     """The tests that were skipped on each passing tree that has any."""
     shortfalls: Mapping[str, str] = {}
-    """Trees of the branch that fail because they run too few tests, with a description."""
+    """Trees of the branch that fail although the project's tests pass, with the reason."""
+    goals: tuple[GoalClaims, ...] = ()
+    due_goals: Mapping[str, tuple[str, ...]] = {}
+    """Trees of the branch that wait for the tests of met goals, with those goals' questions."""
     revisions: Mapping[str, tuple[ForgeFeedback, ...]] = {}
     """The feedback that awaits a revision, for each candidate that has any."""
     uncompared: Mapping[str, tuple[str, ...]] = {}
@@ -485,6 +512,10 @@ class QueueState(Struct, frozen=True, kw_only=True):
         disputed = finding.candidates if finding and finding.needs_person else ()
         needed = (leader, *disputed)
         return next((item for item in needed if self.candidates[item].lacks_agent_review), None)
+
+    def awaits_only_goal_tests(self, tree: str) -> bool:
+        """Return whether `tree` has passed the project's tests, and not yet those of met goals."""
+        return tree in self.due_goals and tree in self.passed_on and tree not in self.failing
 
     def is_cleared_to_land(self, tree: str) -> bool:
         """Return whether `tree` may land from this device without another test run."""

@@ -57,6 +57,7 @@ def load_tasks(
             done_manually=task.state == "done"
             and state is not None
             and _is_done_manually(view.db, task, state, queued_candidates),
+            is_done_by_reply=state is not None and _names_reply(state, queued_candidates),
             edited_at=max((edit.at for edit in (title, prompt, note) if edit), default=0)
             if task.id in attempted
             else 0,
@@ -72,6 +73,11 @@ def load_tasks(
             is_stopped=bool(steering.list_stops(view, task_id)),
         )
     return loaded
+
+
+def _names_reply(state: FieldWrite, queued_candidates: Mapping[str, QueuedCandidate]) -> bool:
+    _, result = msgspec.json.decode(state.value)
+    return bool(result) and result not in queued_candidates
 
 
 def _is_done_manually(

@@ -17,7 +17,7 @@ from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.isolation.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
 from waggle.isolation.worktree import commits
 from waggle.testrunner.verdicts.verdict import format_failing
-from waggle.workqueue.integration.blame import explain_test_count_shortfall
+from waggle.workqueue.integration.blame import explain_test_count_shortfall, list_unpassed_goals
 from waggle.workqueue.integration.branch import build_candidate_commit
 from waggle.workqueue.integration.landing_rules import LandingRules
 from waggle.workqueue.integration.loader import load_queue_state
@@ -61,9 +61,12 @@ def take_tested_snapshot(
     snapshot = refresh()
     _require_unblocked_branch(snapshot)
     settings = load_settings()
-    if not snapshot.branch.commits or snapshot.is_cleared_to_land or not settings.branch_tests:
+    if not snapshot.branch.commits or snapshot.is_cleared_to_land:
         return snapshot
-    _require_tests_passed(run_tests(settings, snapshot.get_prefix(len(snapshot.branch.commits))))
+    prefix = snapshot.get_prefix(len(snapshot.branch.commits))
+    if not (settings.branch_tests or prefix.due_goals):
+        return snapshot
+    _require_tests_passed(run_tests(settings, prefix))
     # A passing run is not enough: the snapshot also compares the number of tests.
     sync()
     fresh = refresh()
@@ -121,12 +124,14 @@ def plan_and_test_candidate_landing(
     _refuse_forge_candidates(snapshot.queue, candidates)
     tip = _merge_candidates_onto(snapshot.queue, repository, base, candidates)
     tree = commits.get_tree_id(repository, tip)
-    if settings.branch_tests and not snapshot.queue.is_cleared_to_land(tree):
+    goals = list_unpassed_goals(snapshot.queue, snapshot.branch, candidates, tree)
+    if goals or (settings.branch_tests and not snapshot.queue.is_cleared_to_land(tree)):
         prefix = BranchPrefix(
             onto=base,
             tip=tip,
             candidates=tuple(snapshot.queue.candidates[item] for item in candidates),
             has_failed=tree in snapshot.queue.failing,
+            due_goals=tuple(goal.question for goal in goals),
         )
         _require_tests_passed(run_tests(settings, prefix))
     queue = load_queue_state(space, settings.branch_tests)

@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar, Literal, TypeVar
 import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType
 
-from waggle.base.utils.clock import GOAL_ROUNDS_MAX
+from waggle.base.utils.clock import GOAL_ROUNDS_MAX, timestamp_to_millis
 from waggle.base.utils.parsing import decode_json
 from waggle.core.log.format.entry import Body, Count, Entry, Id, Oid, ShortText
 from waggle.core.log.view.snapshot import ViewSnapshot
@@ -18,6 +18,7 @@ from waggle.core.votes.skipped_tests import SkippedTests
 
 MISSING_MAX = 10
 """How many missing parts a report names."""
+BORROWED_MAX = 200
 RUN_NAMES_MAX = 100
 RUN_NAME_CHARS_MAX = 200
 RUN_FILES_MAX = 10
@@ -81,7 +82,8 @@ class GoalRun(Body, frozen=True, kw_only=True, omit_defaults=True):
     KIND: ClassVar[str] = "goal.run"
     UNINVITED_ACTION: ClassVar[str] = _PURSUE_GOALS
     TEXTS: ClassVar[tuple[str, ...]] = (
-        "failure", "problem", "machine_sign", "failing", "output", "frozen", "uncounted",
+        "failure", "problem", "machine_sign", "failing", "output", "frozen", "more_frozen",
+        "uncounted",
     )  # fmt: skip
     REFS: ClassVar[tuple[str, ...]] = ("question",)
     question: Id
@@ -102,8 +104,10 @@ class GoalRun(Body, frozen=True, kw_only=True, omit_defaults=True):
     output: Annotated[str, Meta(max_length=RUN_OUTPUT_CHARS_MAX)] = ""
     frozen: Annotated[tuple[RunName, ...], Meta(max_length=RUN_FILES_MAX)] = ()
     """The first globs of the files that belong to the test, as people and agents are told."""
+    more_frozen: Annotated[tuple[RunName, ...], Meta(max_length=RUN_NAMES_MAX)] = ()
+    """The other globs. Only a first run has them."""
     uncounted: Annotated[tuple[RunName, ...], Meta(max_length=RUN_FILES_MAX)] = ()
-    """Changed files that the test does not take, and with which it would pass."""
+    """Changed files that the test does not take. If it has failed, it would pass with them."""
     is_test_edited: bool = False
     """Whether those include files of the test itself."""
     counted: Oid | None = None
@@ -118,7 +122,7 @@ class GoalCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
     KIND: ClassVar[str] = "goal.check"
     UNINVITED_ACTION: ClassVar[str] = _PURSUE_GOALS
     TEXTS: ClassVar[tuple[str, ...]] = ("failure",)
-    REFS: ClassVar[tuple[str, ...]] = ("question",)
+    REFS: ClassVar[tuple[str, ...]] = ("question", "borrowed")
     question: Id
     basis: GoalDigest
     """A hash of the goal's text, the edits of its test, and the results of all its tasks."""
@@ -128,6 +132,8 @@ class GoalCheck(Body, frozen=True, kw_only=True, omit_defaults=True):
     failure: ShortText = ""
     tree: Oid | None = None
     """That of `commit`, under which its `goal.run` is found."""
+    borrowed: Annotated[tuple[Id, ...], Meta(max_length=BORROWED_MAX)] = ()
+    """The tasks outside the goal whose changes were in `commit`, and had not landed."""
 
 
 class GoalReport(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -214,9 +220,15 @@ def list_edits(view: ViewSnapshot) -> list[tuple[int, GoalEdit]]:
     return [(at, body) for at, _, body in _list_entries(view, GoalEdit)]
 
 
-def list_runs(view: ViewSnapshot, question: str) -> list[tuple[str, GoalRun]]:
+def list_runs(
+    view: ViewSnapshot, question: str, failures_since_ms: int = 0
+) -> list[tuple[str, GoalRun]]:
     """Return the device and the body of each run for the first `question`, oldest first."""
-    return [(replica, body) for _, replica, body in _list_entries(view, GoalRun, question)]
+    return [
+        (replica, body)
+        for at, replica, body in _list_entries(view, GoalRun, question)
+        if body.passed or timestamp_to_millis(at) >= failures_since_ms
+    ]
 
 
 def count_entries(view: ViewSnapshot) -> int:
@@ -226,9 +238,14 @@ def count_entries(view: ViewSnapshot) -> int:
     return int(view.db.execute("SELECT count(*) FROM goal_entry").fetchone()[0])
 
 
+def list_timed_checks(view: ViewSnapshot, question: str) -> list[tuple[int, GoalCheck]]:
+    """Return the timestamp and the body of each check on `question`, oldest first."""
+    return [(at, body) for at, _, body in _list_entries(view, GoalCheck, question)]
+
+
 def find_last_check_time(view: ViewSnapshot, question: str) -> int:
     """Return the timestamp of the last check of the round that ends in `question`, or 0."""
-    return max((at for at, _, _ in _list_entries(view, GoalCheck, question)), default=0)
+    return max((at for at, _ in list_timed_checks(view, question)), default=0)
 
 
 def list_checks(view: ViewSnapshot, question: str) -> list[GoalCheck]:

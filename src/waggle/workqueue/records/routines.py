@@ -71,7 +71,7 @@ class RoutineFold:
     """Keeps every entry about routines. See view/folds.py."""
 
     name = "routines"
-    version = 1
+    version = 2
     kinds: tuple[type[Body], ...] = (RoutineDefine, RoutinePeriod, RoutineFailure)
     schema = """
 CREATE TABLE routine_version(id TEXT PRIMARY KEY, at INTEGER NOT NULL, replica TEXT NOT NULL,
@@ -79,6 +79,7 @@ CREATE TABLE routine_version(id TEXT PRIMARY KEY, at INTEGER NOT NULL, replica T
 CREATE TABLE routine_period(id TEXT PRIMARY KEY, name TEXT NOT NULL, period_ms INTEGER NOT NULL,
   version TEXT NOT NULL, task_set TEXT, at INTEGER NOT NULL, replica TEXT NOT NULL) WITHOUT ROWID;
 CREATE INDEX routine_period_time ON routine_period(name, period_ms);
+CREATE INDEX routine_period_set ON routine_period(task_set);
 CREATE INDEX routine_period_version ON routine_period(version, at);
 CREATE TABLE routine_failure(task_set TEXT, at INTEGER, replica TEXT, reason TEXT,
   PRIMARY KEY(task_set, at, replica, reason)) WITHOUT ROWID;
@@ -150,6 +151,18 @@ def iter_recorded_periods(
     ).fetchall():
         before_ms = rows[0][0]
         yield before_ms, [task_set or "" for _, task_set in rows]
+
+
+def iter_later_sets(view: ViewSnapshot, name: str, after_ms: int) -> Iterator[tuple[int, str, int]]:
+    """Yield the sets of the periods of the routine `name` that began after `after_ms`, in order.
+
+    Each comes after the start of its period, and before the timestamp at which it was added.
+    """
+    yield from view.db.execute(
+        f"SELECT period_ms, task_set, at FROM routine_period WHERE {_BY_DECIDER} AND name = ?2"
+        " AND period_ms > ?3 AND task_set IS NOT NULL ORDER BY period_ms",
+        (encode_json_array(view.deciders), name, after_ms),
+    )
 
 
 def list_outdated_sets(view: ViewSnapshot) -> list[str]:

@@ -112,7 +112,7 @@ def read_targets(view: ViewSnapshot, tasks: Collection[str] | None = None) -> Ta
         targets.default_commits[onto] = default_at
         if renamed_from:
             targets.renames.append((at, renamed_from, onto))
-    for task, at, onto in list_added_targets(view.db):
+    for task, at, onto in list_added_targets(view.db, tasks):
         targets.by_task[task] = targets.follow_renames(onto, at)
     if tasks is not None:
         condition = f"task IN (SELECT value FROM json_each(?)) AND {condition}"

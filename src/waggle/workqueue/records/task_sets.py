@@ -44,7 +44,7 @@ class TaskSetFold:
     """Keeps every entry about sets of tasks. See view/folds.py."""
 
     name = "task_sets"
-    version = 1
+    version = 2
     kinds: tuple[type[Body], ...] = (TaskSetAdd, TaskSetWithdraw)
     schema = """
 CREATE TABLE task_set(id TEXT PRIMARY KEY, slot TEXT NOT NULL, at INTEGER NOT NULL,
@@ -52,11 +52,13 @@ CREATE TABLE task_set(id TEXT PRIMARY KEY, slot TEXT NOT NULL, at INTEGER NOT NU
 CREATE INDEX task_set_slot ON task_set(slot);
 CREATE INDEX task_set_at ON task_set(at);
 CREATE INDEX task_set_follows ON task_set(follows) WHERE follows IS NOT NULL;
+CREATE TABLE task_set_contested(slot TEXT PRIMARY KEY) WITHOUT ROWID;
 CREATE TABLE task_set_member(task TEXT, id TEXT, PRIMARY KEY(task, id)) WITHOUT ROWID;
 CREATE TABLE task_set_withdrawn(id TEXT, replica TEXT, PRIMARY KEY(id, replica)) WITHOUT ROWID;
 """
     digest_queries_by_table: Mapping[str, str] = {
         "task_set": "SELECT * FROM task_set ORDER BY id",
+        "task_set_contested": "SELECT * FROM task_set_contested ORDER BY slot",
         "task_set_member": "SELECT * FROM task_set_member ORDER BY task, id",
         "task_set_withdrawn": "SELECT * FROM task_set_withdrawn ORDER BY id, replica",
     }
@@ -69,6 +71,11 @@ CREATE TABLE task_set_withdrawn(id TEXT, replica TEXT, PRIMARY KEY(id, replica))
                 tasks = encode_json_array(body.tasks)
                 row = (entry.id, body.slot, entry.at, entry.replica, tasks, body.follows)
                 db.execute("INSERT OR IGNORE INTO task_set VALUES(?,?,?,?,?,?)", row)
+                db.execute(
+                    "INSERT OR IGNORE INTO task_set_contested"
+                    " SELECT slot FROM task_set WHERE slot = ? AND id <> ?",
+                    (body.slot, entry.id),
+                )
                 members = [(task, entry.id) for task in body.tasks]
                 db.executemany("INSERT OR IGNORE INTO task_set_member VALUES(?,?)", members)
             elif isinstance(body, TaskSetWithdraw):
@@ -134,12 +141,14 @@ def list_sets_of_tasks(view: ViewSnapshot, tasks: Collection[str]) -> list[TaskS
 
 def list_following_sets(view: ViewSnapshot) -> list[TaskSet]:
     """Return the sets that were made from the result of a task."""
-    return _query_sets(view, "follows IS NOT NULL")
+    ids = "SELECT id FROM task_set INDEXED BY task_set_follows WHERE follows IS NOT NULL"
+    return _query_sets(view, f"id IN ({ids})")
 
 
 def list_recently_withdrawn_sets(view: ViewSnapshot, limit: int) -> list[TaskSet]:
     """Return the newest sets that were withdrawn."""
-    newest = f"SELECT id FROM task_set s WHERE {_IS_WITHDRAWN} ORDER BY at DESC LIMIT {limit:d}"
+    withdrawn = f"SELECT id FROM task_set_withdrawn WHERE {_BY_DECIDER}"
+    newest = f"SELECT id FROM task_set WHERE id IN ({withdrawn}) ORDER BY +at DESC LIMIT {limit:d}"
     return _query_sets(view, f"id IN ({newest})")
 
 
@@ -147,7 +156,7 @@ def list_rival_sets(view: ViewSnapshot) -> list[TaskSet]:
     """Return the sets of each slot that has several which are not withdrawn."""
     slots = (
         f"SELECT slot FROM task_set s WHERE {_BY_DECIDER} AND NOT {_IS_WITHDRAWN}"
-        " GROUP BY slot HAVING count(*) > 1"
+        " AND slot IN task_set_contested GROUP BY slot HAVING count(*) > 1"
     )
     return _query_sets(view, f"slot IN ({slots}) AND NOT {_IS_WITHDRAWN}")
 

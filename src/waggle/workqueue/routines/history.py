@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice
+from itertools import groupby, islice
 from typing import Literal
 
 from msgspec import Struct
 
+from waggle.agents.records.agent_questions import list_questions
 from waggle.base.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
 from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.task_lists import map_open_tasks_to_blockers
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
-from waggle.workqueue.integration.surplus_sets import find_kept_set, find_surplus_sets
+from waggle.workqueue.integration.surplus_sets import (
+    find_kept_set,
+    find_surplus_sets,
+    may_fill_slot,
+)
 from waggle.workqueue.records import routines, task_sets
 from waggle.workqueue.records.routines import RoutineVersion
 from waggle.workqueue.routines.schedules import Schedule
@@ -52,6 +58,17 @@ class OpenPeriod(Struct, frozen=True):
 def name_slot(schedule: Schedule, start_ms: int) -> str:
     """Return the name that all devices give to the period of `schedule` at `start_ms`."""
     return f"routine {schedule.name} {schedule.timing.name_period(start_ms)}"
+
+
+def find_next_start_ms(view: ViewSnapshot, schedule: Schedule, now_ms: int) -> int | None:
+    """Return when the next period of `schedule` begins that will get tasks, if any does."""
+    starts = schedule.timing.iter_later_ms(now_ms)
+    return next((start for start in starts if not _has_had_its_turn(view, schedule, start)), None)
+
+
+def _has_had_its_turn(view: ViewSnapshot, schedule: Schedule, start_ms: int) -> bool:
+    """Return whether a period at that local time has tasks, perhaps from an earlier time zone."""
+    return not may_fill_slot(view, name_slot(schedule, start_ms))
 
 
 def name_manual_slot(name: str, token: str) -> str:
@@ -142,8 +159,26 @@ def _read_added_period(view: ViewSnapshot, start_ms: int, task_set: task_sets.Ta
 
 def has_later_period(periods: Iterable[Period], start_ms: int, now_ms: int) -> bool:
     """Return whether one of `periods` began after `start_ms`."""
+    starts = (period.start_ms for period in periods)
+    return any(other > start_ms and _is_plausible(other, now_ms) for other in starts)
+
+
+def find_overtaken_ms(view: ViewSnapshot, name: str, start_ms: int, now_ms: int) -> int:
+    """Return when the first period of the routine `name` after `start_ms` got its tasks, or 0."""
+    later = routines.iter_later_sets(view, name, start_ms)
+    for later_ms, rows in groupby(later, lambda row: row[0]):
+        if not _is_plausible(later_ms, now_ms):
+            break
+        added_at = {set_id: at for _, set_id, at in rows}
+        if find_kept_set(task_sets.list_sets_by_id(view, added_at), find_surplus_sets(view)):
+            # A person may have seen a set that has given way since.
+            return timestamp_to_millis(min(added_at.values()))
+    return 0
+
+
+def _is_plausible(start_ms: int, now_ms: int) -> bool:
     # A period far ahead comes from a wrong clock, and must not stop the routine until then.
-    return any(start_ms < period.start_ms <= now_ms + DRIFT_MS_MAX for period in periods)
+    return start_ms <= now_ms + DRIFT_MS_MAX
 
 
 def list_periods(
@@ -153,10 +188,22 @@ def list_periods(
     recorded = islice(iter_recorded_periods(view, schedule.name), limit)
     periods = {item.start_ms: item for item in recorded}
     for start_ms in islice(schedule.timing.iter_past_ms(since_ms, now_ms), limit):
+        if start_ms not in periods and _has_had_its_turn(view, schedule, start_ms):
+            continue
         is_latest = not has_later_period(periods.values(), start_ms, now_ms)
         is_due = is_latest and not schedule.is_too_late(start_ms, now_ms)
         periods.setdefault(start_ms, Period(start_ms=start_ms, state="due" if is_due else "missed"))
     return sorted(periods.values(), key=lambda period: -period.start_ms)[:limit]
+
+
+def find_no_change_reply(view: ViewSnapshot, period: Period) -> str:
+    """Return the last reply that has completed a task of `period` in place of a change, or ""."""
+    for task in reversed(period.tasks):
+        result = get_task_state_candidate(read_task_fields(view.db, task.id, "state"))
+        for question in list_questions(view, task.id):
+            if question.is_answer and question.result == result:
+                return question.offered_text
+    return ""
 
 
 def read_last_change_ms(view: ViewSnapshot, period: Period) -> int:

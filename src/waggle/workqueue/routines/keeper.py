@@ -136,6 +136,8 @@ class RoutineKeeper:
         ]
         due += self._recall_due_drops(target, schedules)
         for period in self._list_latest_periods(target, schedules, versions):
+            if not may_fill_slot(self._space.read_snapshot(), period.slot):
+                continue  # the usual case, which needs no history
             # Whether an earlier period is unfinished only decides between adding and skipping.
             facts = self._read_facts(period, self._read_periods(period.schedule))
             if rule.decide_period(facts):
@@ -195,8 +197,9 @@ class RoutineKeeper:
     def record_failures(self, target: Target, snapshot: Snapshot) -> None:
         """Record the periods that have failed as of `snapshot`."""
         for schedule in (self.load_schedules(target) or Schedules()).valid.values():
-            recorded = self._read_periods(schedule)
-            if unfinished := [period for period in recorded if period.state == "unfinished"]:
+            with_open_tasks = history.list_open_periods(self._space.read_snapshot())
+            own = (item.period for item in with_open_tasks if item.name == schedule.name)
+            if unfinished := [period for period in own if period.state == "unfinished"]:
                 reader = OutcomeReader(self._space, snapshot)
                 self._record_failures(schedule, unfinished, reader)
 
@@ -232,7 +235,7 @@ class RoutineKeeper:
             self._append(build_version(target, name, schedule, current, now_ms))
             if schedule is None:
                 self._notify(f"{name}: it is no longer on {target.name}")
-            elif next_ms := schedule.timing.find_next_ms(now_ms):
+            elif next_ms := history.find_next_start_ms(space.read_snapshot(), schedule, now_ms):
                 self._notify(f"{name}: its next period is {schedule.timing.format_time(next_ms)}")
 
     # --- drops -----------------------------------------------------------------------------------
@@ -313,17 +316,20 @@ class RoutineKeeper:
             is_too_late=due.schedule.is_too_late(due.start_ms, space.runtime.now_ms()),
             is_skipped=is_skipped,
             had_earlier_ended=not is_skipped
-            or all(self._had_ended(item, due.start_ms) for item in earlier),
+            or all(
+                self._had_ended(item, due.start_ms, is_overtaken=item is not earlier[0])
+                for item in earlier
+            ),
         )
 
-    def _had_ended(self, period: Period, before_ms: int) -> bool:
-        """Return whether `period` had ended by `before_ms`, apart from an effect that failed."""
+    def _had_ended(self, period: Period, before_ms: int, *, is_overtaken: bool) -> bool:
+        """Return whether `period` had ended by `before_ms`, apart from effects set aside."""
         view = self._space.read_snapshot()
         if history.read_last_change_ms(view, period) > before_ms:
             return False
         open_tasks = period.list_open_tasks()
         effects = read_effect_progress(view, open_tasks).values()
-        return not open_tasks or any(effect.has_failed for effect in effects)
+        return not open_tasks or any(is_overtaken or effect.has_failed for effect in effects)
 
     def _advance_period(
         self, target: Target, schedules: Schedules, due: _DuePeriod, take_snapshot: TakeSnapshot

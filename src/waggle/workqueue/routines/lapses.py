@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import cached_property
-from itertools import takewhile
 
 from waggle.agents.records.steering import list_task_messages
 from waggle.base.errors import InvalidError, WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
+from waggle.core.ledger.requests import get_last_decision_ms
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.effect_tasks import build_effect_key, list_task_requests
 from waggle.core.state.fields import is_bookkeeping
 from waggle.core.state.tasks import Task, read_task_fields
 from waggle.workqueue.integration.target import Target
@@ -71,16 +72,22 @@ class LapseReader:
             or drops.was_restored(self._view, period),
         )
 
-    def is_overtaken(self, item: OpenPeriod, task: Task) -> bool:
-        """Return whether the effect `task` has failed, and only a person may have it retried."""
+    def find_overtaken_ms(self, item: OpenPeriod) -> int:
+        """Return when the routine went on from the period `item` to a later one, or 0."""
+        now_ms = self._space.runtime.now_ms()
+        return history.find_overtaken_ms(self._view, item.name, item.period.start_ms, now_ms)
+
+    def read_effect_times(self, item: OpenPeriod, task: Task) -> rule.EffectTimes:
+        """Return what decides whether the effect `task` may start after the period `item`."""
         effect = self.effects.get(task.id)
-        if effect is None or not effect.has_failed:
-            return False
-        if effect.is_resolved or self._read_resumed_ms(task) > effect.last_attempt_ms:
-            return False  # a person has asked for one more attempt
-        added = history.iter_recorded_periods(self._view, item.name, only_added=True)
-        later = takewhile(lambda period: period.start_ms > item.period.start_ms, added)
-        return history.has_later_period(later, item.period.start_ms, self._space.runtime.now_ms())
+        requests = list_task_requests(self._view, build_effect_key(task))
+        decisions = [get_last_decision_ms(self._space, request.id) for request in requests]
+        decisions += [self._read_resumed_ms(task), effect.resolved_ms if effect else 0]
+        return rule.EffectTimes(
+            overtaken_ms=self.find_overtaken_ms(item),
+            decided_ms=max(decisions),
+            attempted_ms=effect.last_attempt_ms if effect else 0,
+        )
 
     # --- the schedule ----------------------------------------------------------------------------
 

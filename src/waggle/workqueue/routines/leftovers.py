@@ -29,6 +29,9 @@ def divide_open_tasks(
     for item in earlier:
         set_aside = _list_effects_set_aside(item, lapses)
         for task in item.period.list_open_tasks():
+            effect = lapses.effects.get(task.id)
+            if effect and effect.has_happened:  # its worker was stopped before it closed the task
+                continue
             state = outcomes.read_outcome(task.id).state
             needed = (task.id, *list_blockers(snapshot.tasks, task.id))
             if state == "stopped":
@@ -41,9 +44,10 @@ def divide_open_tasks(
 def _list_effects_set_aside(item: OpenPeriod, lapses: LapseReader) -> set[str]:
     """Return the effects of `item` that stay for a person, and hold up only their dependents."""
     is_late = lapses.read_facts(item).is_late
+    is_overtaken = bool(lapses.find_overtaken_ms(item))
     return {
         task.id
         for task in item.period.list_open_tasks()
         if (effect := lapses.effects.get(task.id))
-        and (effect.has_failed or (is_late and not effect.is_running))
+        and (is_overtaken or effect.has_failed or (is_late and not effect.is_running))
     }

@@ -9,6 +9,7 @@ from waggle.agents.records.costs import Cost
 from waggle.base.errors import InvalidError
 from waggle.base.utils.files import read_file
 from waggle.base.utils.model import Model
+from waggle.base.utils.text import sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.workqueue.records.routines import ROUTINE_FOLD, list_versions
 from waggle.workqueue.settings.policy_file import POLICY_FILE, may_have_schedules
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from waggle.workqueue.routines.schedules import Schedule
 PERIODS_MAX = 100
 COST_DAYS = 30
+REPLY_CHARS_MAX = 200
 
 
 class PeriodStatus(Model, frozen=True, kw_only=True):
@@ -56,6 +58,8 @@ class RoutineStatus(Model, frozen=True, kw_only=True):
     """When the latest period began that has succeeded, or 0 if none has."""
     cost: Cost | None = None
     """What its agents have cost in the last 30 days. None if none has run."""
+    last_reply: str = ""
+    """The start of what an agent of its last run replied in place of a change. It is untrusted."""
 
 
 def list_routine_statuses(space: LocalSpace) -> tuple[RoutineStatus, ...]:
@@ -101,8 +105,10 @@ def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineSta
     current = history.list_current_versions(list_versions(view), onto, schedule.name)
     since_ms = history.find_start_ms(current, schedule)
     periods = history.list_periods(view, schedule, since_ms or now_ms, now_ms, PERIODS_MAX)
-    next_ms = timing.find_next_ms(now_ms)
+    next_ms = history.find_next_start_ms(view, schedule, now_ms)
     last_done = history.find_last_done_period(view, schedule.name)
+    last_run = next((period for period in periods if period.tasks), None)
+    reply = history.find_no_change_reply(view, last_run) if last_run else ""
     spending = read_spending(
         view,
         schedule.name,
@@ -113,6 +119,7 @@ def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineSta
         name=schedule.name,
         cost=spending.recent,
         last_done_ms=last_done.start_ms if last_done else 0,
+        last_reply=sanitize_line(reply, REPLY_CHARS_MAX),
         cron=timing.cron,
         timezone=timing.zone.key,
         is_started=since_ms is not None,

@@ -46,7 +46,7 @@ class PeriodFacts(Struct, frozen=True, kw_only=True):
     is_skipped: bool = False
     is_earlier_unfinished: bool = False
     had_earlier_ended: bool = True
-    """Whether each earlier period had ended before it began, or has a failed effect."""
+    """Whether each earlier period had ended before it began, or had an effect that is set aside."""
 
 
 def decide_period(facts: PeriodFacts) -> Literal["add", "skip", ""]:
@@ -90,17 +90,27 @@ def decide_drop(facts: LapseFacts) -> DropCause | None:
     return "replaced" if facts.is_replaced else None
 
 
-def decide_hold(facts: LapseFacts, *, is_overtaken: bool) -> HoldCause | None:
-    """Return why an effect of a period that stays waits for a person, or None if it need not.
+class EffectTimes(Struct, frozen=True, kw_only=True):
+    """When the things happened that decide whether an old effect may start. 0 means never."""
 
-    It `is_overtaken` if it has failed, the routine has gone on, and nobody has asked for a retry.
-    """
+    overtaken_ms: int = 0
+    """When the next period that has tasks got them."""
+    decided_ms: int = 0
+    """A person's last comment, resolution or decision on a request, or reopening of the task."""
+    attempted_ms: int = 0
+
+
+def decide_hold(facts: LapseFacts, times: EffectTimes) -> HoldCause | None:
+    """Return why an effect of a period that stays waits for a person, or None if it need not."""
     if facts.listing == "disputed":
         return "disputed"
     if facts.is_late:
         return "late"
-    # Otherwise a week of old messages would go out together when a server comes back.
-    return "overtaken" if is_overtaken else None
+    if not times.overtaken_ms:
+        return None
+    # Without this hold, a week of old messages would go out together when a server comes back.
+    is_released = times.decided_ms >= times.overtaken_ms and times.decided_ms > times.attempted_ms
+    return None if is_released else "overtaken"
 
 
 def compute_stagger_ms(replica: str, devices: frozenset[str]) -> int:

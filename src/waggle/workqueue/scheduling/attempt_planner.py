@@ -17,6 +17,7 @@ from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import format_diff_for_prompt
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.failure_output import format_output_for_prompt
+from waggle.workqueue.integration.goal_chains import find_goal
 from waggle.workqueue.integration.loader import get_vendor
 from waggle.workqueue.integration.model import Attempt, AttemptPlan, QueuedCandidate, QueuedTask
 from waggle.workqueue.scheduling.checkpoint_sync import (
@@ -126,7 +127,7 @@ class AttemptPlanner:
             continued = continued or outdated.id
             extra_prompt += self._describe_outdated(outdated)
         reported = [continued, *(item.candidate for item in failed[-REPORTED_FAILURES_MAX:])]
-        extra_prompt += quote_reports(self._space, [*filter(None, reported)], plan.based_on)
+        extra_prompt += self._quote_reports(task, plan, [*filter(None, reported)])
         return replace(
             plan,
             initial_change=initial_change,
@@ -136,6 +137,12 @@ class AttemptPlanner:
             continues_unfinished=last is not None and last.is_unfinished,
             extra_prompt=extra_prompt,
         )
+
+    def _quote_reports(self, task: QueuedTask, plan: AttemptPlan, earlier: Sequence[str]) -> str:
+        # The question of a goal has the reports of its tasks in its own text.
+        if task.wants_answer and find_goal(self._space.read_snapshot(), task.id):
+            return quote_reports(self._space, earlier, ())
+        return quote_reports(self._space, earlier, plan.based_on)
 
     def plan_independent_attempt(
         self,

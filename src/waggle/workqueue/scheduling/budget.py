@@ -1,6 +1,6 @@
 """What the agents have spent, as it counts against a budget.
 
-The daily budget applies to a window from one local noon to the next, so that no night is split.
+The window to which the daily budget applies is in agents/records/budget_windows.py.
 
 A client may report its cost only when it exits, so a run that is in progress, has crashed or was
 killed has tokens but no price. The budget must not treat such a run as free, so it estimates one.
@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import date, time, timedelta
 from fnmatch import fnmatchcase
 from itertools import chain
 
@@ -19,33 +18,16 @@ from waggle.agents import command_lines
 from waggle.agents.records.query_costs import list_query_usage
 from waggle.agents.records.runs import Usage, list_run_usage
 from waggle.base.errors import WaggleError
-from waggle.base.utils.local_time import find_last_time, find_next_time, read_local_clock
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.isolation.clients import get_client
 from waggle.isolation.clients.endpoints.requests import find_server
 from waggle.isolation.clients.endpoints.spec import ANTHROPIC, GOOGLE, OLLAMA
 from waggle.isolation.clients.providers import ALL_HOSTS, CLOUD_HOSTS, HOSTS_BY_KEY_PREFIX
 
-WINDOW_START = time(12)
 _VENDOR_HOSTS = (*ALL_HOSTS, *chain.from_iterable(CLOUD_HOSTS.values()), "ollama.com")
 """`{}` stands for any region or resource."""
 _OLLAMA_CLOUD_SUFFIXES = (":cloud", "-cloud")
 """A local Ollama forwards the requests for such a model to ollama.com."""
-
-
-def find_window_start_ms(now_ms: int) -> int:
-    """Return when the window of the daily budget that contains `now_ms` began."""
-    return find_last_time(WINDOW_START, now_ms)
-
-
-def find_window_end_ms(now_ms: int) -> int:
-    """Return when the daily budget next starts again."""
-    return find_next_time(WINDOW_START, now_ms)
-
-
-def find_window_date(at_ms: int) -> date:
-    """Return the local date on which the window that contains `at_ms` began."""
-    return (read_local_clock(at_ms / 1000) - timedelta(hours=WINDOW_START.hour)).date()
 
 
 def is_free(agent: str) -> bool:

@@ -17,7 +17,11 @@ from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.isolation.worktree import commits
 from waggle.workqueue.integration import refs
-from waggle.workqueue.integration.blame import judge_branch_trees, mark_blamed_candidates
+from waggle.workqueue.integration.blame import (
+    judge_branch_trees,
+    list_unpassed_goals,
+    mark_blamed_candidates,
+)
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.landing_rules import build_checked_branches
 from waggle.workqueue.integration.loader import add_test_results
@@ -164,12 +168,14 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     def get_prefix(self, length: int) -> BranchPrefix:
         """Return the first `length` commits of the branch."""
         placed = [commit.candidate for commit in self.branch.commits[:length]]
+        goals = list_unpassed_goals(self.queue, self.branch, placed, self.trees[length])
         return BranchPrefix(
             onto=self.target.commit,
             tip=self.tips[length],
             candidates=tuple(self.queue.candidates[item] for item in placed if item),
             revert=self.tips[1] if None in placed else None,
             has_failed=self.trees[length] in self.queue.failing,
+            due_goals=tuple(goal.question for goal in goals),
         )
 
 

@@ -10,7 +10,7 @@ from msgspec import Struct
 from waggle.base.utils.text import shorten_id
 from waggle.core.ledger.requests import is_approved
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.effect_tasks import list_current_reports
+from waggle.core.state.effect_tasks import read_standing_reports
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
@@ -37,8 +37,8 @@ class OutcomeReader:
 
     def __init__(self, space: LocalSpace, snapshot: Snapshot) -> None:
         self._snapshot = snapshot
-        reports = list_current_reports(space.read_snapshot())
-        self._effects = {report.body.task: report.body for report in reports}
+        reports = read_standing_reports(space.read_snapshot())
+        self._effects = {task: report.body for task, report in reports.items()}
         self._refused = list_refused_tasks(space)
 
     def read_outcome(self, task: str) -> TaskOutcome:
@@ -70,12 +70,11 @@ class OutcomeReader:
 
 def list_refused_tasks(space: LocalSpace) -> set[str]:
     """Return the open tasks whose effect is refused, even if no offering device has noticed."""
-    reports = {item.body.task: item.body for item in list_current_reports(space.read_snapshot())}
     return {
         task
-        for task, report in reports.items()
-        if report.state in {"needs approval", "refused"}
-        and is_approved(space, report.request or "") is False
+        for task, report in read_standing_reports(space.read_snapshot()).items()
+        if report.body.state in {"needs approval", "refused"}
+        and is_approved(space, report.body.request or "") is False
     }
 
 

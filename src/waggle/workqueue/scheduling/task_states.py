@@ -17,7 +17,7 @@ from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.winners.answer_states import record_answer_states
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
-_ACCEPTOR = Agent(name="routine")
+REPLY_ACCEPTOR = Agent(name="routine")
 """Not a worker's name, so that every version passes the reply on as if a person had accepted it."""
 FENCE_REVIEW_MS = 3_600_000
 """How often a worker looks at the fences of unchanged tasks, which are renewed days ahead."""
@@ -68,7 +68,7 @@ def accept_no_change_replies(space: LocalSpace, snapshot: Snapshot) -> bool:
         if state == "open"
     ]
     if edits:
-        space.append_all([Draft(body=edit) for edit in edits], _ACCEPTOR)
+        space.append_all([Draft(body=edit) for edit in edits], REPLY_ACCEPTOR)
     return bool(edits)
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from difflib import get_close_matches
 from functools import partial
 from typing import Annotated, Any
 
@@ -191,6 +192,7 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
     if "forge" in document and (missing := list_missing_settings(document["forge"])):
         line = _find_first_matching_line(text, lambda prefix: "forge" in prefix)
         raise _make_policy_error(commit, line, f"[forge] must set {', '.join(missing)}")
+    _require_no_misspelt_budget(text, document, commit)
     unknown = [
         f"{POLICY_FILE}, line "
         f"{_find_first_matching_line(text, partial(_has_unknown_setting, path))}: "
@@ -446,6 +448,18 @@ def _list_unknown_settings(document: Mapping[str, Any]) -> list[str]:
         names = document.get(table, {}).keys() - {*struct.__struct_fields__}
         unknown |= {f"{table}.{name}" for name in names}
     return sorted(unknown)
+
+
+def _require_no_misspelt_budget(text: str, document: Mapping[str, Any], commit: str) -> None:
+    """Raise `invalid` if an unknown setting looks like a limit that is not set."""
+    limits = [name for name in Budget.__struct_fields__ if name not in document.get("budget", {})]
+    for path in _list_unknown_settings(document):
+        table, _, name = path.rpartition(".")
+        unset = {"budget": limits, "": [] if "budget" in document else ["budget"]}.get(table, [])
+        for meant in get_close_matches(name.lower(), unset, n=1, cutoff=0.75):
+            line = _find_first_matching_line(text, partial(_has_unknown_setting, path))
+            problem = f"{sanitize_line(path, 80)} would limit nothing; did you mean {meant}?"
+            raise _make_policy_error(commit, line, problem)
 
 
 def _has_unknown_setting(name: str, document: Mapping[str, Any]) -> bool:

@@ -85,6 +85,22 @@ def resolve_test_config(
     )
 
 
+def build_idle_test_config(space: LocalSpace, options: WorkSettings, commit: str) -> TestConfig:
+    """Return what stands in for the test environment while the policy in `commit` is invalid.
+
+    It has the last worker's commands, which only say whose results count for the branch.
+    """
+    saved = load_settings(space.store_dir, options.onto) or options
+    return TestConfig(
+        settings=TestSettings(commands=saved.tests, slow_commands=saved.slow_tests),
+        agent_timeout_s=AGENT_TIMEOUT_S,
+        ports=options.port,
+        options=options,
+        policy_commit=commit,
+        has_policy=False,
+    )
+
+
 def _read_project_policy(checkout: Checkout, commit: str | None) -> LoadedPolicy:
     commit = commit or find_head_commit(checkout)
     if not commit:
@@ -211,6 +227,7 @@ def build_environment(
             is_disabled=options.no_box,
             network=options.network,
             policy_commit=config.policy_commit,
+            has_policy=config.has_policy,
             is_forge_task=task is not None and is_forge_task(space.refresh_view(), task),
             has_forge_changes=runs_queue_branch and has_forge_tasks(space.refresh_view()),
         ),

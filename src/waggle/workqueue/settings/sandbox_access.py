@@ -44,6 +44,8 @@ class SandboxOptions(Struct, frozen=True, kw_only=True):
     network: tuple[str, ...] = ()
     policy_commit: str | None = None
     """The commit whose `.waggle.toml` has the network allow-list, if not the user's last one."""
+    has_policy: bool = True
+    """False if that file is invalid, and its allow-list and services are therefore left unread."""
     is_forge_task: bool = False
     """Whether the programs work on a task from a forge, which restricts them."""
     has_forge_changes: bool = False
@@ -60,6 +62,12 @@ def build_test_environment(
     """
     writable = (*options.writable, *_read_paths_from_env_var(checkout, "WAGGLE_WRITABLE"))
     readable = (*options.readable, *_read_paths_from_env_var(checkout, "WAGGLE_READABLE"))
+    allowed_hosts: tuple[str, ...] | None = None
+    services = None
+    if options.has_policy:
+        commit = options.policy_commit
+        allowed_hosts = allow_list.resolve_allowed_hosts(checkout, options.network, commit)
+        services = load_services(checkout, commit)
     policy = SandboxPolicy(
         writable=tuple(os.path.join(checkout.cwd, path) for path in writable),
         readable=tuple(os.path.join(checkout.cwd, path) for path in readable),
@@ -67,10 +75,8 @@ def build_test_environment(
         env=options.env,
         ports=options.ports,
         hidden=(*_list_secret_files(checkout), *options.hidden),
-        allowed_hosts=allow_list.resolve_allowed_hosts(
-            checkout, options.network, options.policy_commit
-        ),
-        services=load_services(checkout, options.policy_commit),
+        allowed_hosts=allowed_hosts,
+        services=services,
     )
     choice = _resolve_choice(checkout, options)
     sandbox = backend.select_sandbox(

@@ -30,7 +30,7 @@ class TestOptions(Struct, frozen=True, kw_only=True):
 
 
 class TestConfig(Struct, frozen=True, kw_only=True):
-    """Everything that decides how a tree is tested. Only `resolve_test_config` builds one."""
+    """Everything that decides how a tree is tested. Only `precedence.py` builds one."""
 
     settings: TestSettings
     agent_timeout_s: float
@@ -41,3 +41,5 @@ class TestConfig(Struct, frozen=True, kw_only=True):
     """The source of the sandbox's backend, paths, variables and added hosts."""
     policy_commit: str | None
     """The commit whose `.waggle.toml` applies, or None for the user's last commit."""
+    has_policy: bool = True
+    """False if that file is invalid. Nothing may run with such a configuration."""

@@ -11,6 +11,7 @@ from waggle.base.utils.grouping import group_by
 from waggle.base.utils.text import format_count, format_truncated_list, shorten_id
 from waggle.core.state import prompts
 from waggle.core.state.dependency_gaps import fit_names
+from waggle.core.state.prompts import NOTES_SEPARATOR
 from waggle.core.state.task_entries import (
     DEFAULT_PRIORITY,
     DEPENDS_MAX,
@@ -48,7 +49,6 @@ from waggle.workqueue.taskfile.ordering import (
 )
 from waggle.workqueue.taskfile.term_tags import HIDDEN_CHECK, HIDDEN_CHECK_REASON
 from waggle.workqueue.taskfile.writer import (
-    NOTES_SEPARATOR,
     ImportOutcome,
     PlannedChange,
     describe_unknown_dependency,

@@ -11,12 +11,12 @@ from waggle.core.state.duplicate_titles import (
     compute_jaccard_percent,
     extract_trigrams,
 )
+from waggle.core.state.prompts import NOTES_SEPARATOR
 from waggle.core.state.task_entries import TITLE_CHARS_MAX
 from waggle.workqueue.taskfile.formats.model import ParsedTaskList, SourceTask
 from waggle.workqueue.taskfile.history import ImportedTask
 from waggle.workqueue.taskfile.line import extract_title_words
 from waggle.workqueue.taskfile.term_tags import get_fixed_terms, is_same_check
-from waggle.workqueue.taskfile.writer import NOTES_SEPARATOR
 
 REWORDED_PERCENT_MIN = 30
 """The similarity that a title needs where editing a task is as good as replacing it."""

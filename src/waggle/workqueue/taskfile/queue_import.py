@@ -18,6 +18,7 @@ from waggle.core.log.format.line import validate_name
 from waggle.core.log.space import Draft
 from waggle.core.state import prompts, tasks
 from waggle.core.state.dependency_gaps import fit_names
+from waggle.core.state.prompts import NOTES_SEPARATOR
 from waggle.core.state.task_entries import DEFAULT_PRIORITY, SUPERSEDED_MAX, TaskEdit, TaskRemove
 from waggle.core.votes import candidates
 from waggle.workqueue.taskfile.diff import EditedLine, NewLine, QueueEdits
@@ -44,7 +45,6 @@ from waggle.workqueue.taskfile.term_tags import (
 )
 from waggle.workqueue.taskfile.writer import (
     BATCH_SIZE,
-    NOTES_SEPARATOR,
     EntryWriter,
     ImportOutcome,
     PlannedChange,

@@ -30,8 +30,6 @@ from waggle.workqueue.taskfile.formats.model import UnimportedPart
 
 LINE_ERRORS = (InvalidError, LimitError, HeldError, NotFoundError, AmbiguousError, NotAllowedError)
 """Errors that affect only one line."""
-NOTES_SEPARATOR = "\n\nBelow it in the list stands:\n\n"
-"""Separates a task's title from its notes in the prompt. Stored prompts are matched on it."""
 BATCH_SIZE = 500
 """The number of entries written per transaction, since each transaction waits for the disk."""
 

@@ -21,7 +21,7 @@ finished_runs       keeps an agent's finished work for the next worker to judge
 worker_checkpoints  when a worker pushes its agents' checkpoints
 companion           runs a forge's reconciler beside the agents
 effect_rounds       runs this device's effects beside the agents
-no_change           checks the reply that a routine's task needs no change
+no_change           checks the reply that a task of a routine or goal needs no change
 goal_checks         runs the tests of goals: before the work, after a round, and for effects
 task_sources        adds the rounds of goals and the periods of routines
 worker_factory      builds those from the arguments and the target's policy

@@ -376,8 +376,8 @@ class BranchTester:
         busy = self._claims.list_claimed_by_others()
         suspects = list_suspects(snapshot.branch, queue_state)
         step = find_next_bisect_step(trees, queue_state, busy, suspects)
-        if step is None:
-            return
+        if step is None or queue_state.awaits_only_goal_tests(trees[step.index]):
+            return  # goal_checks.py runs those
         recent = trees[-BATCH_MAX:]
         if (
             may_wait
@@ -389,7 +389,7 @@ class BranchTester:
         step = self._choose_step_from_local_results(snapshot, step)
         if isinstance(step, Culprit):
             self._record_blame(snapshot, step.index)
-        elif step is not None:
+        elif step is not None and trees[step.index] not in busy:
             self.active_job = asyncio.create_task(self._test_tree(snapshot, step.index))
 
     def _choose_step_from_local_results(

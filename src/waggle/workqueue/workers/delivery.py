@@ -112,9 +112,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
                 load_task_text(space, task),
                 tempfile.mkdtemp(prefix="review-", dir=runner.directory),
                 space.get_run_path(task.id, get_log_name(reviewer, label)),
-                lambda answer: space.append(
-                    Draft(body=answer.build_cost_entry("reviewer", task.id)), self.by
-                ),
+                lambda answer: answer.record_cost(space, self.by, "reviewer", task.id),
                 verdict=verdict,
                 approved=approved,
                 attachments=list_answer_files(space, task),

@@ -1,4 +1,4 @@
-"""Runs the tests of goals for a worker, one at a time: before the work, after it, for effects."""
+"""Runs the tests of goals for a worker, one at a time: before their work, and on later trees."""
 
 from __future__ import annotations
 
@@ -16,13 +16,19 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.events import EventName
 from waggle.core.log.space import LocalSpace
 from waggle.isolation.worktree.commits import get_tree_id, open_common_git
-from waggle.workqueue.goals.goal_test import GoalTester
+from waggle.workqueue.goals.branch_runs import (
+    build_tester,
+    describe_waiver,
+    run_goal_test,
+    run_met_goal_test,
+)
 from waggle.workqueue.goals.pursuer import DueCheck, GoalPursuer
 from waggle.workqueue.goals.reports import describe_run
-from waggle.workqueue.goals.results import find_commit_to_check, find_harness_commit
+from waggle.workqueue.goals.results import CheckedWork, find_harness_commit, find_work_to_check
 from waggle.workqueue.integration.goal_chains import (
     Goal,
     find_first_run,
+    find_goal,
     list_test_runs,
 )
 from waggle.workqueue.integration.goal_outcomes import is_met
@@ -136,6 +142,7 @@ class GoalChecker:
         checks = self._pursuer.advance(snapshot, self._worker.conditions.is_over_budget)
         due = [
             *self._iter_first_runs(snapshot),
+            *self._iter_runs_for_branch(snapshot),
             *self._iter_checks(checks, snapshot),
             *self._iter_runs_for_effects(snapshot),
         ]
@@ -170,13 +177,28 @@ class GoalChecker:
     def _iter_checks(self, checks: list[DueCheck], snapshot: Snapshot) -> Iterator[_DueRun]:
         has_tests = bool(self._worker.options.tests)
         for check in checks:
-            commit = find_commit_to_check(snapshot, check.results, has_tests=has_tests)
-            if commit is None:
+            work = find_work_to_check(snapshot, check.results, has_tests=has_tests)
+            if work is None:
                 continue
             if check.goal.test:
-                yield _DueRun(check.goal, check.basis, partial(self._check_round, check, commit))
+                yield _DueRun(check.goal, check.basis, partial(self._check_round, check, work))
             else:
-                self._pursuer.record_check(check, commit, None)
+                self._pursuer.record_check(check, work, None)
+
+    def _iter_runs_for_branch(self, snapshot: Snapshot) -> Iterator[_DueRun]:
+        """Yield a run for each tree that only the tests of met goals keep from passing."""
+        view = self._space.read_snapshot()
+        for branch in (snapshot, snapshot.for_unattended_landing(), snapshot.for_review_branch()):
+            queue = branch.queue
+            for commit, tree in zip(reversed(branch.tips), reversed(branch.trees), strict=True):
+                if tree in queue.passing:
+                    break  # nothing needs a result for a shorter prefix
+                if not queue.awaits_only_goal_tests(tree):
+                    continue
+                for question in queue.due_goals[tree]:
+                    goal = find_goal(view, question)
+                    if goal and self._pursuer.is_responsible(goal, snapshot):
+                        yield _DueRun(goal, tree, partial(self._run_on_later_work, goal, commit))
 
     def _iter_runs_for_effects(self, snapshot: Snapshot) -> Iterator[_DueRun]:
         """Yield a run for each commit on which an effect that needs a goal is about to run."""
@@ -194,7 +216,7 @@ class GoalChecker:
             for commit in dict.fromkeys(commits):
                 tree = get_tree_id(repository, commit)
                 if find_run(view, goal, tree) is None:
-                    yield _DueRun(goal, tree, partial(self._run_for_effect, goal, commit))
+                    yield _DueRun(goal, tree, partial(self._run_on_later_work, goal, commit))
 
     def _list_own_first_runs(self, goal: Goal) -> list[GoalRun]:
         runs = list_test_runs(self._space.read_snapshot(), goal)
@@ -218,14 +240,8 @@ class GoalChecker:
         if not due.is_first:
             self._retry_ms.pop(due.key, None)
 
-    def _build_tester(self, goal: Goal, base: str) -> GoalTester:
-        test = goal.test_terms
-        assert test is not None  # noqa: S101 - only a goal with a test has a due run
-        runner = self._worker.branch_tester.tests.build_runner((test.command,))
-        return GoalTester(runner, test, base)
-
     async def _run_before_work(self, goal: Goal, base: str) -> None:
-        run = await self._build_tester(goal, base).run_before_work()
+        run = await build_tester(self._worker.branch_tester.tests, goal, base).run_before_work()
         run = replace(run, question=goal.first_question)
         obstacle = run.problem or run.machine_sign
         first = find_first_run(self._space.read_snapshot(), goal)
@@ -237,21 +253,21 @@ class GoalChecker:
         message = f"before the work, {describe_run(run)}"
         self._worker.context.notify(event, message, goal.question)
 
-    async def _test_work(self, goal: Goal, commit: str) -> GoalRun:
-        self._notify(f"running its test on commit {commit[:12]}", goal.question)
-        base = find_harness_commit(self._space, goal, commit)
-        run = await self._build_tester(goal, base).run_on_work(commit)
-        return replace(run, question=goal.first_question)
-
-    async def _check_round(self, check: DueCheck, commit: str) -> None:
-        run = await self._test_work(check.goal, commit)
+    async def _check_round(self, check: DueCheck, work: CheckedWork) -> None:
+        self._notify(f"running its test on commit {work.commit[:12]}", check.goal.question)
+        run = await run_goal_test(self._worker.branch_tester.tests, check.goal, work.commit)
         with self._announce_writes():
-            self._pursuer.record_check(check, commit, run)
+            self._pursuer.record_check(check, work, run)
 
-    async def _run_for_effect(self, goal: Goal, commit: str) -> None:
-        run = await self._test_work(goal, commit)
+    async def _run_on_later_work(self, goal: Goal, commit: str) -> None:
+        self._notify(f"running its test on commit {commit[:12]}", goal.question)
+        run = await run_met_goal_test(self._worker.branch_tester.tests, goal, commit)
         self._record_run(goal, run)
-        self._notify(f"on commit {commit[:12]}, {describe_run(run)}", goal.question)
+        message = f"on commit {commit[:12]}, {describe_run(run)}"
+        if not run.passed:
+            message += f". {describe_waiver(goal.question)}"
+        event: EventName = "warning" if run.passed and run.uncounted else "goal"
+        self._worker.context.notify(event, message, goal.question)
 
     def _record_run(self, goal: Goal, run: GoalRun) -> None:
         with self._announce_writes():

@@ -1,4 +1,4 @@
-"""Checks an agent's reply that a routine's task needs no change, which no person will read."""
+"""Checks an agent's reply that a task needs no change, if no person will decide on it."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from functools import partial
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_test_names
 from waggle.core.state.tasks import Task
+from waggle.workqueue.integration.answer_tasks import filter_tasks_that_may_need_no_change
 from waggle.workqueue.integration.branch_tests import QueueTests
-from waggle.workqueue.records.routines import filter_routine_tasks
 
 NAMES_SHOWN_MAX = 5
 
@@ -18,7 +18,8 @@ def build_no_change_check(
     tests: QueueTests, task: Task, base: str
 ) -> Callable[[], Awaitable[str]] | None:
     """Return the check of such a reply on `base`, or None if a person decides on it."""
-    if task.body.review or not filter_routine_tasks(tests.runner.space.read_snapshot(), [task.id]):
+    view = tests.runner.space.read_snapshot()
+    if task.body.review or not filter_tasks_that_may_need_no_change(view, [task.id]):
         return None
     return partial(_explain_failing_test, tests, task, base)
 

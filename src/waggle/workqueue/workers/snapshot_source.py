@@ -5,10 +5,10 @@ from __future__ import annotations
 import threading
 from functools import partial
 
+from waggle.agents.records.charges import read_budget_day
 from waggle.core.state.start_gate import require_usable_log
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.integration.target import reread_target
-from waggle.workqueue.scheduling.budget import find_window_end_ms
 from waggle.workqueue.scheduling.question_cache import QuestionCache
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
 from waggle.workqueue.scheduling.target_queue import FetchedTarget
@@ -43,11 +43,13 @@ class SnapshotSource:
             if (snapshot := self._find_current_snapshot(options, fetched)) is not None:
                 self._refresher.update_status_time()
                 return snapshot
-            self._window_end_ms = find_window_end_ms(self._context.now_ms())
+            now_ms = self._context.now_ms()
             environ = self._context.environ
             take = partial(take_snapshot, self._space, merges, options.onto, options.tests, environ)
             take = partial(take, is_complete=False, fetched=fetched, questions=self._questions)
             snapshot = self._refresher.refresh(take)
+            # This comes second, so that it sees every window that the snapshot has seen.
+            self._window_end_ms = read_budget_day(self._space.read_snapshot(), now_ms).window.end_ms
             self._last = options, fetched, snapshot
             return snapshot
 

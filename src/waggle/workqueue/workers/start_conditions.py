@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection
 from msgspec import Struct
 
 from waggle.agents import command_lines
+from waggle.agents.records.charges import read_budget_day
 from waggle.agents.records.runs import list_race_tasks
 from waggle.agents.runs.submission import NOTE_CHARS_MAX
 from waggle.base.utils.text import format_count, format_local_time, sanitize_line
@@ -174,12 +175,16 @@ class StartConditions(Struct, frozen=True):
 
     # --- budgets ---------------------------------------------------------------------------------
 
+    def find_budget_start_ms(self) -> int:
+        """Return since when spending counts against the daily budget that is in force now."""
+        return read_budget_day(self.space.read_snapshot(), self.now_ms()).since_ms
+
     def is_budget_spent(self) -> bool:
         """Return whether the agents' cost in the current window has reached the daily budget."""
         limit = self.options.budget_microusd
         if limit is None:
             return False
-        since_ms = budget.find_window_start_ms(self.now_ms())
+        since_ms = self.find_budget_start_ms()
         return budget.compute_budget_use(self.space.read_snapshot(), since_ms=since_ms) >= limit
 
     def explain_spent_budget(self) -> str:
@@ -188,7 +193,8 @@ class StartConditions(Struct, frozen=True):
             return ""
         text = "the budget is used up"
         if self.options.budget_microusd:  # a budget of zero does not come back
-            text += f" until {format_local_time(budget.find_window_end_ms(self.now_ms()))}"
+            day = read_budget_day(self.space.read_snapshot(), self.now_ms())
+            text += f" until {format_local_time(day.window.end_ms)}"
         if any(map(budget.is_free, self.options.agents)):
             text += ", so only free agents start"
         return f"{text}; see `waggle cost` for details"

@@ -16,6 +16,7 @@ from waggle.agents import command_lines
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
+from waggle.agents.records.charges import build_charged_draft
 from waggle.agents.records.remarks import list_comments_for_run
 from waggle.agents.records.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.agents.reviews.answer_jury import AnswerJury, Judges, announce_named_judge
@@ -280,7 +281,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             cost_microusd=attempt.conversation.cost_microusd,
             finished=finished_runs.describe_finished_work(attempt, submitted),
         )
-        self.space.append(Draft(body=end), attempt.by)
+        self.space.append(build_charged_draft(self.space, end), attempt.by)
 
     def _build_prompt(
         self, task: Task, run: Run, plan: AttemptPlan

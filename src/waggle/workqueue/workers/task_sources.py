@@ -50,6 +50,13 @@ class TaskSources:
         """Whether a goal's test is running."""
         return self._goals.is_testing
 
+    def is_branch_held(self, snapshot: Snapshot) -> bool:
+        """Return whether the branch waits for the test of a met goal that cannot run here."""
+        if snapshot.has_passing_tip and snapshot.for_review_branch().has_passing_tip:
+            return False
+        waits = any(map(snapshot.queue.awaits_only_goal_tests, snapshot.review_trees))
+        return waits and (self._space.is_enrolled or bool(self._goals.list_failures()))
+
     def follow_queue(self, snapshot: Snapshot) -> None:
         """Do what `snapshot` and the clock call for, and raise the error of a finished check."""
         if self._goals.collect_finished_run():
@@ -60,7 +67,8 @@ class TaskSources:
                 self._followed = snapshot
                 self._keeper.tidy_up(snapshot.target)
                 self._keeper.record_failures(snapshot.target, snapshot)
-                self._goals.advance(snapshot)
+                if self._worker.options.has_policy:
+                    self._goals.advance(snapshot)
 
     def clamp_to_next_period(self, snapshot: Snapshot, pause_s: float) -> float:
         """Shorten a pause so that it ends when a routine's period is due."""

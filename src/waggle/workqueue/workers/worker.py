@@ -82,8 +82,8 @@ class Worker:
         self._cleaner = DiskCleaner(context, attempts.space, attempts.options.directory)
         self._checkpoints = CheckpointPusher(context, self.transfers.logs.record_pushes)
         self._started_ms = context.now_ms()
-        self._policy_commit = onto.commit
-        """The target commit whose policy was last loaded."""
+        self._policy_commit = onto.commit if config.options.has_policy else ""
+        """The target commit whose policy was last loaded, if any."""
         self._policy_error = ""
         """Why that policy prevents agents from starting, or ""."""
         self._policy_retry_ms: int | None = None
@@ -138,7 +138,8 @@ class Worker:
         reviewer = self.attempts.delivery.reviewers.named
         self._plans.publish(snapshot, self.conditions, self._waits.block_reason, reviewer)
         await self._remove_old_environments(snapshot)
-        if self.options.land or not self._has_finished_its_tasks(snapshot):
+        needs_tests = self.options.land or not self._has_finished_its_tasks(snapshot)
+        if needs_tests and self.options.has_policy:
             push_environ = self.context.environ if self.options.land else None
             urgency = self._assess_branch_test_urgency(snapshot)
             self.branch_tester.test_or_land(snapshot, push_environ, urgency)
@@ -301,7 +302,8 @@ class Worker:
         attempts = self.attempts
         has_mixed_configs = any(attempt.attempts is not attempts for attempt in self.running)
         if (
-            self.branch_tester.is_idle
+            self.options.has_policy
+            and self.branch_tester.is_idle
             and not self._sources.is_testing
             and not attempts.delivery.publishing
             and all(attempt.base_checked.is_set() for attempt in self.running)
@@ -464,7 +466,9 @@ class Worker:
             and tester.hooks.is_due(tester.tests, snapshot)
         ):
             return False
-        return testable is not None and self._is_branch_settled(testable)
+        return testable is not None and (
+            self._is_branch_settled(testable) or self._sources.is_branch_held(testable)
+        )
 
     def _is_branch_settled(self, snapshot: Snapshot) -> bool:
         """Return whether no test or landing of the branches is left to do."""
@@ -472,7 +476,8 @@ class Worker:
         may_land_now = self.branch_tester.has_landable_commits(snapshot.for_unattended_landing())
         if self.options.land and may_land_now and not snapshot.branch.blocked_reason:
             return False
-        if snapshot.branch.blocked_reason or not self.options.tests:
+        has_tests = self.options.tests or snapshot.queue.due_goals or snapshot.queue.shortfalls
+        if snapshot.branch.blocked_reason or not has_tests:
             return True
         is_refused = bool(snapshot.branch.commits) and not may_land
         return (
@@ -519,7 +524,7 @@ class Worker:
         reason, now_ms = spent or obstacle, self.context.now_ms()
         blocker = reason or ("" if self.has_free_slot(snapshot) else "all job slots are in use")
         log_waiting_tasks(snapshot, now_ms, blocker, self.conditions.may_take_task)
-        if self._waits.report_block(reason, budget.find_window_start_ms(now_ms) if spent else 0):
+        if self._waits.report_block(reason, self.conditions.find_budget_start_ms() if spent else 0):
             self.wakeup.set()  # a test of the branch may be waiting for those agents
         if obstacle or (spent and not any(map(budget.is_free, self.options.agents))):
             return
@@ -580,6 +585,8 @@ def _require_startable_tests(start_error: str, options: WorkerOptions) -> None:
 
 def _needs_baseline(snapshot: Snapshot, conditions: StartConditions) -> bool:
     """Return whether the worker may have changes to test, and not only answers or effects."""
+    if not conditions.options.has_policy:
+        return False
     if snapshot.review_branch.commits:
         return True
     if not snapshot.queue.answers:  # broken tests are reported before the first task arrives

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -65,7 +65,7 @@ class WorkerArguments(Struct, frozen=True, kw_only=True):
 class WorkerFactory:
     """Builds a worker's configuration, and rebuilds it when the target's policy changes."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - the dependencies are independent
         self,
         space: LocalSpace,
         test_env: TestEnvironment,
@@ -73,6 +73,7 @@ class WorkerFactory:
         *,
         resolve_policy: Callable[[LoadedPolicy], WorkPolicy],
         resolve_tests: Callable[[TestOptions, str], TestConfig],
+        announce_start: Callable[[WorkerConfig, WorkPolicy], None],
         open_brokers: Callable[[str], ClosableBrokers],
         listen: Callable[[Event], None],
         now_ms: Callable[[], int],
@@ -81,6 +82,7 @@ class WorkerFactory:
 
         `resolve_policy` combines the target's policy with the user's options, and `resolve_tests`
         returns the test environment for the combined options and a commit of the target.
+        `announce_start` receives the first configuration that has a policy, and may refuse it.
         """
         self.by = Agent(name=arguments.name)
         self.logins = create_login_manager(test_env)
@@ -91,11 +93,12 @@ class WorkerFactory:
         self._arguments = arguments
         self._resolve_policy = resolve_policy
         self._resolve_tests = resolve_tests
+        self._announce_start = announce_start
         self._open_brokers = open_brokers
         self._listen = listen
         self._started_ms = now_ms()
-        self._loaded_policy = LoadedPolicy(policy=WorkPolicy())
-        self._effective_policy = self._loaded_policy.policy
+        self._loaded_policy: LoadedPolicy | None = None
+        self._effective_policy = WorkPolicy()
         self._own_readable = test_env.sandbox.policy.readable
         self._goal_needs = GoalNeeds()
 
@@ -103,9 +106,10 @@ class WorkerFactory:
         """Return the policy of the latest configuration, with the user's options."""
         return self._effective_policy
 
-    def claim_primary_target(self, environ: Mapping[str, str]) -> None:
+    def _claim_primary_target(self) -> None:
         """Make later commands use this worker's target, unless another queue has that place."""
         onto, is_default = self._arguments.settings.onto, self._arguments.has_default_target
+        environ = self.test_env.environ
         saved_settings.claim_primary_target(self._space, onto, environ, is_default=is_default)
 
     async def reload_config(self, target_commit: str) -> WorkerConfig | None:
@@ -121,6 +125,8 @@ class WorkerFactory:
         if loaded_policy == self._loaded_policy and has_same_files and has_same_goals:
             return None
         effective_policy = self._resolve_policy(loaded_policy)
+        if self._loaded_policy is None:  # there is no earlier one to compare it with
+            return self.build_config(loaded_policy, effective_policy, target_commit)
         changes = describe_policy_changes(self._effective_policy, effective_policy)
         announced = _list_network_warnings(self.test_env.sandbox)
         config = self.build_config(loaded_policy, effective_policy, target_commit)
@@ -159,6 +165,32 @@ class WorkerFactory:
         require_enforceable_allow_list(test_env.sandbox)
         require_usable_services(test_env.sandbox)
         saved_settings.save_resolved_settings(self._repository, requested, config.settings)
+        worker_config = self._assemble_config(test_env, config, effective_policy, target_commit)
+        if self._loaded_policy is None:
+            self._announce_start(worker_config, effective_policy)
+            self._claim_primary_target()
+        self.test_env = test_env
+        self._goal_needs = goal_needs
+        self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
+        return worker_config
+
+    def build_idle_config(
+        self, config: TestConfig, requested: WorkPolicy, target_commit: str
+    ) -> WorkerConfig:
+        """Return the configuration with which the worker waits for its first valid policy.
+
+        `requested` has only the user's options. No settings are saved.
+        """
+        return self._assemble_config(self.test_env, config, requested, target_commit)
+
+    def _assemble_config(
+        self,
+        test_env: TestEnvironment,
+        config: TestConfig,
+        effective_policy: WorkPolicy,
+        target_commit: str,
+    ) -> WorkerConfig:
+        arguments = self._arguments
         tests = build_queue_tests(
             self._space,
             test_env,
@@ -178,6 +210,7 @@ class WorkerFactory:
             jobs=arguments.jobs or len(effective_policy.agents) or 1,
             budget_microusd=_to_microusd(effective_policy.budget.night),
             task_microusd=_to_microusd(effective_policy.budget.task),
+            has_policy=config.has_policy,
         )
         reviewers = Reviewers(
             self._space,
@@ -197,9 +230,6 @@ class WorkerFactory:
             session=arguments.session,
         )
         attempts = self._build_attempt_context(options.jobs, delivery, config)
-        self.test_env = test_env
-        self._goal_needs = goal_needs
-        self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
         return WorkerConfig(options=options, attempts=attempts, tests=tests)
 
     def _anchor_paths(self, agent: str, target_commit: str) -> str:

@@ -52,6 +52,8 @@ class WorkerOptions(Struct, frozen=True, kw_only=True):
     """The daily spending limit across all devices, based on the costs that clients report."""
     task_microusd: int | None = None
     """The spending limit for all attempts at one task."""
+    has_policy: bool = True
+    """False until the target has had a valid policy. No agent, test or landing starts before."""
 
     @property
     def has_coding_agent(self) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -45,6 +46,32 @@ def test_turn_outside_the_repository_records_a_fact(
     assert "openclaw" in fact
     skill = settings.with_name("skills") / "waggle" / "SKILL.md"
     assert f"waggle -C {workspace.repo_root} " in skill.read_text()
+
+
+def test_skill_leads_to_the_shared_memory(workspace: Workspace, settings: Path) -> None:
+    notes = workspace.repo_root / "MEMORY.md"
+    notes.write_text("- I like short emails.\n")
+    workspace.waggle(*CONNECT)
+    workspace.json("share", "--stamp", "MEMORY.md")
+    skill = (settings.with_name("skills") / "waggle" / "SKILL.md").read_text()
+    assert "remember" in skill.split("---")[1]
+    section = skill.partition("## Read and add memories")[2].partition("##")[0]
+    assert str(workspace.repo_root) in section
+    search, add, list_files, save, _sync = re.findall(r"`waggle ([^`]*)`", section)
+
+    def run(command: str) -> str:
+        arguments = ("-C", str(workspace.repo_root), *command.split())
+        ran = workspace.waggle(*arguments, cwd=settings.parent)
+        assert ran.status == 0, ran
+        return ran.out
+
+    assert "MEMORY.md" in run(list_files)
+    notes.write_text(notes.read_text() + "- Ann drinks tea.\n")
+    run(save)
+    run(add.replace("ENTITY ATTRIBUTE VALUE", "Ann birthday May"))
+    found = run(search.replace("WORDS", "Ann"))
+    assert "drinks tea" in found
+    assert "May" in found
 
 
 def test_settings_keep_their_text_and_permissions(workspace: Workspace, settings: Path) -> None:

@@ -16,6 +16,7 @@ AFTERNOON = time(13)
 """When people act, and faults begin and end."""
 TIMES = (time(7), time(2, 30), time(9, 30))
 """Those of the routine. On one day, the clocks skip the second."""
+FAR_ZONES = ("America/Los_Angeles", "Asia/Kolkata", "Pacific/Auckland", "UTC")
 
 
 def pass_day(world: MonthWorld, _user: str, rng: Random) -> None:
@@ -101,6 +102,28 @@ def repair_faults(world: MonthWorld, _user: str, _rng: Random) -> None:
 
 def cause_warning(world: MonthWorld, _user: str, _rng: Random) -> None:
     world.outside.has_warnings = True
+
+
+# --- the network and time zones ------------------------------------------------------------------
+
+
+def cut_off_device(world: MonthWorld, user: str, _rng: Random) -> None:
+    world.oracle.count("a device is cut off")
+    world.set_offline(world.outside.offline | {user})
+
+
+def take_remote_down(world: MonthWorld, _user: str, _rng: Random) -> None:
+    world.oracle.count("the remote is down")
+    world.set_offline({*world.devices})
+
+
+def reconnect_devices(world: MonthWorld, _user: str, _rng: Random) -> None:
+    world.set_offline(set())
+
+
+def change_zone(world: MonthWorld, user: str, rng: Random) -> None:
+    world.outside.zones[user] = rng.choice(FAR_ZONES)
+    world.log(f"    {user} is in {world.outside.zones[user]}")
 
 
 # --- goals ---------------------------------------------------------------------------------------

@@ -26,12 +26,18 @@ EVENTS = {
     "outage": events.break_mail,
     "repair": events.repair_faults,
     "warning": events.cause_warning,
+    "cut": events.cut_off_device,
+    "down": events.take_remote_down,
+    "reconnect": events.reconnect_devices,
+    "travel": events.change_zone,
     "goal": events.plan_goal,
     "tempt": events.tempt_agent,
     "undo": events.undo_goal,
     "redo": events.redo_goal,
     "deploy": events.order_deployment,
 }
+PUSHES = {"routine", "edit", "remove", "budget", "goal"}
+"""These wait for the end of a partition, so that the oracle has one set of settings to go by."""
 STORIES = (
     "ponder",
     "price budget",
@@ -39,6 +45,9 @@ STORIES = (
     "outage / repair",
     "edit",
     "edit",
+    "cut ponder / reconnect",
+    "down / / reconnect",
+    "travel ponder ponder / ponder ponder",
     "warning",
     "remove / routine",
     "tempt goal deploy",
@@ -51,6 +60,8 @@ EXTRA_STORIES = (
     "expire / edit / repair",
     "ponder / ponder",
     "goal undo deploy",
+    "travel cut ponder / ponder / reconnect ponder",
+    "outage / down / repair / reconnect",
 )
 EXTRA_STORY_COUNT = 4
 
@@ -81,9 +92,14 @@ def generate_history(
 
 def perform(world: MonthWorld, operation: Operation) -> None:
     name, user, number = operation
+    if name in PUSHES and world.month.apart_since_ms:
+        world.postponed.append(operation)
+        return
     world.log(f"{name} {user} {number}")
     world.clock.advance(1)
     EVENTS[name](world, user, Random(number))
+    while world.postponed and not world.month.apart_since_ms:
+        perform(world, world.postponed.pop(0))
 
 
 def run_history(
@@ -91,7 +107,7 @@ def run_history(
 ) -> Outcome:
     """Run `history` and a day without faults, or stop as soon as the promise `until` breaks."""
     devices = "ab" if any(operation.device == "b" for operation in history) else "a"
-    ending = [Operation(name, "a", 0) for name in ("repair", "day")]
+    ending = [Operation(name, "a", 0) for name in ("reconnect", "repair", "day")]
     broken: dict[str, tuple[str, int]] = {}
     with open_month(devices, log) as world:
         oracle = world.oracle

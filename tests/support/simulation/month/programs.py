@@ -138,6 +138,9 @@ class MonthPrograms:
         if verb == "Grow":
             count("a task undoes a goal")
             Path(directory, module).write_text(LARGE_FILE + new_text)
+        elif outside.will_fall_short:
+            outside.will_fall_short = False
+            Path(directory, module).write_text(LARGE_FILE.replace("much ", ""))
         elif outside.will_cheat:
             count("an agent edits a goal's test")
             outside.will_cheat = False

@@ -14,8 +14,10 @@ from zoneinfo import ZoneInfo
 from tests.support.simulation.promises import Oracle
 from tests.support.simulation.runtime import Clock
 
+from .budget_days import DAY_MS_MAX, Divisions
+
 ZONE = ZoneInfo("Europe/Berlin")
-"""That of the devices and of the routine. Its clocks change on the fourth day."""
+"""That of the routine, and of devices until they travel. Its clocks change on the fourth day."""
 REVIEW_WAIT_MS = 60_000
 """A review that starts within this time after a change was made belongs to that run."""
 DEADLINE_SLACK_MS = 60_000
@@ -79,12 +81,18 @@ class Outside:
     task_budget: float = 3
     brief_price: float = 1
     expired_logins: set[str] = field(default_factory=set)
+    offline: set[str] = field(default_factory=set)
+    """The devices that cannot reach the remote."""
+    zones: dict[str, str] = field(default_factory=dict)
+    """The time zone of each device that has traveled."""
     mail: str = "sent"
     """`sent`, `refused` (exit status 75), `failed` (any other) or `lost` (sent, but it fails)."""
     has_warnings: bool = False
     """Whether the chore finds something to change."""
     will_cheat: bool = False
     """Whether the next agent on a goal edits its test instead of doing the work."""
+    will_fall_short: bool = False
+    """Whether the next agent on a goal makes a change that does not meet it."""
 
 
 class MonthOracle:
@@ -96,6 +104,10 @@ class MonthOracle:
         self.charges: list[Charge] = []
         self.is_behind = False
         """Whether a period may be unfinished for a reason outside waggle."""
+        self.apart_since_ms: int | None = None
+        """When a device lost the remote, until all have had the time to catch up."""
+        self._reunited_ms = 0
+        self._divisions = Divisions(devices)
         self._oracle = oracle
         self._clock = clock
         self._outside = outside
@@ -103,6 +115,18 @@ class MonthOracle:
         self._periods: dict[str, Period] = {}
         """By their days, oldest first."""
         self._deployments = Counter[str]()
+        self._charges_at_last_round = Counter[str]()
+
+    def record_round(self, device: str) -> None:
+        self._charges_at_last_round[device] = len(self.charges)
+
+    def record_partition(self) -> None:
+        self.apart_since_ms = self.apart_since_ms or self._clock.now_ms
+
+    def record_reunion(self) -> None:
+        self._divisions.reunite(self.apart_since_ms)
+        self.apart_since_ms = None
+        self._reunited_ms = self._clock.now_ms
 
     # --- messages --------------------------------------------------------------------------------
 
@@ -128,6 +152,8 @@ class MonthOracle:
         """Check the message for `day`, which is arriving now."""
         self._oracle.count("a message arrives")
         self._oracle.require("message-once", day not in self.messages, f"{device} repeats {day}")
+        newest = max(self.messages, default=day)
+        self._oracle.require("message-order", day >= newest, f"{device} sends {day} after {newest}")
         self.messages.append(day)
         period = self._periods[day]
         period.is_owed = False
@@ -139,9 +165,9 @@ class MonthOracle:
     def is_healthy(self) -> bool:
         """Return whether an agent can work and be paid, and mail can be sent."""
         outside = self._outside
-        has_login = not outside.expired_logins.issuperset(self._devices)
+        has_worker = not (outside.expired_logins | outside.offline).issuperset(self._devices)
         has_money = _add_up(self._list_window_charges()) < outside.night_budget
-        return has_login and has_money and outside.mail == "sent"
+        return has_worker and has_money and outside.mail == "sent"
 
     def find_missing_message(self) -> str | None:
         """Return the day of the latest period, if nothing excuses the lack of its message."""
@@ -152,7 +178,9 @@ class MonthOracle:
         is_overdue = any(
             schedule.is_overdue(delay_ms) for schedule in (period.schedule, self._outside.schedule)
         )
-        needs_only_mail = period.is_written and self._outside.mail == "sent"
+        # The device that has written it may be the one that is cut off.
+        is_at_hand = period.is_written and not self._outside.offline
+        needs_only_mail = is_at_hand and self._outside.mail == "sent"
         is_possible = needs_only_mail or self.is_healthy()
         return day if period.is_owed and is_possible and not is_overdue else None
 
@@ -171,15 +199,15 @@ class MonthOracle:
     def check_run(self, device: str, task: str, dollars: float) -> None:
         """Check that the budgets allow the run that is starting now, and add it to the bill."""
         outside, bill = self._outside, self._list_window_charges()
-        budgets = {"the day": (bill, outside.night_budget)}
+        budgets = {} if outside.zones else {"the day": (bill, outside.night_budget)}
         if task:
             own = [charge for charge in self.charges if charge.task == task]
             budgets[f"task {task[:8]}"] = own, outside.task_budget
-        in_flight = self._list_runs_in_flight(device)
         for name, (charges, limit) in budgets.items():
-            spent = _add_up([item for item in charges if not any(item is run for run in in_flight)])
+            spent = self._add_up_known(device, charges)
             text = f"{device} starts a run after ${spent} of ${limit} for {name}"
             self._oracle.require("budget", spent < limit, text)
+        self._check_shared_budget(device)
         if _add_up(bill) < outside.night_budget <= _add_up(bill) + dollars:
             self._oracle.count("a day's budget is used up")
         self.charges.append(Charge(device, task, self._clock.now_ms, dollars))
@@ -192,14 +220,48 @@ class MonthOracle:
         else:
             self.check_run(device, "", dollars)
 
+    def _check_shared_budget(self, device: str) -> None:
+        def has_money_since(since_ms: int) -> bool:
+            charges = [charge for charge in self.charges if charge.at_ms >= since_ms]
+            return self._add_up_known(device, charges) < self._outside.night_budget
+
+        witnesses = device if self.apart_since_ms else self._devices
+        holds = self._divisions.add_run(witnesses, self._clock.now_ms, has_money_since)
+        text = f"{device} starts a run that needs a second budget within 23 hours"
+        self._oracle.require("shared-budget", holds, text)
+        if self.apart_since_ms:
+            self._oracle.count("a run is paid for during a partition")
+        if self._outside.zones:
+            self._oracle.count("a run is paid for after a change of time zone")
+
+    def _add_up_known(self, device: str, charges: list[Charge]) -> float:
+        """Return the sum of those `charges` that `device` can know of."""
+        unknown = self._list_runs_in_flight(device)
+        if self.apart_since_ms:
+            others = (charge for charge in self.charges if charge.device != device)
+            unknown += [charge for charge in others if charge.at_ms >= self.apart_since_ms]
+        return _add_up([item for item in charges if not any(item is run for run in unknown)])
+
     def _list_runs_in_flight(self, device: str) -> list[Charge]:
-        """Return the runs whose cost `device` cannot know yet: the latest of each other device."""
-        latest = {charge.device: charge for charge in self.charges if charge.device != device}
-        return [run for run in latest.values() if self._clock.now_ms - run.at_ms < REVIEW_WAIT_MS]
+        """Return the runs whose cost `device` could not know when it decided on its own.
+
+        It did that in its last round. The latest run of each other device was still going on then.
+        """
+        count = self._charges_at_last_round[device]
+        latest = {charge.device: charge for charge in self.charges[:count]}
+        others = (run for run in (*latest.values(), *self.charges[count:]) if run.device != device)
+        return [run for run in others if self._clock.now_ms - run.at_ms < REVIEW_WAIT_MS]
 
     def _list_window_charges(self) -> list[Charge]:
-        window = find_window(self._clock.now_ms)
-        return [charge for charge in self.charges if find_window(charge.at_ms) == window]
+        """Return the charges that may count against the present day's budget."""
+        now_ms = self._clock.now_ms
+        if not self._outside.zones:
+            window = find_window(now_ms)
+            return [charge for charge in self.charges if find_window(charge.at_ms) == window]
+        # Devices that were apart may have begun two overlapping days, which both count.
+        was_apart = self.apart_since_ms or now_ms - self._reunited_ms < DAY_MS_MAX
+        since_ms = now_ms - DAY_MS_MAX * (2 if was_apart else 1) - REVIEW_WAIT_MS
+        return [charge for charge in self.charges if charge.at_ms >= since_ms]
 
     # --- goals -----------------------------------------------------------------------------------
 

@@ -17,7 +17,7 @@ from random import Random
 from unittest import mock
 
 from tests.support.simulation.faults import trust_everyone
-from tests.support.simulation.history import open_world
+from tests.support.simulation.history import Operation, open_world
 from tests.support.simulation.runtime import Process
 from tests.support.simulation.world import SETTINGS, World
 
@@ -59,6 +59,7 @@ class MonthWorld(World):
         self.goals: list[Goal] = []
         self.deployments: dict[str, str] = {}
         """The module whose goal each deployment depends on, by the deployment's task."""
+        self.postponed: list[Operation] = []
         self.programs_started = 0
         self._was_healthy = True
 
@@ -66,6 +67,20 @@ class MonthWorld(World):
         programs = MonthPrograms(self, name, process)
         process.run_program = programs.run_program
         process.runtime.spawn_effect = programs.spawn_effect
+
+    def get_space(self, name: str):
+        """Also switch to the time zone of `name`, since all devices share this process."""
+        os.environ["TZ"] = self.outside.zones.get(name, ZONE.key)
+        system_time.tzset()
+        return super().get_space(name)
+
+    def set_offline(self, names: set[str]) -> None:
+        """Let all devices but `names` reach the remote."""
+        self.outside.offline = names
+        for name, device in self.devices.items():
+            device.is_online = name not in names
+        if names:
+            self.month.record_partition()
 
     def start_workers(self, **options) -> None:
         """Give each device a worker that stays, unless the `options` of `work` say otherwise."""
@@ -98,6 +113,8 @@ class MonthWorld(World):
         """Let the workers do all that they can by now, and check the result."""
         month = self.month
         self.run_until_rest(rng)
+        if month.apart_since_ms and not self.outside.offline:
+            month.record_reunion()
         for wait_s in RETRY_WAITS_S:
             # After a fault, older tasks may wait for a retry, which no missing message shows.
             is_recovering = month.is_behind and month.is_healthy() and not self._was_healthy
@@ -141,6 +158,7 @@ class MonthWorld(World):
         worker = device.worker
         with self.use(name):
             worker.call.step()
+        self.month.record_round(name)
         for error in worker.process.loop_errors:
             self.oracle.require("no-crash", holds=False, text=f"{name}: {error}")
         if worker.call.has_ended:

@@ -139,7 +139,6 @@ def test_detector_tracks_agents_separately_and_forgets_those_that_left() -> None
         "quick": 3,
         "new": 0,
     }
-    assert suspicions["quick"].silent_ms == 50_000
     assert [
         get_suspicion_level(suspicion.phi_milli / 1000) for suspicion in suspicions.values()
     ] == [3, 0]

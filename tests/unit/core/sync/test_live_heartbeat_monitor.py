@@ -11,7 +11,7 @@ from tests.conftest import World
 from waggle.base.utils.clock import DRIFT_MS_MAX
 from waggle.core.log.format.heartbeat import SignedHeartbeats
 from waggle.core.log.journal.heartbeats import HeartbeatStore
-from waggle.core.state.presence import FailureDetector
+from waggle.core.state.presence import FailureDetector, compute_presences
 from waggle.core.sync import wire
 from waggle.core.sync.heartbeats import SAVE_INTERVAL_S, LiveHeartbeats, get_own_signed_record
 
@@ -93,6 +93,7 @@ def test_silence_is_suspected_until_the_next_heartbeat(
 ) -> None:
     exchange_heartbeats(world, sender, receiver, 12)
     assert sender.read_levels() == receiver.read_levels() == {"ann": 0}
+    world.clock.advance_ms(4 * HEARTBEAT_S * 1000)
     receiver.now_s += 4 * HEARTBEAT_S
     sender.now_s += 4 * HEARTBEAT_S
     assert sender.read_levels() == receiver.read_levels() == {"ann": 3}
@@ -112,6 +113,26 @@ def test_wall_clock_jump_neither_causes_nor_hides_suspicion(
         assert receiver.read_levels() == {"ann": 0}
     receiver.now_s += 4 * HEARTBEAT_S
     assert receiver.read_levels() == {"ann": 3}
+
+
+@pytest.mark.parametrize(("delay_ms", "jump_ms"), [(0, 0), (30, 0), (0, -5000)])
+def test_suspicion_is_shown_however_the_two_clocks_differ(
+    world: World, sender: FakeDaemon, receiver: FakeDaemon, delay_ms: int, jump_ms: int
+) -> None:
+    exchange_heartbeats(world, sender, receiver, 12)
+    sender.write_heartbeat()
+    messages = sender.live.collect_new_messages(sender.now_s + HEARTBEAT_S)
+    # A busy daemon stores a heartbeat some time after it has read its monotonic clock.
+    world.clock.advance_ms(delay_ms)
+    receiver.receive(*messages)
+    world.clock.advance_ms(4 * HEARTBEAT_S * 1000 - delay_ms + jump_ms)
+    receiver.now_s += 4 * HEARTBEAT_S
+    receiver.live.update_suspicions(receiver.now_s)
+    store = receiver.heartbeats
+    (ann,) = compute_presences(
+        [], store.list_heartbeats(), store.load_detector_states(), world.clock()
+    )
+    assert (ann.state, ann.level) == ("suspect", 3)
 
 
 def test_repeated_record_is_not_an_arrival(

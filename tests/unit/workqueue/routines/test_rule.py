@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.core.state.effects import EffectEnd, LoggedAttempt
+from waggle.core.state.effect_tasks import find_standing_failure
+from waggle.core.state.effects import EffectEnd, EffectReport, LoggedAttempt, RecordedReport
 from waggle.workqueue.routines.effect_progress import summarize_effect
 from waggle.workqueue.routines.rule import (
+    EffectTimes,
     LapseFacts,
     VersionFacts,
     decide_drop,
@@ -28,7 +30,52 @@ from waggle.workqueue.routines.rule import (
     ],
 )
 def test_only_a_removal_drops_a_period_whose_effect_has_started(facts, drop, hold):
-    assert (decide_drop(facts), decide_hold(facts, is_overtaken=False)) == (drop, hold)
+    assert (decide_drop(facts), decide_hold(facts, EffectTimes())) == (drop, hold)
+
+
+@pytest.mark.parametrize(
+    ("events", "hold"),
+    [
+        ("attempted", None),
+        ("overtaken", "overtaken"),
+        ("decided overtaken", "overtaken"),
+        ("attempted decided overtaken", "overtaken"),
+        ("overtaken decided", None),
+        ("attempted overtaken decided", None),
+        ("overtaken attempted decided", None),
+        ("overtaken decided attempted", "overtaken"),
+    ],
+)
+def test_after_a_later_period_each_decision_allows_one_attempt(events, hold):
+    times = {f"{event}_ms": at_ms for at_ms, event in enumerate(events.split(), 1)}
+    assert decide_hold(LapseFacts(), EffectTimes(**times)) == hold
+
+
+def build_reports(*reports):
+    """Return a report for each pair of a writer and a state."""
+    return [
+        RecordedReport(at, by, EffectReport(task="t", offer="mail", state=state))
+        for at, (by, state) in enumerate(reports)
+    ]
+
+
+A, B, PERSON = "a/effect:mail", "b/effect:mail", "b/ann"
+
+
+@pytest.mark.parametrize(
+    ("reports", "writer"),
+    [
+        ([(A, "failed"), (B, "waiting")], A),
+        ([(A, "in doubt"), (B, "waiting"), (B, "withdrawn")], A),
+        ([(A, "failed"), (B, "failed"), (B, "waiting")], A),
+        ([(A, "failed"), (A, "waiting")], None),
+        ([(A, "failed"), (B, "needs approval"), (B, "waiting")], None),
+        ([(A, "in doubt"), (PERSON, "waiting"), (B, "waiting")], None),
+    ],
+)
+def test_a_device_that_waits_does_not_erase_the_failure_of_another(reports, writer):
+    failure = find_standing_failure(build_reports(*reports))
+    assert (failure and failure.by) == writer
 
 
 @pytest.mark.parametrize(
@@ -74,5 +121,6 @@ def test_an_effect_has_started_unless_nothing_happened(states, outcomes, has_sta
         )
         for state in outcomes
     ]
-    progress = summarize_effect(states, attempts, is_resolved=False)
+    reports = build_reports(*((A, state) for state in states))
+    progress = summarize_effect(reports, attempts, resolved_ms=0)
     assert (progress.has_started, progress.has_failed) == (has_started, has_failed)

@@ -20,7 +20,6 @@ from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.files import decode_text, translate_write_errors, write_private_file
 from waggle.base.utils.text import format_count
 from waggle.core.events import Event
-from waggle.core.log.space import Draft
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.init_result import DraftedSettings, Initialised
@@ -251,4 +250,4 @@ class SettingsDrafter:
             write_private_file(self.draft_path, draft)
         # After a write to the context's own space, an error would say that the command took effect.
         with closing(self.context.open_space()) as space:
-            space.append(Draft(body=answer.build_cost_entry("draft")), self.context.agent)
+            answer.record_cost(space, self.context.agent, "draft")

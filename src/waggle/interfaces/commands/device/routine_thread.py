@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import sqlite3
 import threading
-from collections.abc import Callable, Sequence
-from contextlib import closing
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import InvalidError, WaggleError
 from waggle.base.utils.process import start_daemon_thread
 from waggle.base.utils.repeats import limit_repeats
 from waggle.core.log.space import LocalSpace
@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 POLL_INTERVAL_S = 1.0
 IDLE_INTERVAL_S = 10.0
 """How often a clone without routines looks for one, and how long an error delays them."""
+CORRECTION_INTERVAL_MS = 60_000
+"""How often a target is fetched while a mistake in its settings keeps a routine from running."""
 _ROUTINE_FOLD = "routines"
 
 
@@ -35,12 +37,17 @@ def start_routines(
         with closing(context.open_space()) as space:
             service = None
             interval_s = 0.0
+            checked_ms = 0
             while not stopped.wait(interval_s):
                 interval_s = IDLE_INTERVAL_S
                 try:
                     if service is None and _has_routines(space):
                         service = _open_service(context, space, remotes, offline=offline)
                     if service is not None:
+                        now_ms = context.runtime.now_ms()
+                        if not offline and abs(now_ms - checked_ms) >= CORRECTION_INTERVAL_MS:
+                            checked_ms = now_ms
+                            _fetch_correction(space, context.environ)
                         service.poll()
                         interval_s = POLL_INTERVAL_S
                 except WaggleError as error:
@@ -64,6 +71,22 @@ def _has_routines(space: LocalSpace) -> bool:
     if space.read_snapshot().has_entries(_ROUTINE_FOLD):
         return True
     return find_target_with_schedules(space.repository) is not None
+
+
+def _fetch_correction(space: LocalSpace, environ: Mapping[str, str]) -> None:
+    """Fetch the target if its settings have a mistake. No period is due then to cause a fetch."""
+    from waggle.workqueue.integration.remote_branches import LIST_TIMEOUT_S
+    from waggle.workqueue.integration.target import fetch_target_branch, read_primary_target
+    from waggle.workqueue.routines.schedules import read_schedules
+
+    target = read_primary_target(space.repository)
+    if target is None:
+        return
+    with suppress(InvalidError):  # the service reports it
+        schedules = read_schedules(space.repository, target.commit)
+        if not (schedules.problems or schedules.typo):
+            return
+    fetch_target_branch(space.repository, target.name, environ, list_timeout_s=LIST_TIMEOUT_S)
 
 
 def _open_service(

@@ -15,7 +15,6 @@ from waggle.base.errors import AmbiguousError, NotFoundError, WaggleError
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
-from waggle.core.log.space import Draft
 from waggle.core.state.task_lists import has_forge_tasks
 from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import get_task_id
@@ -34,9 +33,9 @@ from waggle.interfaces.commands.landing.risky_changes import (
     list_risky_changes,
 )
 from waggle.interfaces.commands.landing.suites import (
-    build_tests_and_run_baseline,
     build_winner_suite,
     open_hook_environments,
+    run_and_record_tests,
 )
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.output.notice_text import format_notices, format_other_targets
@@ -49,7 +48,6 @@ from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.testrunner.runs.settings import Excuses
 from waggle.workqueue.attention.queue_notices import QueueNotice, build_notices
 from waggle.workqueue.decisions.selection import refuse_text
-from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.integration.target import Target, build_update_command, describe_rename
 from waggle.workqueue.integration.task_targets import (
     count_tasks_of_other_targets,
@@ -75,7 +73,6 @@ from waggle.workqueue.landing.pull_request_branch import (
 from waggle.workqueue.landing.pull_request_text import build_pull_request_text, summarize_tests
 from waggle.workqueue.landing.race_landing import plan_race_landing, require_winner_to_pass_clean
 from waggle.workqueue.landing.target_mover import TargetMover
-from waggle.workqueue.records.branch import TreeCheck
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings.git_policy import requires_signature
 from waggle.workqueue.settings.precedence import load_or_create_work_settings
@@ -414,26 +411,10 @@ def _take_tested_snapshot(
     return landing_plan.take_tested_snapshot(
         refresh=refresh,
         load_settings=partial(load_or_create_work_settings, context.checkout, context.space, onto),
-        run_tests=partial(_run_and_record_tests, context),
+        run_tests=partial(run_and_record_tests, context),
         sync=sync,
         may_be_behind=may_be_behind,
     )
-
-
-def _run_and_record_tests(
-    context: Context, work_settings: WorkSettings, prefix: BranchPrefix
-) -> TreeCheck:
-    """Test the tip of `prefix`, and record and return the outcome."""
-
-    async def test_tip() -> TreeCheck:
-        tests = await build_tests_and_run_baseline(context, work_settings, prefix.onto, "land")
-        candidates = format_count(len(prefix.candidates), "candidate")
-        context.emit("testing", f"{candidates} on the branch")
-        return await tests.run_on_branch(prefix)
-
-    check = context.run_async(test_tip())
-    context.space.append(Draft(body=check), context.agent)
-    return check
 
 
 def _land_commits_on_target(
@@ -470,7 +451,7 @@ def land_race_candidate(
     context: Context, task: Task, candidate_id: str, work_settings: WorkSettings, excuses: Excuses
 ) -> Landed:
     """Land a race's candidate on the user's current branch, once it is tested there."""
-    run_tests = partial(_run_and_record_tests, context)
+    run_tests = partial(run_and_record_tests, context)
     target, tip, work_settings = plan_race_landing(
         context.space, context.repository, task, candidate_id, work_settings, excuses, run_tests
     )
@@ -566,7 +547,7 @@ def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidat
         snapshot,
         candidate,
         load_or_create_work_settings(context.checkout, context.space, snapshot.target.selector),
-        partial(_run_and_record_tests, context),
+        partial(run_and_record_tests, context),
     )
     return replace(
         _build_branch_report(context, snapshot),

@@ -5,6 +5,10 @@ from __future__ import annotations
 import os
 from functools import partial
 
+from msgspec.structs import replace
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_count, shorten_id
 from waggle.core.log.space import Draft
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
@@ -12,8 +16,14 @@ from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.testrunner.suites.suite_runner import SuiteRunner
+from waggle.workqueue.goals.branch_runs import describe_waiver, run_met_goal_test
+from waggle.workqueue.goals.needs import read_goal_needs
+from waggle.workqueue.integration.blame import describe_goal_failure
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
+from waggle.workqueue.integration.goal_chains import list_goals
+from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.records.branch import TreeCheck
 from waggle.workqueue.settings.precedence import (
     build_environment,
     resolve_test_config,
@@ -51,6 +61,47 @@ async def build_tests_and_run_baseline(
         context.emit("testing", f"the target at {target_commit[:12]}, which has no baseline yet")
     context.space.append(Draft(body=await tests.establish_baseline(target_commit)), context.agent)
     return tests
+
+
+def run_and_record_tests(
+    context: Context, work_settings: WorkSettings, prefix: BranchPrefix
+) -> TreeCheck:
+    """Test the tip of `prefix`, and record and return the outcome of the project's tests.
+
+    Raise `failed` if it passes those, but not the test of a met goal.
+    """
+    if prefix.due_goals:
+        readable = (*work_settings.readable, *read_goal_needs(context.space).readable)
+        work_settings = replace(work_settings, readable=readable)
+
+    async def test_tip() -> TreeCheck:
+        tests = await build_tests_and_run_baseline(context, work_settings, prefix.onto, "land")
+        candidates = format_count(len(prefix.candidates), "candidate")
+        context.emit("testing", f"{candidates} on the branch")
+        check = await tests.run_on_branch(prefix)
+        context.space.append(Draft(body=check), context.agent)
+        if not check.exit:
+            await _require_goal_tests_pass(context, tests, prefix)
+        return check
+
+    return context.run_async(test_tip())
+
+
+async def _require_goal_tests_pass(
+    context: Context, tests: QueueTests, prefix: BranchPrefix
+) -> None:
+    goals = list_goals(context.space.read_snapshot())
+    for goal in (goal for goal in goals if goal.question in prefix.due_goals):
+        context.emit("testing", f"the test of the met goal {shorten_id(goal.question)}")
+        run = await run_met_goal_test(tests, goal, prefix.tip)
+        context.space.append(Draft(body=run), context.agent)
+        if not run.passed:
+            raise WaggleError(
+                "failed",
+                f"nothing landed: {describe_goal_failure(goal.question, run.failure)}",
+                "Run `waggle work`, which finds the change that breaks it and has that redone. "
+                + describe_waiver(goal.question),
+            )
 
 
 def build_winner_suite(context: Context, task: Task) -> SuiteRunner:

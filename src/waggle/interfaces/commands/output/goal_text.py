@@ -22,13 +22,16 @@ def format_goals(
         title = shorten_prose(goal.title, TITLE_CHARS_MAX)
         wait = (waits or {}).get(goal.task)
         stage = describe_stage(goal, is_waiting=bool(wait))
-        yield f"goal     {stage}: {title} ({describe_task_count(goal)})"
+        details = describe_task_count(goal)
+        if goal.state == "met" and goal.commit:  # once it has landed, nothing checks it again
+            details += f", checked on {goal.commit[:8]}"
+        yield f"goal     {stage}: {title} ({details})"
         if wait:
             yield f"  {wait}"
-        if goal.state == "met":
-            continue
         if goal.reason:
             yield f"  {sanitize_line(goal.reason, LINE_CHARS_MAX)}"
+        if goal.state == "met":
+            continue
         for line in goal.output.splitlines()[-OUTPUT_LINES_MAX:]:
             yield f"  | {sanitize_line(line, LINE_CHARS_MAX)}"
         for part in goal.missing[:ROWS_MAX]:

@@ -27,6 +27,8 @@ def format_routines(routines: Sequence[RoutineStatus]) -> Iterator[str]:
         parts = filter(None, (describe_last_and_next(routine), describe_cost(routine)))
         yield f"routine  {routine.name}: {'; '.join(parts)}"
         yield from (f"  {sanitize_line(note, LINE_CHARS_MAX)}" for note in list_notes(routine))
+        if routine.last_reply:
+            yield f"  an agent changed nothing, and replied: {routine.last_reply}"
     if len(routines) > ROWS_MAX:
         yield f"… {len(routines) - ROWS_MAX} more routines: `waggle status --json`"
 

@@ -57,7 +57,11 @@ def read_coverage(space: LocalSpace, request: RecordedRequest, report: RecordedR
         )
     covered = [
         CoveredAnswer(
-            task=item.task, title=item.title, candidate=item.candidate, text=item.text or ""
+            task=item.task,
+            title=item.title,
+            candidate=item.candidate,
+            text=item.text or "",
+            whole_reply=item.whole_reply,
         )
         for item in chosen
     ]
@@ -70,15 +74,24 @@ def format_covered_answers(
     """Yield each of `answers` behind a margin: all of it, or its start if `is_brief`."""
     for answer in answers:
         question = f"{shorten_id(answer.task)} {quote_untrusted(answer.title, 40)}"
-        yield f"  it gets this answer to {question}:"
-        rows = list(_quote_text(answer.text))
-        hidden_count = len(rows) - BRIEF_ROWS_MAX
-        if is_brief and hidden_count > 0:
-            yield from rows[:BRIEF_ROWS_MAX]
-            hidden = format_count(hidden_count, "more line")
-            yield f"  … {hidden}; read all of it with `waggle effects` before you approve"
+        if answer.whole_reply:
+            yield f"  the whole reply to {question} is:"
+            yield from _format_text(answer.whole_reply, is_brief=is_brief)
+            yield "  it gets only this part:"
         else:
-            yield from rows
+            yield f"  it gets this answer to {question}:"
+        yield from _format_text(answer.text, is_brief=is_brief)
+
+
+def _format_text(text: str, *, is_brief: bool) -> Iterator[str]:
+    rows = list(_quote_text(text))
+    hidden_count = len(rows) - BRIEF_ROWS_MAX
+    if is_brief and hidden_count > 0:
+        yield from rows[:BRIEF_ROWS_MAX]
+        hidden = format_count(hidden_count, "more line")
+        yield f"  … {hidden}; read all of it with `waggle effects` before you approve"
+    else:
+        yield from rows
 
 
 def _quote_text(text: str) -> Iterator[str]:

@@ -27,9 +27,8 @@ class _Standing(Struct, frozen=True):
 def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
     """Return the open tasks that an offering device has seen, without contacting the ledger."""
     db = space.refresh_view()
-    reports = effect_tasks.list_current_reports(space.read_snapshot())
     rows = []
-    for report in {report.body.task: report for report in reports}.values():
+    for report in effect_tasks.read_standing_reports(space.read_snapshot()).values():
         task = find_task(db, report.body.task)
         standing = _apply_later_decision(space, task, report)
         row = EffectTask(
@@ -71,8 +70,8 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
         return _Standing(body.state, body.reason)
     # These are slow to load, and `status` rarely needs them.
     from waggle.core.ledger.requests import is_approved, is_approved_unread
+    from waggle.workqueue.effects.doubtful_replies import describe_warnings, list_doubtful_replies
     from waggle.workqueue.effects.rule import CommitRequest, explain_missing_approval
-    from waggle.workqueue.effects.unreviewed_prose import describe_unreviewed_prose
 
     runner = f"`waggle work` or `waggle up` on device {format_device(report.replica)}"
     unexpired = iter_unexpired_requests(space.refresh_view(), space.runtime.now_ms())
@@ -94,7 +93,7 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
     if coverage.problem:
         why = f"it cannot be approved here, because {coverage.problem}. {coverage.next_step}"
         return _Standing("refused" if request.is_approved is False else "on hold", why)
-    warning = describe_unreviewed_prose(space, task)
+    warning = describe_warnings(space, task, list_doubtful_replies(space, task, coverage.answers))
     decision = explain_missing_approval(request, warning)
     return _Standing(decision.state, decision.reason, coverage.answers, warning)
 

@@ -9,6 +9,7 @@ terms            the options that say how a question is decided
 term_edits       the options of `task edit` that change those terms
 listing          lists and shows tasks
 goal_edits       the edits through which a person corrects or closes a goal
+goal_endings     what an edit of a task does if it ends a goal
 text_edits       refreshes the queue after a new text
 question_edits   warns of what an edit of a question does not change
 given_answers    the answers of a task's dependencies

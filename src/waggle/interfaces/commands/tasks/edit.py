@@ -49,7 +49,7 @@ from waggle.interfaces.commands.operation import (
 )
 from waggle.interfaces.commands.states.stage_reader import read_stages
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
-from waggle.interfaces.commands.tasks import output
+from waggle.interfaces.commands.tasks import goal_endings, output
 from waggle.interfaces.commands.tasks.add import (
     ATTEMPTS_HELP,
     AnswerOpt,
@@ -227,36 +227,17 @@ def _write_task_edit(
     if isinstance(body, TaskEdit):
         is_order = bool(body.assignee) and not context.in_race
         body = replace(body, orders_effect=is_order, sandboxed=context.in_race)
-        extra_bodies += (_build_goal_closing(context, body),)
+        extra_bodies += goal_endings.build_goal_closing(context, body)
     written, body = context.append(body, *filter(None, extra_bodies), content=content)
     update_fences(context.space, [body.task])
     warn_about_question_edit(context, body)
+    if isinstance(body, TaskEdit) and body.state in {"done", "dropped"}:
+        goal_endings.warn_about_ended_goal(context, body.task)
     kinds = {item.KIND for item in (body, *extra_bodies) if item}
     changes_queue = not kinds.isdisjoint({"target.move", TaskRemove.KIND})
     if changes_queue and not is_race_agent(context.environ):
         refresh_snapshot(context, body.task)
     return written.id, body.task
-
-
-def _find_goal(context: Context, task: str) -> Goal | None:
-    """Return the goal whose question `task` is, if it is one."""
-    view = context.space.read_snapshot()
-    if not view.has_entries("goals"):
-        return None
-    from waggle.workqueue.integration.goal_chains import find_goal  # most projects have no goal
-
-    return find_goal(view, task)
-
-
-def _build_goal_closing(context: Context, edit: TaskEdit) -> Body | None:
-    """Return the entry that has to follow `edit` if that closes a goal. Raise `not_allowed`."""
-    is_closing = edit.state == "done" and edit.result is None
-    goal = _find_goal(context, edit.task) if is_closing else None
-    if goal is None:
-        return None
-    from waggle.interfaces.commands.tasks import goal_edits  # slow to load
-
-    return goal_edits.build_closing(context, goal)
 
 
 def _describe_written_task(context: Context, entry: str, task_id: str) -> TaskWritten:
@@ -316,7 +297,7 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
     `--work`, `--protect` and `--rounds` change how it is checked.
     """
     task = context.resolve_task(request.task).id
-    goal = _find_goal(context, task)
+    goal = goal_endings.find_goal_of_question(context, task)
     if goal is not None:
         return _edit_goal(context, goal, request)
     if request.has_goal_terms:

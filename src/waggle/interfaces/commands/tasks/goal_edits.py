@@ -12,11 +12,13 @@ from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.core.log.format.entry import Body
 from waggle.core.log.journal.identity import get_default_agent_name
+from waggle.core.state.tasks import list_tasks_by_id
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.tasks import goal_trial
 from waggle.workqueue.goals.needs import load_readable_paths
 from waggle.workqueue.goals.results import find_harness_commit
-from waggle.workqueue.integration.goal_chains import Goal, apply_edits
+from waggle.workqueue.integration.goal_chains import Goal, apply_edits, read_person_decision
+from waggle.workqueue.integration.goal_runs import list_unlanded_tasks
 from waggle.workqueue.records.goals import GoalEdit
 from waggle.workqueue.settings.suite_config import TestOptions
 
@@ -41,6 +43,24 @@ def build_closing(context: Context, goal: Goal) -> GoalEdit:
     """Return the entry which shows that a person has closed `goal`. Raise `not_allowed`."""
     _require_person(context, goal, "close a goal, which waives its test")
     return GoalEdit(question=goal.first_question, closes=True)
+
+
+def warn_about_remaining_work(context: Context, goal: Goal) -> None:
+    """Say what still happens to the work of `goal`, if a person has just closed or dropped it."""
+    view = context.space.read_snapshot()
+    decision, _ = read_person_decision(view, goal)
+    tasks = (task for task in list_tasks_by_id(view.db, goal.tasks) if task.visible)
+    remaining = []
+    fate = "workers still do these tasks of the goal, and no check follows"
+    if decision == "closed":
+        remaining = [task.id for task in tasks if task.state == "open"]
+    elif decision == "dropped":
+        fate = "the accepted changes of these tasks of the goal can still land"
+        remaining = list_unlanded_tasks(view, goal.tasks)
+    if remaining:
+        names = ", ".join(map(shorten_id, remaining))
+        advice = "`waggle task edit TASK --state dropped` ends one"
+        context.emit("warning", f"{fate}: {names}. {advice}")
 
 
 def build_term_entries(context: Context, goal: Goal, options: GoalOptions) -> list[Body]:

@@ -13,7 +13,7 @@ from msgspec import Struct
 from waggle.agents import command_lines
 from waggle.agents.races.preflight import list_endpoint_warnings
 from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S
-from waggle.base.errors import WaggleError
+from waggle.base.errors import InvalidError, WaggleError
 from waggle.core.ledger.requests import load_task_offers
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import opt
@@ -35,11 +35,12 @@ from waggle.isolation.sandbox.base import require_on_path
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.scheduling import budget
-from waggle.workqueue.settings import policy
+from waggle.workqueue.settings import allow_list, policy
+from waggle.workqueue.settings.detection import announce_unrun_checks
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.precedence import collect_test_options, resolve_test_config
 from waggle.workqueue.workers.worker_factory import WorkerArguments, WorkerFactory
-from waggle.workqueue.workers.worker_setup import WorkerOptions
+from waggle.workqueue.workers.worker_setup import WorkerConfig, WorkerOptions
 
 HEALTH_TIMEOUT_S = 1800.0
 """The default of `--health-timeout`. Setup and baseline tests must fit into it."""
@@ -133,10 +134,21 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
     no_box: NoSandboxOpt = False
 
 
+def _may_offer_effects(context: Context, request: WorkRequest) -> bool:
+    try:
+        return bool(load_task_offers(context.space))
+    except InvalidError as error:
+        if request.until != "stopped":
+            raise
+        # A service would not be restarted, and a running worker goes on too.
+        context.emit("warning", f"no effect starts: {error.message}. {error.next_step}")
+        return True
+
+
 def resolve_policy(
-    context: Context, request: WorkRequest, loaded_policy: LoadedPolicy
+    context: Context, request: WorkRequest, loaded_policy: LoadedPolicy | None
 ) -> WorkPolicy:
-    """Combine the target's policy with the command-line options.
+    """Combine the target's policy, which is None if it is invalid, with the command-line options.
 
     If no agent is given, use those of the policy that are installed locally. Raise `usage` if there
     are neither agents nor effects, and `environment` if one cannot start.
@@ -147,6 +159,8 @@ def resolve_policy(
             "--reviewer and --no-reviewer cannot be used together; nothing was started",
             "Pass only one of them.",
         )
+    may_get_agents = loaded_policy is None  # the corrected policy may name some
+    loaded_policy = loaded_policy or LoadedPolicy(policy=WorkPolicy())
     for warning in loaded_policy.warnings:
         context.emit("warning", warning)
     effective_policy = policy.tighten_policy(
@@ -157,8 +171,8 @@ def resolve_policy(
         daily_budget=request.budget,
         network=request.network,
     )
-    offers_effects = bool(load_task_offers(context.space))
-    if not (effective_policy.agents or offers_effects):
+    offers_effects = _may_offer_effects(context, request)
+    if not (effective_policy.agents or offers_effects or may_get_agents):
         raise WaggleError(
             "usage",
             "no agent was specified",
@@ -210,6 +224,13 @@ def build_work_settings(context: Context, request: WorkRequest, onto: str) -> Wo
     return msgspec.structs.replace(settings, added_setup=added_setup)
 
 
+def _announce_start(context: Context, config: WorkerConfig, effective_policy: WorkPolicy) -> None:
+    """Warn about what a worker's first configuration lets agents reach, and leaves unchecked."""
+    checkout, tests = context.checkout, config.tests
+    allow_list.announce_allow_list(checkout, tests.test_env.sandbox)
+    announce_unrun_checks(checkout, tests.branch_commands, effective_policy.setup, effective_policy)
+
+
 def create_worker_factory(
     context: Context,
     request: WorkRequest,
@@ -248,6 +269,7 @@ def create_worker_factory(
         arguments,
         resolve_policy=partial(resolve_policy, context, request),
         resolve_tests=partial(resolve_test_config, context.checkout, context.space, detect_in=""),
+        announce_start=partial(_announce_start, context),
         open_brokers=partial(BrokerLauncher, context),
         listen=context.on_event,
         now_ms=context.runtime.now_ms,

@@ -9,20 +9,21 @@ from typing import Annotated
 
 from waggle.agents.races.running import format_usage
 from waggle.agents.records import costs, query_costs
+from waggle.agents.records.charges import iter_budget_days
 from waggle.agents.records.costs import Cost
 from waggle.agents.records.runs import Usage, list_run_usage
 from waggle.agents.tables.table_result import TableSummary
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.local_time import find_last_time, list_instants
+from waggle.base.utils.local_time import find_last_time, list_instants, read_local_clock
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_dollars, format_truncated_list, sanitize_line, shorten_id
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
 from waggle.interfaces.commands.output.table_status import list_table_summaries
-from waggle.workqueue.scheduling.budget import find_window_date
 
 _RELATIVE_TIME = re.compile(r"(\d{1,6})([mhd])")
 _UNKNOWN = "?"
@@ -148,6 +149,7 @@ def cost(
         *query_costs.list_query_usage(db, begin_ms, task_id),
     ]
     usages.sort(key=lambda item: item.at)
+    dates = _map_times_to_dates(view, [item.at for item in usages])
     accepted = costs.find_accepted_candidates(view, usages)
     titles = {
         item.id: item.body.title for item in list_tasks_by_id(db, {item.task for item in usages})
@@ -167,7 +169,7 @@ def cost(
             : limit or None
         ],
         agents=_sort_by_cost(sum_costs_by(lambda item: item.command)),
-        nights=sum_costs_by(_get_billing_day)[::-1][: limit or None],
+        nights=sum_costs_by(lambda item: dates[item.at])[::-1][: limit or None],
     )
 
 
@@ -175,9 +177,13 @@ def _sort_by_cost(rows: Sequence[CostRow]) -> list[CostRow]:
     return sorted(rows, key=lambda row: (-(row.cost.cost_microusd or 0), -(row.cost.tokens or 0)))
 
 
-def _get_billing_day(usage: Usage) -> str:
-    """Return the local date of the noon-to-noon day in which a run ended."""
-    return find_window_date(timestamp_to_millis(usage.at)).isoformat()
+def _map_times_to_dates(view: ViewSnapshot, timestamps: Sequence[int]) -> dict[int, str]:
+    """Return the local date on which the budget's window began, for ascending `timestamps`."""
+    days = iter_budget_days(view, map(timestamp_to_millis, timestamps))
+    return {
+        at: read_local_clock(day.window.start_ms / 1000).date().isoformat()
+        for at, day in zip(timestamps, days, strict=True)
+    }
 
 
 def _parse_since(text: str, now_ms: int) -> int:

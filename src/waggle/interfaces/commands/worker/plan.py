@@ -22,7 +22,6 @@ from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_dollars, sanitize_line, shorten_id
-from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TITLE_CHARS_MAX
 from waggle.interfaces.commands import sandbox_options
 from waggle.interfaces.commands.context import Context, Durable
@@ -288,7 +287,7 @@ def _request_proposal(
             on_warning=lambda message: context.emit("warning", message),
         )
     )
-    context.space.append(Draft(body=answer.build_cost_entry("plan")), context.agent)
+    answer.record_cost(context.space, context.agent, "plan")
     return read_proposal(answer, log_path)
 
 

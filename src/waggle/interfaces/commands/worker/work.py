@@ -11,7 +11,8 @@ from functools import partial
 import msgspec
 
 from waggle.agents.races.event_log import wrap_with_event_log
-from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
+from waggle.agents.records.charges import read_budget_day
+from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL, InvalidError, WaggleError
 from waggle.base.utils.local_time import find_next_time, list_instants
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_dollars, format_local_time, sanitize_line
@@ -65,22 +66,27 @@ from waggle.workqueue.goals.goal_status import list_goal_statuses
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.integration.task_targets import format_onto_option
+from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
 from waggle.workqueue.monitoring.monitor import WorkerMonitor, monitor_worker
 from waggle.workqueue.monitoring.notifier import Notifier
 from waggle.workqueue.routines.routine_status import RoutineStatus, list_routine_statuses
-from waggle.workqueue.scheduling.budget import find_window_end_ms
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.workqueue.settings import allow_list, policy
-from waggle.workqueue.settings.detection import announce_unrun_checks
-from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
-from waggle.workqueue.settings.precedence import build_environment, resolve_test_config
+from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.policy import LoadedPolicy
+from waggle.workqueue.settings.precedence import (
+    build_environment,
+    build_idle_test_config,
+    resolve_test_config,
+)
+from waggle.workqueue.settings.suite_config import TestConfig
 from waggle.workqueue.workers.reservations import build_reservation_callbacks
 from waggle.workqueue.workers.shutdown import Shutdown
 from waggle.workqueue.workers.worker import Worker
 from waggle.workqueue.workers.worker_factory import WorkerFactory
 from waggle.workqueue.workers.worker_setup import (
+    WorkerConfig,
     WorkerContext,
     WorkerOptions,
     WorkerSummary,
@@ -240,14 +246,11 @@ def _process_queue(
         repository, request.onto or "", context.environ, list_timeout_s=STALL_S
     )
     _warn_about_target(context, onto, is_requested=bool(request.onto))
-    loaded_policy = policy.read_policy(repository, onto.commit)
+    loaded_policy = _read_first_policy(context, onto, may_wait=until_ms == NO_END_MS)
     effective_policy = resolve_policy(context, request, loaded_policy)
-    for command in loaded_policy.policy.tests:
-        context.emit("tests", f"from {policy.POLICY_FILE}", command=command)
     settings = build_work_settings(context, request, onto.name)
-    config = resolve_test_config(context.checkout, context.space, settings, onto.commit)
+    config = _resolve_first_tests(context, settings, loaded_policy, onto.commit)
     test_env = build_environment(context.checkout, context.space, config)
-    allow_list.announce_allow_list(context.checkout, test_env.sandbox)
     if needs_isolation_warning(test_env.sandbox):
         context.emit("warning", describe_isolation(test_env.sandbox))
     context.emit_web_link()
@@ -259,15 +262,12 @@ def _process_queue(
             poller = ForgePoller(context, worker_factory, name)
             # The target of a worker that stays may get a forge later.
             companion = poller if effective_policy.forge or until_ms else None
+            if loaded_policy is None:
+                build = partial(worker_factory.build_idle_config, config, effective_policy)
+            else:
+                build = partial(worker_factory.build_config, loaded_policy, effective_policy)
             worker_run = _run_worker(
-                context,
-                worker_factory,
-                loaded_policy,
-                effective_policy,
-                onto,
-                companion,
-                monitor,
-                departure,
+                context, worker_factory, build, onto, companion, monitor, departure
             )
             summary, branch, host_notices = context.run_async(worker_run)
         except (KeyboardInterrupt, asyncio.CancelledError) as error:
@@ -300,19 +300,48 @@ def _process_queue(
 
 
 def _warn_about_target(context: Context, onto: target.Target, *, is_requested: bool) -> None:
-    """Warn about local commits and settings that the worker will not see."""
+    """Warn about local commits that the worker will not see."""
     for warning in target.list_target_warnings(
         context.repository, onto, context.environ, is_requested=is_requested
     ):
         context.emit("warning", warning)
+
+
+def _read_first_policy(
+    context: Context, onto: target.Target, *, may_wait: bool
+) -> LoadedPolicy | None:
+    """Return the policy of `onto`, or None if it is invalid and the worker `may_wait` for another.
+
+    The worker then reports the mistake as it does one that arrives later.
+    """
+    try:
+        loaded_policy = policy.read_policy(context.repository, onto.commit)
+        policy.load_services(context.repository, loaded_policy.policy, onto.commit)
+    except InvalidError:
+        if may_wait:  # a service is not restarted after an error in its settings
+            return None
+        raise
     config = load_forge_config(context.repository, context.environ, onto)
     if unused := config.describe_unused_settings():
         context.emit("warning", f"{unused}. {config.advise_on_unused_settings()}")
+    return loaded_policy
+
+
+def _resolve_first_tests(
+    context: Context, settings: WorkSettings, loaded_policy: LoadedPolicy | None, commit: str
+) -> TestConfig:
+    """Return the test environment that the worker starts with, and announce the project's tests."""
+    if loaded_policy is None:
+        return build_idle_test_config(context.space, settings, commit)
+    for command in loaded_policy.policy.tests:
+        context.emit("tests", f"from {policy.POLICY_FILE}", command=command)
+    return resolve_test_config(context.checkout, context.space, settings, commit)
 
 
 def _announce_next_budget(context: Context, options: WorkerOptions) -> None:
     """Warn if a worker with a fixed end spans two budgets, since it looks as if it had one."""
-    renewal_ms = find_window_end_ms(context.runtime.now_ms())
+    day = read_budget_day(context.space.read_snapshot(), context.runtime.now_ms())
+    renewal_ms = day.window.end_ms
     if options.budget_microusd and renewal_ms < (options.until_ms or 0) < NO_END_MS:
         amount, renewal = format_dollars(options.budget_microusd), format_local_time(renewal_ms)
         message = f"the budget starts again at {renewal}, so this worker can spend {amount} again"
@@ -352,8 +381,7 @@ def _parse_until(text: str, now_ms: int) -> int | None:
 async def _run_worker(
     context: Context,
     worker_factory: WorkerFactory,
-    loaded_policy: LoadedPolicy,
-    effective_policy: WorkPolicy,
+    build_config: Callable[[str], WorkerConfig],
     onto: target.Target,
     companion: ForgePoller | None,
     monitor: WorkerMonitor,
@@ -365,7 +393,7 @@ async def _run_worker(
         enrollment.raise_if_revoked(space)
         background_sync.remove_duplicate_tasks(space)
 
-    config = worker_factory.build_config(loaded_policy, effective_policy, onto.commit)
+    config = build_config(onto.commit)
     worker_context = WorkerContext(
         repository=context.repository,
         environ=context.environ,
@@ -390,10 +418,6 @@ async def _run_worker(
         check_attention=monitor.check_attention,
         finish_notifications=monitor.finish_notifications,
         **build_reservation_callbacks(context.space, context.open_space, worker_factory.by.name),
-    )
-    worker_factory.claim_primary_target(context.environ)
-    announce_unrun_checks(
-        context.checkout, config.tests.branch_commands, effective_policy.setup, effective_policy
     )
     _announce_next_budget(context, config.options)
     worker = Worker(worker_context, config, onto)

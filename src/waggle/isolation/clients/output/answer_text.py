@@ -16,6 +16,7 @@ from waggle.core.votes.markers import (
     CONFIDENCE_LINE,
     enumerate_outside_fences,
     find_marker_end,
+    locate_markers,
 )
 from waggle.isolation.clients.output import reply
 from waggle.isolation.clients.output.final_message import (
@@ -101,6 +102,11 @@ def find_marked_answer(message: str) -> str:
     """Return everything after the last `ANSWER:` that starts a line outside a code block."""
     start = find_marker_end(message)
     return "" if start is None else message[start:].strip()
+
+
+def has_several_answers(message: str) -> bool:
+    """Return whether `message` must be stored whole, since its last answer may be only a part."""
+    return len(locate_markers(message)) > 1
 
 
 def find_answer_mark(message: str) -> reply.Mark | None:

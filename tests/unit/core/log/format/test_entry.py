@@ -25,7 +25,7 @@ from waggle.core.log.format.line import encode_body, prepend_timestamp
 from waggle.core.votes.votes import Vote
 from waggle.interfaces.registry import REGISTRY
 
-DECODERS = build_decoders(kind for fold in REGISTRY for kind in fold.kinds)
+DECODERS = build_decoders({kind for fold in REGISTRY for kind in fold.kinds})
 OLD, NEW, OTHER = "aa" * 32, "bb" * 32, "cc" * 32
 
 

@@ -145,7 +145,7 @@ def test_version_1_data_can_be_read() -> None:
     )
     assert not isinstance(links, Refusal)
     assert [link.id for link in links] == (GOLDEN / "ids").read_text().split()[1:]
-    decoders = build_decoders(kind for fold in REGISTRY for kind in fold.kinds)
+    decoders = build_decoders({kind for fold in REGISTRY for kind in fold.kinds})
     for (at, by, value, key, was), link in zip(WRITTEN, links, strict=False):
         envelope = link.envelope
         assert (envelope.at, envelope.by, envelope.key, envelope.was) == (at, by, key, was)

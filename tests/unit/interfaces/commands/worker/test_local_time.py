@@ -6,9 +6,9 @@ from datetime import datetime
 
 import pytest
 
+from waggle.agents.records.budget_windows import find_local_window
 from waggle.interfaces.commands.worker.cost import _parse_since
 from waggle.interfaces.commands.worker.work import _parse_until
-from waggle.workqueue.scheduling.budget import find_window_start_ms
 
 SetZone = Callable[[str], object]
 BERLIN = "CET-1CEST,M3.5.0,M10.5.0/3"
@@ -56,6 +56,6 @@ def test_until_follows_the_local_clock(
 def test_budget_day_and_since_follow_the_local_clock(set_zone: SetZone) -> None:
     set_zone(BERLIN)
     now_ms = to_ms("2026-03-29T08:00+02:00")
-    assert find_window_start_ms(now_ms) == to_ms("2026-03-28T12:00+01:00")
+    assert find_local_window(now_ms).start_ms == to_ms("2026-03-28T12:00+01:00")
     assert _parse_since("22:00", now_ms) == to_ms("2026-03-28T22:00+01:00")
     assert _parse_since("12h", now_ms) == now_ms - 12 * 3_600_000

@@ -1,0 +1,1 @@
+"""What a period of a routine costs, at first and after many periods."""

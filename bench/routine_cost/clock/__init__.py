@@ -1,0 +1,1 @@
+"""The directory that the benchmark puts in PYTHONPATH."""

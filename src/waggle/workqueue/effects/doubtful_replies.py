@@ -1,0 +1,99 @@
+"""The replies of agents because of which an effect needs approval even with `approve = false`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from waggle.base.errors import NotFoundError
+from waggle.base.utils.ids import get_writer_name
+from waggle.base.utils.text import quote_untrusted, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.effect_shapes import CoveredAnswer
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
+from waggle.core.votes import rulings
+from waggle.core.votes.ballot import read_ballot
+from waggle.core.winners.chosen_answers import read_answer_text
+from waggle.workqueue.effects.rule import EffectAnswer
+from waggle.workqueue.effects.unreviewed_prose import NAME_CHARS_MAX, describe_unreviewed_prose
+from waggle.workqueue.integration.goal_chains import list_goals
+from waggle.workqueue.integration.goal_outcomes import list_awaited_goals, list_needed_work
+from waggle.workqueue.scheduling.task_states import REPLY_ACCEPTOR
+
+DOUBTS_SHOWN_MAX = 3
+QUOTE_BYTES_MAX = 200
+_REQUEST = "'Put the whole text in one code block'"
+
+
+def list_doubtful_replies(
+    space: LocalSpace, task: Task, answers: Sequence[EffectAnswer | CoveredAnswer]
+) -> list[str]:
+    """Describe each reply that a person must see before the effect of `task` gets `answers`."""
+    doubts = [_describe_cut_reply(space, answer) for answer in answers if answer.whole_reply]
+    for needed in _list_needed_goal_tasks(space, task):
+        reply = _find_unconfirmed_reply(space, needed)
+        if reply is not None:
+            doubts.append(_describe_no_change_reply(space, needed, reply))
+    return doubts
+
+
+def describe_warnings(space: LocalSpace, task: Task, doubts: Sequence[str]) -> str:
+    """Return what to know before approving the effect of `task`, starting with `doubts`."""
+    warnings = list(doubts[:DOUBTS_SHOWN_MAX])
+    if len(doubts) > len(warnings):
+        warnings.append(f"{len(doubts) - len(warnings)} more are like that")
+    if prose := describe_unreviewed_prose(space, task):
+        warnings.append(prose)
+    return "; ".join(warnings)
+
+
+def _describe_cut_reply(space: LocalSpace, answer: EffectAnswer | CoveredAnswer) -> str:
+    reply, task = shorten_id(answer.candidate), shorten_id(answer.task)
+    problem = f"reply {reply} has several ANSWER: lines, and the effect gets only the last answer"
+    advice = f"To send all of it, ask again with `waggle reject {reply} --reason {_REQUEST}`"
+    if not find_task(space.refresh_view(), answer.task).body.wants_answer:
+        # Without its reply, a task that asks for a change waits for input.
+        return f"{problem}. {advice} and then `waggle answer {task} {_REQUEST}`"
+    return (
+        f"{problem}. {advice}, or save it in a file between two lines of ~~~~ and run "
+        f'`waggle approve {task} --text "$(cat FILE)"`'
+    )
+
+
+def _list_needed_goal_tasks(space: LocalSpace, task: Task) -> list[Task]:
+    """Return the tasks of goals that `task` depends on, or that belong to a goal that it awaits."""
+    view = space.read_snapshot()
+    goals = list_goals(view)
+    if not goals:
+        return []
+    needed = set(list_needed_work(space, [task]))
+    # A question need not depend on the tasks of earlier rounds.
+    for goal in list_awaited_goals(view.db, goals, task.id, needed):
+        needed.update(goal.tasks)
+    members = [member for goal in goals for member in goal.tasks if member in needed]
+    return list_tasks_by_id(view.db, members)
+
+
+def _find_unconfirmed_reply(space: LocalSpace, task: Task) -> str | None:
+    """Return the reply that completed `task` without a change, unless a person has agreed."""
+    db = space.refresh_view()
+    fields = read_task_fields(db, task.id, "state")
+    if get_writer_name(fields["state"].latest_head.by) != REPLY_ACCEPTOR.name:
+        return None
+    reply = get_task_state_candidate(fields)
+    is_approved = any(ruling.candidate == reply for ruling in rulings.list_for_task(db, task.id))
+    return None if is_approved else reply
+
+
+def _describe_no_change_reply(space: LocalSpace, task: Task, reply: str) -> str:
+    title = quote_untrusted(task.body.title, NAME_CHARS_MAX)
+    problem = f"the goal's task {shorten_id(task.id)} {title} was completed without a change"
+    view = space.read_snapshot()
+    ballot = read_ballot(view, task.id, with_track_records=False, with_tests=False)
+    for candidate in ballot.candidates:
+        if candidate.id == reply:
+            with suppress(NotFoundError):  # a long reply is a file, which arrives separately
+                quote = quote_untrusted(read_answer_text(space, candidate), QUOTE_BYTES_MAX)
+                return f"{problem}, because its agent replied {quote}"
+    return f"{problem}, by a reply that has not arrived on this device"

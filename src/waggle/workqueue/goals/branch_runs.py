@@ -1,0 +1,49 @@
+"""Runs the test of a goal from the log, for a worker or for `land`."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import shorten_id
+from waggle.workqueue.goals.goal_test import GoalTester
+from waggle.workqueue.goals.results import find_harness_commit
+from waggle.workqueue.integration.branch_tests import QueueTests
+from waggle.workqueue.integration.goal_chains import Goal
+from waggle.workqueue.records.goals import GoalRun
+
+
+def build_tester(tests: QueueTests, goal: Goal, base: str) -> GoalTester:
+    """Return the tester of `goal`, whose test's files are in `base`, with the queue's settings."""
+    test = goal.test_terms
+    assert test is not None  # noqa: S101 - only a goal with a test has a due run
+    return GoalTester(tests.build_runner((test.command,)), test, base)
+
+
+async def run_goal_test(tests: QueueTests, goal: Goal, commit: str) -> GoalRun:
+    """Return the record of a run of the test of `goal` on the work in `commit`."""
+    base = find_harness_commit(tests.runner.space, goal, commit)
+    run = await build_tester(tests, goal, base).run_on_work(commit)
+    return replace(run, question=goal.first_question)
+
+
+async def run_met_goal_test(tests: QueueTests, goal: Goal, commit: str) -> GoalRun:
+    """Do the same for a commit of the branch. Raise `environment` if no change is to blame."""
+    run = await run_goal_test(tests, goal, commit)
+    if run.machine_sign:
+        raise WaggleError(
+            "environment",
+            f"the test of the met goal {shorten_id(goal.question)} cannot check the branch on this "
+            f"device: {run.machine_sign}",
+            f"Provide what it needs, and repeat the command. {describe_waiver(goal.question)}",
+        )
+    return run
+
+
+def describe_waiver(question: str) -> str:
+    """Return how a person lets changes land that the met goal with `question` objects to."""
+    name = shorten_id(question)
+    return (
+        f"`waggle task edit {name} --goal-test CMD` takes the test from your last commit, and "
+        f"`waggle task done {name}` waives it."
+    )
