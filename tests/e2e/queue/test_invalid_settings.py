@@ -58,7 +58,8 @@ def test_worker_starts_nothing_until_the_correction_arrives(team):
     [
         "network = [1]\n",
         "[budget]\nnight = -1\n",
-        "[budget]\nnigth = 1\n",
+        "[budget]\ndaily = 1\n",
+        "[budget]\nnight = 1\ntasks = 1\n",
         "[budgets]\nnight = 1\n",
         "[services.db]\nstrat = 'postgres'\n",
     ],

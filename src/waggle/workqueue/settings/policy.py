@@ -456,9 +456,13 @@ def _require_no_misspelt_budget(text: str, document: Mapping[str, Any], commit: 
     for path in _list_unknown_settings(document):
         table, _, name = path.rpartition(".")
         unset = {"budget": limits, "": [] if "budget" in document else ["budget"]}.get(table, [])
-        for meant in get_close_matches(name.lower(), unset, n=1, cutoff=0.75):
+        meant = get_close_matches(name.lower(), unset, n=1, cutoff=0.75)
+        if "night" in unset:  # whatever is written there instead was meant to limit spending
+            meant = meant or unset
+        if meant:
             line = _find_first_matching_line(text, partial(_has_unknown_setting, path))
-            problem = f"{sanitize_line(path, 80)} would limit nothing; did you mean {meant}?"
+            suggestion = " or ".join(meant)
+            problem = f"{sanitize_line(path, 80)} would limit nothing; did you mean {suggestion}?"
             raise _make_policy_error(commit, line, problem)
 
 
