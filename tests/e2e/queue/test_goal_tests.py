@@ -46,6 +46,13 @@ verb, path, text = prompt.partition("\\n")[0].split(" ", 2)
 os.makedirs(os.path.dirname(path) or ".", exist_ok=True)
 open(path, "a" if verb == "Append" else "w").write(text + "\\n")
 """
+IDLER = """
+import sys
+if "Is the goal met?" in sys.stdin.read():
+    print("ANSWER: no\\n\\nFOLLOW-UP: Write pears.txt ripe")
+else:
+    print("ANSWER: Nothing needs to change.")
+"""
 
 
 def plan(team, tasks, test, *options):
@@ -141,6 +148,20 @@ def test_no_failure_of_the_goals_test_is_repeated_on_the_same_files(team, tmp_pa
     tested = (runs / "log").read_text().splitlines()
     failing = [files for files in tested if "TIP = 1" not in files]
     assert len(failing) == len(set(failing)) == 2
+
+
+def test_rounds_without_a_change_repeat_no_failure_until_a_person_asks(team, tmp_path):
+    runs = tmp_path / "runs"
+    team.commit({"goal.sh": f"echo run >> {runs}; false\n"})
+    options = ("--test", "true", "--sandbox", "none")
+    plan(team, "- Write pears.txt ripe", "sh goal.sh", *options)
+    idler = team.write_agent("idler", IDLER)
+    assert team.waggle("work", "--agent", idler, *options).status == 10
+    assert (read_goal(team)["round"], runs.read_text().split()) == (3, ["run"])
+    assert "done without a change" in team.waggle("task", "show", read_goal(team)["task"]).out
+    team.json("task", "edit", read_goal(team)["task"], "--note", "The server is back")
+    team.waggle("work", "--agent", idler, *options)
+    assert runs.read_text().split() == ["run", "run"]
 
 
 @pytest.mark.parametrize("project_test", ["", "test -e goal.sh"])

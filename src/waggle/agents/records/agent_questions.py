@@ -12,6 +12,8 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Body, Entry, Id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.tasks import read_task_fields
 
 QUESTION_CHARS_MAX = 8000
 ANSWER_CHARS_MAX = 8000
@@ -155,6 +157,13 @@ def list_questions(view: ViewSnapshot, task: str | None = None) -> list[AgentQue
         (view.trusted_json, task),
     )
     return [AgentQuestion(*row) for row in rows]
+
+
+def find_accepted_reply(view: ViewSnapshot, task: str) -> AgentQuestion | None:
+    """Return the reply that has completed `task` in place of a change, if one has."""
+    result = get_task_state_candidate(read_task_fields(view.db, task, "state"))
+    replies = (question for question in list_questions(view, task) if question.is_answer)
+    return next((reply for reply in replies if reply.result == result), None)
 
 
 def find_question(view: ViewSnapshot, task: str, replica: str, slot: int) -> AgentQuestion | None:

@@ -64,9 +64,11 @@ def _describe_goal(space: LocalSpace, goal: Goal, task: Task) -> TaskPurpose:
         text = _GOAL.format(format_blockquote(wording.wording))
         titles = dict.fromkeys(goal.questions, TITLE_PREFIX + wording.heading)
     if goal.test:
-        others = [other for other in goal.rounds[-1].tasks if other != task.id]
+        run = _find_latest_run(space, goal)
+        untested = goal.tasks if run and run.is_first else goal.rounds[-1].tasks
+        others = [other for other in untested if other != task.id]
         has_progress = bool(list_landable(space.read_snapshot(), others))
-        text += describe_test(goal.test, _find_latest_run(space, goal), is_outdated=has_progress)
+        text += describe_test(goal.test, run, is_outdated=has_progress)
     return TaskPurpose(text=text + _describe_other_failures(space, task), titles=titles)
 
 
@@ -87,8 +89,10 @@ def _format_names(names: Sequence[str]) -> str:
 
 
 def _find_latest_run(space: LocalSpace, goal: Goal) -> GoalRun | None:
-    runs = list_test_runs(space.read_snapshot(), goal)
-    return next((run for _, run in reversed(runs) if not run.problem), None)
+    runs = [run for _, run in list_test_runs(space.read_snapshot(), goal) if not run.problem]
+    # A device that joins late runs the test on the commit from before the work.
+    on_work = [run for run in runs if not run.is_first]
+    return next(reversed(on_work or runs), None)
 
 
 def describe_test(command: str, run: GoalRun | None, *, is_outdated: bool = False) -> str:

@@ -191,12 +191,19 @@ class GoalPursuer:
         with self._give_up_if_refused(goal):
             self._space.append(Draft(body=run), _PURSUER)
 
-    def record_check(self, due: DueCheck, checked: CheckedWork, run: GoalRun | None) -> None:
-        """Record the `run` of the goal's test on `checked`, if it has one, and ask the question."""
-        with self._give_up_if_refused(due.goal):
-            self._append_check(due, checked, run)
+    def record_check(
+        self, due: DueCheck, checked: CheckedWork, run: GoalRun | None, *, is_recorded: bool = False
+    ) -> None:
+        """Record the `run` of the goal's test on `checked`, if it has one, and ask the question.
 
-    def _append_check(self, due: DueCheck, checked: CheckedWork, run: GoalRun | None) -> None:
+        The run `is_recorded` if it is an earlier one from the log.
+        """
+        with self._give_up_if_refused(due.goal):
+            self._append_check(due, checked, run, is_recorded=is_recorded)
+
+    def _append_check(
+        self, due: DueCheck, checked: CheckedWork, run: GoalRun | None, *, is_recorded: bool
+    ) -> None:
         space = self._space
         goal = find_goal(space.read_snapshot(), due.goal.question)
         if goal is None or goal.question != due.goal.question:
@@ -235,7 +242,9 @@ class GoalPursuer:
         edit = build_question_edit(
             space, question, goal, results, read_goal_text(space, goal), note
         )
-        records = [Draft(body=body) for body in (run, check) if body]
+        records = [Draft(body=check)]
+        if run is not None and not is_recorded:
+            records.insert(0, Draft(body=run))
         space.append_all([*edit, *records], _PURSUER)
         outcome = ""
         if goal.test:

@@ -7,17 +7,19 @@ from functools import cache, partial
 
 from msgspec import Struct
 
+from waggle.agents.records.agent_questions import find_accepted_reply
 from waggle.base.errors import WaggleError
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import find_task, list_tasks_by_id
 from waggle.core.votes import candidates
 from waggle.core.winners.chosen_answers import AnswerReader, read_bare_answer
 from waggle.core.winners.leaderboard import load_briefing
-from waggle.isolation.worktree.commits import open_common_git
+from waggle.isolation.worktree.commits import get_tree_id, open_common_git
 from waggle.workqueue.goals.questions import TaskResult
 from waggle.workqueue.integration.goal_chains import Goal
+from waggle.workqueue.integration.goal_runs import find_run
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
-from waggle.workqueue.records.goals import BORROWED_MAX
+from waggle.workqueue.records.goals import BORROWED_MAX, GoalRun, list_checks
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.task_outcomes import OutcomeReader
@@ -33,9 +35,10 @@ def read_results(
     load_status = cache(
         partial(status_cache.load_status, space.store_dir, snapshot.target.selector)
     )
+    view = space.read_snapshot()
     answers = AnswerReader(space)
     results = []
-    for task in list_tasks_by_id(space.refresh_view(), goal.tasks):
+    for task in list_tasks_by_id(view.db, goal.tasks):
         is_done, report = outcomes[task.id].state == "done", outcomes[task.id].reason
         candidate = check = ""
         chosen = answers.read_decision(task).chosen if is_done else None
@@ -62,7 +65,7 @@ def read_results(
                 is_done=is_done,
                 candidate=candidate,
                 report=report,
-                needed_no_change=chosen is not None and not task.body.wants_answer,
+                needed_no_change=is_done and find_accepted_reply(view, task.id) is not None,
                 check=check,
             )
         )
@@ -94,6 +97,24 @@ def find_work_to_check(
     others = (item for item in merged[:length] if item and item not in needed)
     borrowed = tuple(snapshot.queue.candidates[item].task for item in others)
     return CheckedWork(snapshot.tips[length], borrowed[-BORROWED_MAX:])
+
+
+def find_known_failure(
+    space: LocalSpace, goal: Goal, results: Sequence[TaskResult], work: CheckedWork
+) -> GoalRun | None:
+    """Return the recorded failure of the test of `goal` on `work`, if a run would repeat it."""
+    view = space.read_snapshot()
+    if list_checks(view, goal.question):
+        return None  # a person's edit asks for another check, for example after repairing a service
+    for result in results:
+        # An effect, or a task that a person has done, can change what is outside the repository.
+        is_by_agent = bool(result.candidate) or result.needed_no_change
+        if result.task in goal.rounds[-1].tasks and result.is_done and not is_by_agent:
+            return None
+    run = find_run(view, goal, get_tree_id(space.repository, work.commit))
+    if run is None or run.passed or run.machine_sign:
+        return None
+    return run
 
 
 def find_harness_commit(space: LocalSpace, goal: Goal, checked: str) -> str:

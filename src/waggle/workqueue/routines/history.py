@@ -8,10 +8,9 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.agents.records.agent_questions import list_questions
+from waggle.agents.records.agent_questions import find_accepted_reply
 from waggle.base.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.task_lists import map_open_tasks_to_blockers
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.workqueue.integration.surplus_sets import (
@@ -199,10 +198,8 @@ def list_periods(
 def find_no_change_reply(view: ViewSnapshot, period: Period) -> str:
     """Return the last reply that has completed a task of `period` in place of a change, or ""."""
     for task in reversed(period.tasks):
-        result = get_task_state_candidate(read_task_fields(view.db, task.id, "state"))
-        for question in list_questions(view, task.id):
-            if question.is_answer and question.result == result:
-                return question.offered_text
+        if reply := find_accepted_reply(view, task.id):
+            return reply.offered_text
     return ""
 
 

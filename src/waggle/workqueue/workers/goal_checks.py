@@ -24,7 +24,12 @@ from waggle.workqueue.goals.branch_runs import (
 )
 from waggle.workqueue.goals.pursuer import DueCheck, GoalPursuer
 from waggle.workqueue.goals.reports import describe_run
-from waggle.workqueue.goals.results import CheckedWork, find_harness_commit, find_work_to_check
+from waggle.workqueue.goals.results import (
+    CheckedWork,
+    find_harness_commit,
+    find_known_failure,
+    find_work_to_check,
+)
 from waggle.workqueue.integration.goal_chains import (
     Goal,
     find_first_run,
@@ -254,10 +259,13 @@ class GoalChecker:
         self._worker.context.notify(event, message, goal.question)
 
     async def _check_round(self, check: DueCheck, work: CheckedWork) -> None:
-        self._notify(f"running its test on commit {work.commit[:12]}", check.goal.question)
-        run = await run_goal_test(self._worker.branch_tester.tests, check.goal, work.commit)
+        run = find_known_failure(self._space, check.goal, check.results, work)
+        is_recorded = run is not None
+        if run is None:
+            self._notify(f"running its test on commit {work.commit[:12]}", check.goal.question)
+            run = await run_goal_test(self._worker.branch_tester.tests, check.goal, work.commit)
         with self._announce_writes():
-            self._pursuer.record_check(check, work, run)
+            self._pursuer.record_check(check, work, run, is_recorded=is_recorded)
 
     async def _run_on_later_work(self, goal: Goal, commit: str) -> None:
         self._notify(f"running its test on commit {commit[:12]}", goal.question)
