@@ -84,4 +84,7 @@ def _describe_remedy(goal: GoalStatus) -> str:
         return f"`{edit} --rounds {rounds}` allows another round"
     if goal.limit in {"rounds", "unchanged"}:
         return f"`waggle task done {name}` closes it"
-    return f"`{edit} --note TEXT` asks its question again with your hint"
+    remedy = f"`{edit} --note TEXT` asks its question again with your hint"
+    if goal.test:
+        remedy += f", `{edit} --goal-test CMD` takes its test from your last commit"
+    return remedy

@@ -218,7 +218,10 @@ def _format_what_did_not_land(result: Landed) -> Iterator[str]:
         yield f"Still waiting for review: {waiting}. See `waggle status`."
     if result.awaiting_rebase:
         waiting = format_count(result.awaiting_rebase, "candidate")
-        yield f"Left out until an agent rebases them: {waiting}. `waggle work` does that."
+        yield (
+            f"Left out until an agent rebases them: {waiting}. `waggle work` does that, unless "
+            "`waggle status` lists their tasks as failed."
+        )
     if result.in_pull_requests:
         waiting = format_count(result.in_pull_requests, "candidate")
         yield f"Waiting for pull requests to be merged: {waiting}. See `waggle status`."

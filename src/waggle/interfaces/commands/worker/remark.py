@@ -26,6 +26,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.core.events import RunStatus
 from waggle.core.log.space import Draft
+from waggle.core.state.effects import list_reports
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.core.votes.ballot import BallotCandidate, find_candidate_by_agent
@@ -209,6 +210,8 @@ def _remark_on_task(
         # Its candidate is out of date now, or its stop is lifted.
         refresh_snapshot(context, task.id)
         waiting = "the task's next agent" + ("" if is_race else ", which `waggle work` starts")
+        if list_reports(space.refresh_view(), [task.id]):
+            waiting = "the device that offers the task's effect, which may then run it"
     return SentMessage(
         task=task.id,
         message=sent,
