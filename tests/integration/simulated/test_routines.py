@@ -49,6 +49,58 @@ def test_the_set_whose_mail_was_sent_stays_although_it_is_the_later_one(world):
     } == set(sent.tasks)
 
 
+def add_period_on_both(world):
+    """Let both devices write the first brief while they are apart, and return each one's tasks."""
+    world.clock.advance(faults.DAY_S)
+    tasks = {}
+    for name in "ab":
+        world.devices[name].is_online = False
+        actors.run_worker(world, name)
+        tasks[name] = world.get_space(name).status().routines[0].periods[0].tasks
+    return tasks
+
+
+def reunite(world):
+    for name in "ab":
+        world.devices[name].is_online = True
+    faults.sync_everyone(world)
+    for name in "aba":
+        actors.run_worker(world, name)
+
+
+DECISIONS = {
+    "reject": lambda space, question, _mail: space.reject(question, reason="It names a customer"),
+    "correct": lambda space, question, _mail: space.approve(question, text="My own brief"),
+    "review": lambda space, _question, mail: space.task.edit(mail, review=True),
+    "reword": lambda space, question, _mail: space.task.edit(question, note="Be short"),
+    "stop": lambda space, _question, mail: space.stop(mail),
+    "comment": lambda space, question, _mail: space.remark(question, "Be short"),
+}
+
+
+@pytest.mark.parametrize("decide", DECISIONS.values(), ids=DECISIONS)
+def test_the_set_on_which_a_person_has_decided_stays_although_it_is_the_later_one(world, decide):
+    tasks = add_period_on_both(world)
+    decide(world.get_space("b"), *tasks["b"])
+    reunite(world)
+    (period,) = world.get_space("a").status().routines[0].periods
+    assert period.tasks == tasks["b"]
+
+
+def test_a_send_waits_for_approval_if_a_decision_was_removed_with_the_other_set(world):
+    tasks = add_period_on_both(world)
+    world.get_space("a").task.edit(tasks["a"][1], note="Send it today")
+    world.get_space("b").task.edit(tasks["b"][1], review=True)
+    reunite(world)
+    assert not world.oracle.list_briefs()
+    (effect,) = world.get_space("a").effects().tasks
+    assert effect.state == "needs approval"
+    assert f"your decision on task {tasks['b'][1][:8]} does not apply" in effect.why
+    world.get_space("a").effects.approve(effect.request)
+    actors.run_worker(world, "a")
+    assert world.oracle.list_briefs() == [FIRST_BRIEF]
+
+
 @pytest.mark.parametrize("title", ["", "Write a shorter brief"])
 def test_a_device_that_missed_a_change_of_the_schedule_does_not_run_the_old_one(world, title):
     actors.set_routine(world, title)
@@ -123,7 +175,7 @@ def test_after_three_days_without_the_remote_only_the_newest_brief_is_sent(world
     held = list_held_effects(world, "b")
     assert len(held) == 2
     assert all("has gone on to a later period" in item.why for item in held)
-    world.get_space("b").remark(held[0].task, "Send it anyway.")
+    assert "may then run it" in world.get_space("b").remark(held[0].task, "Send it anyway.").waiting
     actors.run_worker(world, "b")
     assert len(world.oracle.list_briefs()) == 2
 

@@ -229,6 +229,20 @@ def test_a_round_that_was_added_twice_stays_once_with_what_follows_it(pursuit):
     assert pursuit.goal.question == later
 
 
+def test_a_decision_on_a_later_round_keeps_the_copy_that_it_follows(pursuit):
+    pursuit.finish_round()
+    answer_question(pursuit.space, pursuit.goal.question, NO)
+    goal, steps = pursuit.goal, read_set_steps("- Write pears")
+    asked = pursuit.read_task(goal.question)
+    earlier = rounds.add_next_round(pursuit.space, WORKER, goal, asked, steps)
+    asked_again = pursuit.read_task(earlier)
+    third = rounds.add_next_round(pursuit.space, WORKER, pursuit.goal, asked_again, steps)
+    pursuit.append(AgentStop(task=third))
+    later = rounds.add_next_round(pursuit.space, WORKER, goal, asked, steps)
+    pursuit.publish(*pursuit.read_task(later).body.depends)
+    assert pursuit.goal.questions[1:] == [earlier, third]
+
+
 @pytest.mark.parametrize("change", ["dropped", "removed"])
 def test_a_goal_is_no_longer_met_once_one_of_its_changes_is_taken_away(pursuit, change):
     pursuit.finish_round()
@@ -471,6 +485,20 @@ def test_every_agent_gets_the_current_wording_and_the_failing_tests(world):
         assert part in text
     assert pursuit.work().title == "Draw the plums"
     assert "plums" not in load_task_text(pursuit.space, pursuit.read_task(pursuit.add()))
+
+
+def test_another_devices_run_from_before_the_work_is_not_the_latest_result(world):
+    pursuit = Pursuit(world, test="pytest")
+    pursuit.finish_round()
+    pursuit.answer(NO)
+    pursuit.test_failure = "failing: test_pears"
+    pursuit.append(pursuit.run_test("main", is_first=True, failing=("test_pears",)))
+    author = pursuit.read_task(pursuit.goal.tasks[-1])
+    assert "It passed when it last ran" in load_task_text(pursuit.space, author)
+
+    pursuit.edit_goal(test="pytest -x")
+    pursuit.append(pursuit.run_test("main", is_first=True, failing=("test_pears",)))
+    assert "has not run since other tasks changed" in load_task_text(pursuit.space, author)
 
 
 def test_the_rounds_of_a_no_end_when_a_yes_wins(pursuit):

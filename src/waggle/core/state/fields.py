@@ -137,7 +137,7 @@ def read_sole_edits(
         if write is None:
             continue
         # An invited worker may not make these edits; see `_drop_overreaching_writes`.
-        if field == "depends" or (field == "state" and not _is_progress_report(write)):
+        if field == "depends" or (field == "state" and not is_progress_report(write)):
             edits[task, field] = None
     return edits
 
@@ -197,9 +197,9 @@ def _drop_overreaching_writes(
             if write not in heads and not _is_restricted(db, add.id, write)
         )
         others = (next(unrestricted, add),)
-    if field != "state" or not _is_progress_report(others[0]):
+    if field != "state" or not is_progress_report(others[0]):
         return others
-    kept = (head for head in heads if head not in restricted or _is_progress_report(head))
+    kept = (head for head in heads if head not in restricted or is_progress_report(head))
     return tuple(kept) or others
 
 
@@ -213,10 +213,10 @@ def _is_restricted(db: sqlite3.Connection, task: str, write: FieldWrite) -> bool
 def is_bookkeeping(field: Field, write: FieldWrite) -> bool:
     """Return whether `write` is only a worker's note that a task is done, or open again."""
     is_by_worker = get_writer_name(write.by).startswith(WORKER_NAME_PREFIX)
-    return field == "state" and is_by_worker and _is_progress_report(write)
+    return field == "state" and is_by_worker and is_progress_report(write)
 
 
-def _is_progress_report(write: FieldWrite) -> bool:
+def is_progress_report(write: FieldWrite) -> bool:
     """Return whether a state is `open`, or `done` with a candidate."""
     state, candidate = msgspec.json.decode(write.value)
     return state == "open" or (state == "done" and candidate is not None)

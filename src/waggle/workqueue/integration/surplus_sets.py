@@ -1,8 +1,9 @@
 """Keep one set of tasks for each slot, when devices have filled it while they were apart.
 
-The set that has come furthest stays, and among equals the earliest. The tasks of the others count
-as dropped as soon as the entries meet. Only a set's own device removes them, unless the other set
-is finished, because a third device may not know how far either has come.
+A set that has been acted on stays, or else one on which a person has decided, or else the one that
+has come furthest, and among equals the earliest. The tasks of the others count as dropped as soon
+as the entries meet. Only a set's own device removes them, unless the other set is finished, because
+a third device may not know how far either has come.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from waggle.core.state.fields import list_current_writes
 from waggle.core.state.task_entries import SUPERSEDED_MAX, TaskRemove
 from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates
+from waggle.workqueue.integration.set_decisions import find_decided_task
 from waggle.workqueue.records import routines, task_sets
 from waggle.workqueue.records.branch import filter_landed_or_landing
 from waggle.workqueue.records.task_sets import TaskSet, TaskSetWithdraw
@@ -49,12 +51,18 @@ class SurplusSet(Struct, frozen=True, kw_only=True):
     """Whether no later entry can make it the one that stays."""
 
 
-def choose_set(rivals: Sequence[TaskSet], progress: Mapping[str, SetProgress]) -> TaskSet:
-    """Return which of the `rivals` for one slot stays, given the `progress` of each by its id."""
+def choose_set(
+    rivals: Sequence[TaskSet], progress: Mapping[str, SetProgress], decided: Collection[str]
+) -> TaskSet:
+    """Return which of the `rivals` for one slot stays, given the `progress` of each by its id.
 
-    def rank(rival: TaskSet) -> tuple[bool, int, int, int, str]:
+    `decided` are the ids of those on which a person has decided.
+    """
+
+    def rank(rival: TaskSet) -> tuple[bool, bool, int, int, int, str]:
         made = progress[rival.id]
-        return made.is_acted_on, len(made.closed), made.attempted, -rival.at, rival.id
+        is_decided = rival.id in decided
+        return made.is_acted_on, is_decided, len(made.closed), made.attempted, -rival.at, rival.id
 
     return max(rivals, key=rank)
 
@@ -70,7 +78,8 @@ def find_surplus_sets(view: ViewSnapshot) -> dict[str, SurplusSet]:
     current = (item for item in task_sets.list_rival_sets(view) if item.id not in surplus)
     for rivals in group_by(current, lambda rival: rival.slot).values():
         progress = {rival.id: _read_progress(view, rival) for rival in rivals}
-        kept = choose_set(rivals, progress)
+        decided = {rival.id for rival in rivals if find_decided_task(view, rival)}
+        kept = choose_set(rivals, progress, decided)
         is_finished = progress[kept.id].closed.issuperset(kept.tasks)
         for rival in rivals:
             if rival is not kept:

@@ -1,0 +1,70 @@
+"""Whether a person has decided anything about a set of tasks, which must not get lost with it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from waggle.agents.records.agent_questions import list_questions
+from waggle.agents.records.remarks import list_review_comments
+from waggle.agents.records.steering import list_stops, list_task_messages
+from waggle.base.utils.ids import get_writer_name
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.state import fields
+from waggle.core.state.effect_tasks import is_effect_writer, is_foreign_write
+from waggle.core.state.task_entries import FIELDS
+from waggle.core.state.tasks import Task, list_tasks_by_id
+from waggle.core.votes.rulings import filter_tasks_with_decisions
+from waggle.workqueue.records import task_sets
+from waggle.workqueue.records.task_sets import TaskSet
+
+
+def find_decided_task(view: ViewSnapshot, task_set: TaskSet) -> str | None:
+    """Return a task of `task_set`, or of a set made from it, on which a person has acted."""
+    sets = [task_set]
+    for following in task_sets.list_following_sets(view):  # each comes after the one it follows
+        if any(following.follows in earlier.tasks for earlier in sets):
+            sets.append(following)
+    for item in sets:
+        for task in list_tasks_by_id(view.db, item.tasks):
+            # Workers remove tasks only when they withdraw the whole set.
+            is_removed_by_person = not task.visible and not item.is_withdrawn
+            if is_removed_by_person or _has_decision(view, task):
+                return task.id
+    return None
+
+
+def list_decided_copies(view: ViewSnapshot, tasks: Collection[str]) -> list[str]:
+    """Return a decided task of each other set that was added for the slot of one of `tasks`."""
+    decided = []
+    for own in task_sets.list_sets_of_tasks(view, tasks):
+        others = (item for item in task_sets.list_sets_of_slot(view, own.slot) if item.id != own.id)
+        decided += [find_decided_task(view, other) for other in others]
+    return [task for task in decided if task]
+
+
+def _has_decision(view: ViewSnapshot, task: Task) -> bool:
+    if filter_tasks_with_decisions(view.db, [task.id]):
+        return True
+    if list_task_messages(view, task.id) or list_stops(view, task.id):
+        return True
+    if any(question.answer is not None for question in list_questions(view, task.id)):
+        return True
+    if any(_is_person(view, comment.by) for comment in list_review_comments(view.db, task.id)):
+        return True
+    return _has_edit_by_person(view, task)
+
+
+def _has_edit_by_person(view: ViewSnapshot, task: Task) -> bool:
+    for field in FIELDS:
+        for write in fields.list_field_history(view.db, task.id, field):
+            # Counting answers and landing record progress under other names than a worker's.
+            if field == "state" and fields.is_progress_report(write):
+                continue
+            if _is_person(view, write.by) and not is_foreign_write(write, task, view.may_decide):
+                return True
+    return False
+
+
+def _is_person(view: ViewSnapshot, writer: str) -> bool:
+    is_worker = get_writer_name(writer).startswith(fields.WORKER_NAME_PREFIX)
+    return view.may_decide(writer) and not is_worker and not is_effect_writer(writer)
