@@ -25,9 +25,10 @@ from waggle.workqueue.goals.goal_status import describe_next_step, list_goal_sta
 from waggle.workqueue.goals.pursuer import CHECKS_MAX, GoalPursuer
 from waggle.workqueue.goals.results import CheckedWork, find_harness_commit
 from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
+from waggle.workqueue.integration.goal_outcomes import is_met
 from waggle.workqueue.integration.goal_runs import list_expected_failures
 from waggle.workqueue.integration.surplus_sets import build_removal
-from waggle.workqueue.records.goals import GoalCheck, GoalRound, list_checks
+from waggle.workqueue.records.goals import GoalCheck, GoalRound, find_latest_report, list_checks
 from waggle.workqueue.taskfile.set_import import read_set_steps
 
 NO = "ANSWER: no\nFOLLOW-UP: [agent:deploy] [test:touch x] Write pears"
@@ -499,6 +500,17 @@ def test_another_devices_run_from_before_the_work_is_not_the_latest_result(world
     pursuit.edit_goal(test="pytest -x")
     pursuit.append(pursuit.run_test("main", is_first=True, failing=("test_pears",)))
     assert "has not run since other tasks changed" in load_task_text(pursuit.space, author)
+
+
+def test_a_rewording_that_the_last_check_has_not_seen_takes_the_yes_back(pursuit):
+    pursuit.finish_round()
+    pursuit.answer(NO)
+    pursuit.finish_round()
+    assert pursuit.answer("ANSWER: yes").state == "met"
+    pursuit.edit(pursuit.goal.first_question, prompt="Draw the plums")
+    # Its worker was apart from the person's device, so its report is the later entry.
+    pursuit.append(find_latest_report(pursuit.space.read_snapshot(), pursuit.goal.question).body)
+    assert not is_met(pursuit.space, pursuit.goal)
 
 
 def test_the_rounds_of_a_no_end_when_a_yes_wins(pursuit):

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from waggle.agents.records.steering import GOAL_WRITER
-from waggle.base.utils.ids import get_writer_name
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import prompts
-from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import read_task_fields
 from waggle.workqueue.goals.questions import build_question_text
-from waggle.workqueue.integration.goal_chains import TITLE_PREFIX, Goal
+from waggle.workqueue.integration.goal_chains import TITLE_PREFIX, Goal, find_worded_question
 
 
 class GoalText(Struct, frozen=True, kw_only=True):
@@ -31,22 +29,10 @@ class GoalText(Struct, frozen=True, kw_only=True):
 
 def read_goal_text(space: LocalSpace, goal: Goal) -> GoalText:
     """Return the text of the question of `goal` that a person has edited last."""
-    view = space.read_snapshot()
-
-    def get_edit_time(question: Task) -> tuple[int, int]:
-        fields = read_task_fields(view.db, question.id, "title", "prompt")
-        heads = (field.latest_head for field in fields.values())
-        edits = (head for head in heads if get_writer_name(head.by) != GOAL_WRITER)
-        return max((edit.at for edit in edits if view.may_decide(edit.by)), default=0), question.at
-
-    questions = list_tasks_by_id(view.db, goal.questions)
-    untrusted = {item.id for item in questions if prompts.find_untrusted_editor(space, item.id)}
-    # Under this worker's name, another device's text would pass for a trusted one.
-    usable = [item for item in questions if item.id not in untrusted or item.id == goal.question]
-    latest = max(usable, key=get_edit_time)
+    latest = find_worded_question(space, goal)
     title = latest.body.title
     prompt = prompts.load_full_prompt(space, latest) if latest.body.prompt else ""
-    fields = read_task_fields(view.db, latest.id, "title", "prompt")
+    fields = read_task_fields(space.refresh_view(), latest.id, "title", "prompt")
     heading = title
     if prompt and fields["prompt"].latest_head.at > fields["title"].latest_head.at:
         heading = build_question_title(prompt)
@@ -54,7 +40,7 @@ def read_goal_text(space: LocalSpace, goal: Goal) -> GoalText:
         title=title,
         prompt=prompt,
         heading=heading.removeprefix(TITLE_PREFIX),
-        is_trusted=latest.id not in untrusted,
+        is_trusted=not prompts.find_untrusted_editor(space, latest.id),
     )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.effect_tasks import list_current_reports
@@ -25,18 +26,42 @@ from waggle.workqueue.integration.goal_outcomes import (
     list_needed_work,
 )
 from waggle.workqueue.integration.model import GoalClaims
-from waggle.workqueue.records.goals import GOAL_FOLD, GoalRun, find_latest_report, list_checks
+from waggle.workqueue.records.goals import (
+    GOAL_FOLD,
+    GoalRun,
+    find_latest_report,
+    list_checks,
+    list_timed_checks,
+)
 
 
 def map_runs(view: ViewSnapshot, goal: Goal, failures_since_ms: int = 0) -> dict[str, GoalRun]:
     """Return the run of the test of `goal` that counts for each tree on which it has run.
 
-    A failure on one device stands against a pass on another, as for the integration branch.
+    A failure on one device stands against a pass on another, as for the integration branch. But a
+    check that has passed replaces the earlier failures on its tree, as it does for the goal.
     """
     runs = list_test_runs(view, goal, failures_since_ms)
+    if passed := _find_passed_check(view, goal):
+        tree, checked_ms = passed
+        recent = list_test_runs(view, goal, max(failures_since_ms, checked_ms))
+        runs = [(replica, run) for replica, run in runs if run.tree != tree]
+        runs += [(replica, run) for replica, run in recent if run.tree == tree]
     latest = {(run.tree, replica): run for replica, run in runs if not run.problem}
     failures_last = sorted(latest.values(), key=lambda run: not run.passed)
     return {run.tree: run for run in failures_last}
+
+
+def _find_passed_check(view: ViewSnapshot, goal: Goal) -> tuple[str, int] | None:
+    """Return the tree and time of the last check of `goal`, if it has passed on every device."""
+    timed = list_timed_checks(view, goal.question)
+    if not timed:
+        return None
+    at, last = timed[-1]
+    has_passed = all(check.passed for _, check in timed if check.basis == last.basis)
+    if not (has_passed and last.tree):
+        return None
+    return last.tree, timestamp_to_millis(at)
 
 
 def find_run(view: ViewSnapshot, goal: Goal, tree: str) -> GoalRun | None:
