@@ -101,6 +101,46 @@ def test_a_send_waits_for_approval_if_a_decision_was_removed_with_the_other_set(
     assert world.oracle.list_briefs() == [FIRST_BRIEF]
 
 
+def test_status_says_that_a_correction_came_after_the_other_set_was_sent(world):
+    tasks = add_period_on_both(world)
+    world.devices["a"].is_online = True
+    actors.run_worker(world, "a")
+    world.get_space("b").approve(tasks["b"][0], text="My own brief")
+    reunite(world)
+    (period,) = world.get_space("b").status().routines[0].periods
+    assert (period.state, "does not apply" in period.reason) == ("done", True)
+
+
+def test_a_refusal_keeps_its_set_against_an_earlier_one(world):
+    world.offer_mail("b", needs_approval=True)
+    world.clock.advance(faults.DAY_S)
+    world.devices["a"].is_online = False
+    actors.run_worker(world, "a")
+    actors.run_worker(world, "b")
+    (effect,) = world.get_space("b").effects().tasks
+    world.get_space("b").effects.approve(effect.request, refuse=True)
+    reunite(world)
+    assert list_period_states(world, "a") == ["refused"]
+
+
+def test_a_cancelled_period_of_an_old_time_makes_only_the_next_send_ask(world):
+    schedule = actors.SCHEDULE.format(title="Write the brief")
+    world.push_settings(actors.SETTINGS + schedule.replace("30 2 ", "45 2 "))
+    actors.run_worker(world, "a")
+    world.clock.advance(faults.DAY_S)
+    world.devices["b"].is_online = False
+    actors.run_worker(world, "b")
+    _, mail = world.get_space("b").status().routines[0].periods[0].tasks
+    world.get_space("b").task.edit(mail, state="dropped")
+    reunite(world)
+    assert not world.oracle.list_briefs()
+    (effect,) = world.get_space("a").effects().tasks
+    world.get_space("a").effects.approve(effect.request, refuse=True)
+    world.clock.advance(faults.DAY_S)
+    actors.run_worker(world, "a")
+    assert world.oracle.list_briefs() == ["brief of Sat 2026-03-28 02:45 CET"]
+
+
 @pytest.mark.parametrize("title", ["", "Write a shorter brief"])
 def test_a_device_that_missed_a_change_of_the_schedule_does_not_run_the_old_one(world, title):
     actors.set_routine(world, title)

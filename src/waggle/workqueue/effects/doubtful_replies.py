@@ -19,7 +19,7 @@ from waggle.workqueue.effects.rule import EffectAnswer
 from waggle.workqueue.effects.unreviewed_prose import NAME_CHARS_MAX, describe_unreviewed_prose
 from waggle.workqueue.integration.goal_chains import list_goals
 from waggle.workqueue.integration.goal_outcomes import list_awaited_goals, list_needed_work
-from waggle.workqueue.integration.set_decisions import list_decided_copies
+from waggle.workqueue.integration.set_decisions import describe_decided_copy, list_decided_copies
 from waggle.workqueue.scheduling.task_states import REPLY_ACCEPTOR
 
 DOUBTS_SHOWN_MAX = 3
@@ -38,7 +38,7 @@ def list_doubtful_replies(
         if reply is not None:
             doubts.append(_describe_no_change_reply(space, needed, reply))
     members = [task.id, *list_needed_work(space, [task]), *(needed.id for needed in goal_tasks)]
-    doubts += map(_describe_decided_copy, list_decided_copies(space.read_snapshot(), members))
+    doubts += map(describe_decided_copy, list_decided_copies(space.read_snapshot(), members))
     return doubts
 
 
@@ -50,13 +50,6 @@ def describe_warnings(space: LocalSpace, task: Task, doubts: Sequence[str]) -> s
     if prose := describe_unreviewed_prose(space, task):
         warnings.append(prose)
     return "; ".join(warnings)
-
-
-def _describe_decided_copy(task: str) -> str:
-    return (
-        f"its period or round was added twice, and your decision on task {shorten_id(task)} does "
-        "not apply to the copy that has stayed"
-    )
 
 
 def _describe_cut_reply(space: LocalSpace, answer: EffectAnswer | CoveredAnswer) -> str:

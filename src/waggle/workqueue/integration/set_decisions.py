@@ -8,13 +8,15 @@ from waggle.agents.records.agent_questions import list_questions
 from waggle.agents.records.remarks import list_review_comments
 from waggle.agents.records.steering import list_stops, list_task_messages
 from waggle.base.utils.ids import get_writer_name
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import fields
 from waggle.core.state.effect_tasks import is_effect_writer, is_foreign_write
+from waggle.core.state.effects import list_reports, list_unverified_decisions
 from waggle.core.state.task_entries import FIELDS
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes.rulings import filter_tasks_with_decisions
-from waggle.workqueue.records import task_sets
+from waggle.workqueue.records import routines, task_sets
 from waggle.workqueue.records.task_sets import TaskSet
 
 
@@ -34,12 +36,43 @@ def find_decided_task(view: ViewSnapshot, task_set: TaskSet) -> str | None:
 
 
 def list_decided_copies(view: ViewSnapshot, tasks: Collection[str]) -> list[str]:
-    """Return a decided task of each other set that was added for the slot of one of `tasks`."""
+    """Return a decided task of each set whose place the set of one of `tasks` has taken."""
     decided = []
     for own in task_sets.list_sets_of_tasks(view, tasks):
-        others = (item for item in task_sets.list_sets_of_slot(view, own.slot) if item.id != own.id)
-        decided += [find_decided_task(view, other) for other in others]
-    return [task for task in decided if task]
+        copies = task_sets.list_sets_of_slot(view, own.slot)
+        copies += _list_outdated_neighbors(view, own)
+        decided += [find_decided_task(view, copy) for copy in copies if copy.id != own.id]
+    return list(dict.fromkeys(filter(None, decided)))
+
+
+def _list_outdated_neighbors(view: ViewSnapshot, own: TaskSet) -> list[TaskSet]:
+    """Return the sets of a replaced schedule with no other period between them and `own`.
+
+    If the time of a routine has changed, the same day's report has another slot.
+    """
+    outdated = routines.list_outdated_sets(view)
+    neighbors = []
+    for period in routines.list_periods_of_sets(view, [own.id]):
+        for other in routines.list_periods_of_sets(view, outdated):
+            first_ms, last_ms = sorted((period.start_ms, other.start_ms))
+            later = routines.iter_later_sets(view, period.name, first_ms - 1)
+            rivals = (
+                start_ms
+                for start_ms, task_set, _ in later
+                if start_ms != period.start_ms and task_set not in outdated
+            )
+            rival_ms = next(rivals, None)
+            if other.name == period.name and (rival_ms is None or rival_ms > last_ms):
+                neighbors.append(other.task_set)
+    return task_sets.list_sets_by_id(view, neighbors)
+
+
+def describe_decided_copy(task: str) -> str:
+    """Return the warning about a person's decision on the `task` of a set that has given way."""
+    return (
+        f"its period or round was added twice, and your decision on task {shorten_id(task)} does "
+        "not apply to the copy that has stayed"
+    )
 
 
 def _has_decision(view: ViewSnapshot, task: Task) -> bool:
@@ -51,7 +84,13 @@ def _has_decision(view: ViewSnapshot, task: Task) -> bool:
         return True
     if any(_is_person(view, comment.by) for comment in list_review_comments(view.db, task.id)):
         return True
-    return _has_edit_by_person(view, task)
+    return _has_decided_request(view, task) or _has_edit_by_person(view, task)
+
+
+def _has_decided_request(view: ViewSnapshot, task: Task) -> bool:
+    # A forged decision can only select between equal copies, or make an effect ask.
+    requests = {report.body.request for report in list_reports(view.db, [task.id])}
+    return any(list_unverified_decisions(view.db, request) for request in requests if request)
 
 
 def _has_edit_by_person(view: ViewSnapshot, task: Task) -> bool:

@@ -96,6 +96,10 @@ def _may_have_routines(space: LocalSpace) -> bool:
 
 
 def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineStatus:
+    from waggle.workqueue.integration.set_decisions import (
+        describe_decided_copy,
+        list_decided_copies,
+    )
     from waggle.workqueue.routines import drops, history
     from waggle.workqueue.routines.spending import read_spending
     from waggle.workqueue.scheduling.task_outcomes import list_refused_tasks
@@ -109,6 +113,9 @@ def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineSta
     last_done = history.find_last_done_period(view, schedule.name)
     last_run = next((period for period in periods if period.tasks), None)
     reply = history.find_no_change_reply(view, last_run) if last_run else ""
+    # The copy that stays may have been sent before a person's decision on the other one arrived.
+    copies = list_decided_copies(view, [task.id for task in last_run.tasks]) if last_run else []
+    warning = describe_decided_copy(copies[0]) if copies else ""
     spending = read_spending(
         view,
         schedule.name,
@@ -132,7 +139,9 @@ def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineSta
                 state="refused"
                 if any(task.id in refused for task in period.tasks)
                 else period.state,
-                reason=period.failure or drops.explain_drop(view, period),
+                reason=period.failure
+                or drops.explain_drop(view, period)
+                or (warning if period is last_run else ""),
                 tasks=tuple(task.id for task in period.tasks),
                 open_tasks=tuple(task.id for task in period.list_open_tasks()),
                 is_manual=period.is_manual,
