@@ -217,6 +217,18 @@ def test_closing_a_goal_through_its_first_question_releases_its_deployment(team)
     assert list_deployed_files(team) == [["nothing.txt", "pears.txt"]]
 
 
+def test_rewording_a_goal_through_its_first_question_keeps_its_landed_rounds(team):
+    team.commit({"goal.sh": "test -e nothing.txt\n"})
+    plan(team, "- Write pears.txt ripe", "sh goal.sh")
+    first_question = read_goal(team)["task"]
+    work(team, "--land")
+    offer(team)
+    add_effect(team, first_question)
+    team.json("task", "edit", first_question, "--prompt", "Goal, in other words")
+    assert work(team, "--land").status == 0
+    assert list_deployed_files(team) == [["nothing.txt", "pears.txt"]]
+
+
 def test_a_deployment_waits_while_a_later_commit_has_undone_its_goal(team, tmp_path):
     outside = tmp_path / "acceptance"
     outside.mkdir()

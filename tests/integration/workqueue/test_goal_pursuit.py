@@ -9,7 +9,7 @@ from tests.support.queue.answering import answer_question
 from tests.support.queue.project_life import WORKER
 from tests.support.queue.pursuit import Pursuit
 
-from waggle.agents.records.steering import AgentStop
+from waggle.agents.records.steering import AgentMessage, AgentStop
 from waggle.agents.reviews.reviewer import load_task_text
 from waggle.core.log.format.entry import Agent
 from waggle.core.state.pauses import WorkPause
@@ -502,15 +502,28 @@ def test_another_devices_run_from_before_the_work_is_not_the_latest_result(world
     assert "has not run since other tasks changed" in load_task_text(pursuit.space, author)
 
 
-def test_a_rewording_that_the_last_check_has_not_seen_takes_the_yes_back(pursuit):
+@pytest.mark.parametrize("field", ["prompt", "note", "review", "message"])
+def test_what_a_person_says_through_an_earlier_question_takes_the_yes_back(pursuit, field):
     pursuit.finish_round()
     pursuit.answer(NO)
     pursuit.finish_round()
     assert pursuit.answer("ANSWER: yes").state == "met"
-    pursuit.edit(pursuit.goal.first_question, prompt="Draw the plums")
+    first, last = pursuit.goal.questions
+    if field == "message":
+        pursuit.append(AgentMessage(task=first, text="Draw the plums"))
+    else:
+        pursuit.edit(first, **{field: True if field == "review" else "Draw the plums"})
     # Its worker was apart from the person's device, so its report is the later entry.
-    pursuit.append(find_latest_report(pursuit.space.read_snapshot(), pursuit.goal.question).body)
+    pursuit.append(find_latest_report(pursuit.space.read_snapshot(), last).body)
     assert not is_met(pursuit.space, pursuit.goal)
+
+    assert pursuit.work().state == "working"
+    if field in {"prompt", "note"}:  # such an edit asks the first question again
+        answer_question(pursuit.space, first, NO)
+        pursuit.work()
+    question = pursuit.read_task(last)
+    asked = question.prompt + load_trusted_note(pursuit.space, question)
+    assert question.body.review if field == "review" else "Draw the plums" in asked
 
 
 def test_the_rounds_of_a_no_end_when_a_yes_wins(pursuit):

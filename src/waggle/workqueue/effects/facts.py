@@ -48,7 +48,7 @@ from waggle.workqueue.effects.rule import (
     EffectFacts,
     GoalGuard,
 )
-from waggle.workqueue.integration.goal_chains import Goal
+from waggle.workqueue.integration.goal_chains import Goal, list_goals
 from waggle.workqueue.integration.goal_outcomes import list_needed_work, list_unmet_questions
 from waggle.workqueue.integration.goal_runs import find_run, list_guarding_goals
 from waggle.workqueue.records.branch import read_landing_records
@@ -323,6 +323,10 @@ class FactReader:
         used = set(list_used_answers(self._view, task_id, change))
         tasks = self._snapshot.queue.tasks
         questions = {get_task_id(self._db, answer) for answer in used} & tasks.keys()
+        # The last check of a goal judges the work of all rounds, whatever earlier answers proposed.
+        for goal in list_goals(self._view):
+            if task_id in goal.tasks:
+                questions.difference_update(goal.questions)
         return any(tasks[question].answer not in used for question in questions)
 
     # --- requests --------------------------------------------------------------------------------

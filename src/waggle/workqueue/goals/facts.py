@@ -25,6 +25,7 @@ from waggle.workqueue.integration.goal_chains import (
 )
 from waggle.workqueue.integration.goal_outcomes import is_check_undone
 from waggle.workqueue.integration.goal_runs import find_checked_run
+from waggle.workqueue.integration.goal_steering import read_late_instructions
 from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.records.goals import (
     MISSING_MAX,
@@ -118,6 +119,8 @@ def hash_basis(space: LocalSpace, goal: Goal, question: Task, results: Sequence[
     basis: tuple[object, ...] = ((text.title, text.prompt), own_note, outcomes)
     if goal.test_edits:  # otherwise it is the hash that older versions compute
         basis += (goal.test_edits, goal.test_terms)
+    if instructions := read_late_instructions(space.read_snapshot(), goal):
+        basis += (instructions,)
     return blake2b(msgspec.json.encode(basis), digest_size=16).hexdigest()
 
 

@@ -20,7 +20,8 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import prompts
 from waggle.core.state.start_gate import find_start_block
-from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id
+from waggle.core.state.task_entries import TaskEdit
+from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id, read_task_fields
 from waggle.core.votes.skipped_tests import append_skipped_count
 from waggle.workqueue.goals import questions, rounds
 from waggle.workqueue.goals.answers import read_answer
@@ -45,6 +46,11 @@ from waggle.workqueue.integration.goal_outcomes import (
     is_check_undone,
     is_last_check_undone,
     is_outdated,
+)
+from waggle.workqueue.integration.goal_steering import (
+    has_unapplied_steering,
+    read_late_instructions,
+    read_wanted_review,
 )
 from waggle.workqueue.integration.surplus_sets import may_fill_slot, withdraw_surplus_sets
 from waggle.workqueue.records.goals import (
@@ -127,7 +133,9 @@ class GoalPursuer:
         report = find_latest_report(view, goal.question)
         if report is None or report.body.edits != goal.edits or is_last_check_undone(view, goal):
             return True
-        return report.body.state == "working" or report.body.limit == "budget"
+        if report.body.state == "working" or report.body.limit == "budget":
+            return True
+        return has_unapplied_steering(self._space, goal)
 
     def _advance_goal(
         self, goal: Goal, snapshot: Snapshot, is_over_budget: IsOverBudget
@@ -140,7 +148,7 @@ class GoalPursuer:
             self._drop_unfinished_tasks(goal, snapshot, decided_on)
         if person_decision or not self._labels.issubset(question.body.labels):
             return None
-        if self._end_needless_rounds(goal, snapshot):
+        if self._end_needless_rounds(goal, snapshot) or self._pass_on_review(goal, question):
             return None
         reading = read_goal(space, goal, question, snapshot, is_over_budget)
         decision = decide_goal(reading.facts)
@@ -235,6 +243,7 @@ class GoalPursuer:
             goal.test,
             failure,
             format_skips(run),
+            read_late_instructions(space.read_snapshot(), goal),
         )
         if not goal.test:  # then only another answer can show whether a lost change was needed
             note += questions.describe_borrowed_tasks(checked.borrowed)
@@ -266,6 +275,17 @@ class GoalPursuer:
                     f"{format_count(len(steps), 'task')}",
                     added,
                 )
+
+    def _pass_on_review(self, goal: Goal, question: Task) -> bool:
+        """Give `question` the `review` that was set on an earlier one. Return whether it did."""
+        view = self._space.read_snapshot()
+        review = read_wanted_review(view, goal)
+        if review is None or review == question.body.review:
+            return False
+        heads = read_task_fields(view.db, question.id, "review")["review"].heads
+        edit = TaskEdit(task=question.id, over=tuple(head.id for head in heads), review=review)
+        self._space.append(Draft(body=edit), _PURSUER)
+        return True
 
     def _end_needless_rounds(self, goal: Goal, snapshot: Snapshot) -> bool:
         """Withdraw the rounds that a no has added, if a yes has won since. Return whether it did.

@@ -77,12 +77,15 @@ def build_note(
     test: str | None,
     test_failure: str,
     skips: str = "",
+    instructions: str = "",
 ) -> str:
     """Return the note that asks about `results`, after what a person wrote in the `current` one.
 
-    `skips` says what a passing `test` has skipped.
+    `skips` says what a passing `test` has skipped. `instructions` came through earlier questions.
     """
     parts = [extract_own_note(current), _REQUEST]
+    if instructions:
+        parts.append(f"The person who set the goal has added this:\n\n{instructions}")
     if test and test_failure:
         parts.append(
             f"The goal's test, `{test}`, must pass, and did not. It uses the test files from "

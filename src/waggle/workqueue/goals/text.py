@@ -8,7 +8,8 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state import prompts
 from waggle.core.state.tasks import read_task_fields
 from waggle.workqueue.goals.questions import build_question_text
-from waggle.workqueue.integration.goal_chains import TITLE_PREFIX, Goal, find_worded_question
+from waggle.workqueue.integration.goal_chains import TITLE_PREFIX, Goal
+from waggle.workqueue.integration.goal_steering import find_worded_question
 
 
 class GoalText(Struct, frozen=True, kw_only=True):

@@ -15,14 +15,11 @@ import msgspec
 from msgspec import UNSET, Struct
 from msgspec.structs import replace
 
-from waggle.agents.records.steering import GOAL_WRITER, list_stops
+from waggle.agents.records.steering import list_stops
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.text import shorten_id
-from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.state import prompts
 from waggle.core.state.effect_tasks import is_foreign_write
 from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping, list_field_history
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
@@ -176,23 +173,6 @@ def apply_edits(goal: Goal, edits: Sequence[tuple[int, goals.GoalEdit]]) -> Goal
 def find_goal(view: ViewSnapshot, question: str) -> Goal | None:
     """Return the goal of which `question` ends a round, if there is one."""
     return next((goal for goal in list_goals(view) if question in goal.questions), None)
-
-
-def find_worded_question(space: LocalSpace, goal: Goal) -> Task:
-    """Return the question of `goal` whose text a person has edited last."""
-    view = space.read_snapshot()
-
-    def get_edit_time(question: Task) -> tuple[int, int]:
-        fields = read_task_fields(view.db, question.id, "title", "prompt")
-        heads = (field.latest_head for field in fields.values())
-        edits = (head for head in heads if get_writer_name(head.by) != GOAL_WRITER)
-        return max((edit.at for edit in edits if view.may_decide(edit.by)), default=0), question.at
-
-    questions = list_tasks_by_id(view.db, goal.questions)
-    untrusted = {item.id for item in questions if prompts.find_untrusted_editor(space, item.id)}
-    # Under this worker's name, another device's text would pass for a trusted one.
-    usable = [item for item in questions if item.id not in untrusted or item.id == goal.question]
-    return max(usable, key=get_edit_time)
 
 
 def read_person_decision(view: ViewSnapshot, goal: Goal) -> tuple[PersonDecision, str]:

@@ -23,10 +23,10 @@ from waggle.core.votes.rulings import list_tasks_rejected_since
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.integration.goal_chains import (
     Goal,
-    find_worded_question,
     list_goals,
     read_person_decision,
 )
+from waggle.workqueue.integration.goal_steering import has_unapplied_steering
 from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.records.branch import read_landing_records
 from waggle.workqueue.records.goals import (
@@ -45,12 +45,8 @@ def is_outdated(space: LocalSpace, goal: Goal, report: RecordedGoalReport) -> bo
     db = space.refresh_view()
     if report.body.edits != goal.edits or is_last_check_undone(space.read_snapshot(), goal):
         return True
-    question = find_task(db, goal.question)
-    # A device that was offline can have reworded an earlier question before the report was made.
-    worded = find_worded_question(space, goal).body
-    is_reworded = (worded.title, worded.prompt) != (question.body.title, question.body.prompt)
-    chosen = AnswerReader(space).read_decision(question).chosen
-    if is_reworded or report.body.chosen != (chosen.id if chosen else None):
+    chosen = AnswerReader(space).read_decision(find_task(db, goal.question)).chosen
+    if report.body.chosen != (chosen.id if chosen else None) or has_unapplied_steering(space, goal):
         return True
     if not list_tasks_rejected_since(db, timestamp_to_millis(report.at)).isdisjoint(goal.tasks):
         return True
