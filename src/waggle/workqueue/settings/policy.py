@@ -457,7 +457,8 @@ def _require_no_misspelt_budget(text: str, document: Mapping[str, Any], commit: 
         table, _, name = path.rpartition(".")
         unset = {"budget": limits, "": [] if "budget" in document else ["budget"]}.get(table, [])
         meant = get_close_matches(name.lower(), unset, n=1, cutoff=0.75)
-        if "night" in unset:  # whatever is written there instead was meant to limit spending
+        # A budget without any limit cannot do what was meant, however its setting is spelt.
+        if set(unset) == set(Budget.__struct_fields__):
             meant = meant or unset
         if meant:
             line = _find_first_matching_line(text, partial(_has_unknown_setting, path))

@@ -95,6 +95,11 @@ def test_missing_file_gives_an_empty_policy(world: World) -> None:
         read_policy(world.create_repository("two"), "ab" * 20)
 
 
+def test_an_unknown_setting_beside_a_task_limit_is_only_a_warning(world: World) -> None:
+    found = load_committed_policy(world, "[budget]\ntask = 1\nweek = 50\n")
+    assert (found.policy.budget.task, len(found.warnings)) == (1, 1)
+
+
 def test_unknown_settings_produce_warnings(world: World) -> None:
     found = load_committed_policy(world, f"{FULL_POLICY}week = 50\n[colour]\nred = 1\n")
     assert found.policy == POLICY
