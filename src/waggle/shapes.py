@@ -30,6 +30,7 @@ from waggle.agents.tables.table_result import (
     TableSummary,
     TakenLabel,
 )
+from waggle.base.actions import TextChoice, TextInput, UserAction
 from waggle.base.git.remote_errors import RemoteProblem, Trouble
 from waggle.base.shared_types import (
     Change,
@@ -580,6 +581,8 @@ __all__ = [
     "TaskShape",
     "TaskStanding",
     "TaskWritten",
+    "TextChoice",
+    "TextInput",
     "Transcript",
     "TreeCheck",
     "TreeClaim",
@@ -590,6 +593,7 @@ __all__ = [
     "TrustDecisionShape",
     "UnimportedPart",
     "UnreviewedChange",
+    "UserAction",
     "Value",
     "Verdict",
     "VerdictRecord",

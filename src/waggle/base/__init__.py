@@ -1,5 +1,6 @@
 """What every other package uses. It knows nothing of logs or agents.
 
+actions       what a person can do about something, as data
 errors        the error types, and their exit statuses
 utils         general helpers
 git           access to the repository and its remotes

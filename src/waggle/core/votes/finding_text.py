@@ -7,6 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
+from waggle.base.actions import UserAction, format_action
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.text import (
     format_count,
@@ -45,14 +48,23 @@ def list_choices(finding: RankingFinding) -> dict[str, str]:
     return failing | {failure.test_candidate: failure.test_author for failure in finding.failures}
 
 
-def format_choices(finding: RankingFinding, *, queued: bool) -> Iterator[str]:
-    """Yield the command that makes each possible decision, in the queue or else in a race."""
+def list_choice_actions(finding: RankingFinding, *, queued: bool) -> tuple[UserAction, ...]:
+    """Return the action that makes each possible decision, in the queue or else in a race."""
     command = "approve" if queued else "apply"
+    actions = []
     for candidate, agent in list_choices(finding).items():
-        author = label_agent(sanitize_line(agent, 40))
         name = shorten_id(candidate)
-        yield f"if {name} by {author} is right: `waggle {command} {name}`"
+        label = f"Take {name} by {label_agent(sanitize_line(agent, 40))}"
+        actions.append(UserAction(label=label, command=command, operands=(name,)))
     if finding.kind == "outdated_test" and finding.needs_person:
         name = shorten_id(finding.candidates[0])
-        steps = f"`waggle diff {name}`, then `waggle {command} {name}`"
-        yield f"if the test is outdated, take {name}: {steps}"
+        take = UserAction(label=f"Take {name}", command=command, operands=(name,))
+        actions.append(replace(take, outcome="takes it, if the test is outdated"))
+        actions.append(replace(take, label="See the change", command="diff", is_reading=True))
+    return tuple(actions)
+
+
+def format_choices(finding: RankingFinding, *, queued: bool) -> Iterator[str]:
+    """Yield a line for each of `list_choice_actions`."""
+    actions = list_choice_actions(finding, queued=queued)
+    yield from map(format_action, sorted(actions, key=lambda action: not action.is_reading))

@@ -28,6 +28,13 @@ from waggle.interfaces.commands.named_output import format_result
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.table_lookup import require_table
+from waggle.interfaces.web.item_forms import (
+    FORM_COMMANDS,
+    ITEM_COMMANDS,
+    ITEM_FIELD,
+    RESERVED_FIELDS,
+    require_offered_action,
+)
 from waggle.interfaces.web.shown import bind_to_shown, digest_row, require_shown_row
 
 if TYPE_CHECKING:
@@ -35,15 +42,6 @@ if TYPE_CHECKING:
 
 OpenContext: TypeAlias = Callable[[str | None], AbstractContextManager[Context]]
 """Opens a context, with an optional idempotency key."""
-FORM_COMMANDS = frozenset(
-    {
-        "answer", "apply", "approve", "combine", "effects approve", "effects resolve", "fact add",
-        "fact retract", "land", "members admit", "members distrust", "members trust", "pause",
-        "question", "reject", "release", "remark", "resume", "stop", "task add", "task done",
-        "task edit", "task release", "task remove", "try", "vote",
-    }
-)  # fmt: skip
-"""The commands that the web UI has forms for."""
 STOP_TRIAL_FORM = "try/stop"
 """The form that does for a running `try` what Ctrl-C does in a terminal."""
 TASK_FORM_FIELDS = (
@@ -129,7 +127,8 @@ class ActionRunner:
             trial.stop()
             trial.ended.wait(RESPONSE_WAIT_S)
             return trial
-        if name not in FORM_COMMANDS:
+        has_item = ITEM_FIELD in fields
+        if name not in FORM_COMMANDS and not (has_item and name in ITEM_COMMANDS):
             raise WaggleError("usage", f"the web UI has no form for {name!r}", "Nothing was done.")
         operation, key = load_command(name), (fields.get("key") or [""])[0]
         if not key:
@@ -149,6 +148,8 @@ class ActionRunner:
 
         def run_command(context: Context) -> Sequence[str]:
             context.ask_secret = self._create_passphrase_prompt(context, passphrase)
+            if has_item:
+                require_offered_action(context, name, fields)
             bind_to_shown(context, name, fields)
             result = context.execute(operation, _inline_schema(request))
             rows = tuple(format_result(context, operation, result))
@@ -156,7 +157,7 @@ class ActionRunner:
                 self._failed_attempts = 0
             return rows
 
-        work = run_row_command if table and name == "approve" else run_command
+        work = run_row_command if table and name == "approve" and not has_item else run_command
         action = self.start_action(key, name, work, writes=operation.writes)
         if name == "task add":
             action.typed = {field: fields.get(field, [""])[0] for field in TASK_FORM_FIELDS}
@@ -241,8 +242,6 @@ class ActionRunner:
         return supply_passphrase
 
 
-_RESERVED_FIELDS = frozenset({"key", "passphrase", "back", "shown", "table"})
-"""Form fields that are not command arguments."""
 _LIST_FIELDS = frozenset({"vote_on"})
 """Form fields that have one value of a repeatable option on each line."""
 _CANDIDATE_PARAMETERS = ("result", "results", "candidate", "candidates")
@@ -278,7 +277,7 @@ def parse_form(operation: AnyOperation, fields: Mapping[str, Sequence[str]]) -> 
         texts = [text.replace("\r\n", "\n") for text in values if text]
         if name in _LIST_FIELDS:
             texts = [line.strip() for line in "\n".join(texts).split("\n") if line.strip()]
-        if name in _RESERVED_FIELDS or not texts:
+        if name in RESERVED_FIELDS or not texts:
             continue
         if name not in parameters:
             raise WaggleError(
@@ -322,6 +321,6 @@ def _map_decision_fields(
         parameter_name for parameter_name in _CANDIDATE_PARAMETERS if parameter_name in parameters
     )
     accepted = {
-        key: values for key, values in fields.items() if key in {*parameters, *_RESERVED_FIELDS}
+        key: values for key, values in fields.items() if key in {*parameters, *RESERVED_FIELDS}
     }
     return {**accepted, name: fields["of"]}

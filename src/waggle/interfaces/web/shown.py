@@ -29,12 +29,12 @@ if TYPE_CHECKING:
 
 _SUBJECTS = {
     "answer": "the request for input",
-    "approve": "this row",
     "effects approve": "this request",
     "effects resolve": "this effect",
     "land": "the merge queue",
     "question": "the tie-break",
     "resume": "the pause",
+    "row": "this row",
 }
 
 
@@ -56,8 +56,7 @@ def digest_item(item: AttentionItem) -> str:
 def _describe_item(item: AttentionItem) -> list[str]:
     if item.kind == "tie-break":
         return [item.call, *(option.value or "" for option in item.options)]
-    # A task's effect keeps its id when another attempt ends in doubt.
-    return [item.id, item.cause, str(item.since_ms)]
+    return [item.id, item.cause, str(item.since_ms), item.action, *item.to_land]
 
 
 def digest_row(space: LocalSpace, task_id: str) -> str:
@@ -75,7 +74,7 @@ def require_shown_row(space: LocalSpace, task: str, fields: Mapping[str, Sequenc
     """Raise `busy` unless the row `task` is as shown, or an old page could undo a decision."""
     shown = fields.get("shown", [""])[0]
     if shown and digest_row(space, task) != shown:
-        raise _build_changed_error("approve", ": it was settled elsewhere, or its text was edited")
+        raise _build_changed_error("row", ": it was settled elsewhere, or its text was edited")
 
 
 def list_answerable_questions(space: LocalSpace, task: str) -> list[AgentQuestion]:
@@ -96,12 +95,19 @@ def bind_to_shown(context: Context, command: str, fields: Mapping[str, Sequence[
 
     context.require_shown = require_shown
     if command in {"effects resolve", "resume"} and shown:
-        if command == "effects resolve":
-            reread_ledger(context.space)
-        if shown not in map(digest_item, read_attention(context).items):
-            raise _build_changed_error(command)
-    elif command == "effects approve":
+        require_shown_item(context, command, shown)
+    elif command == "effects approve" and "item" not in fields:
         _require_undecided_request(context, fields.get("request", [""])[0])
+
+
+def require_shown_item(context: Context, command: str, digest: str) -> AttentionItem:
+    """Return the item that has `digest`. Raise `busy` if it has changed or no longer waits."""
+    if command == "effects resolve":
+        reread_ledger(context.space)
+    for item in read_attention(context).items:
+        if digest_item(item) == digest:
+            return item
+    raise _build_changed_error(command)
 
 
 def _require_undecided_request(context: Context, name: str) -> None:

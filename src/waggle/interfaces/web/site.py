@@ -10,7 +10,7 @@ from importlib.resources import files
 from typing import TYPE_CHECKING, Any
 
 import jinja2
-from markupsafe import Markup
+from markupsafe import Markup, escape
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
@@ -46,7 +46,7 @@ from waggle.interfaces.commands.output.answer_text import format_untrusted_devic
 from waggle.interfaces.commands.output.last_sync import describe_last_sync, find_last_sync
 from waggle.interfaces.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
 from waggle.interfaces.commands.states.forge_links import list_state_labels, read_forge_links
-from waggle.interfaces.web import shown
+from waggle.interfaces.web import item_forms, shown
 from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
 from waggle.interfaces.web.race_headline import fails_other_tests
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
@@ -54,7 +54,9 @@ from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
     from waggle.agents.records.agent_questions import AgentQuestion
+    from waggle.base.actions import UserAction
     from waggle.core.log.format.chain import Head
+    from waggle.workqueue.attention.items import AttentionItem
 
 LEDGER_POLL_MS = 60_000
 """How often the ledger is polled."""
@@ -127,6 +129,7 @@ class Site:
             with_device_names=label_sentence,
             writer_name=self._format_writer_name,
             truncate_at_word=truncate_at_word,
+            verbatim=escape,  # for a value that a form must send back as it is
             riskiest_first=briefing_text.sort_riskiest_first,
         )
         templates.globals.update(
@@ -138,6 +141,9 @@ class Site:
             digest_landing=shown.digest_landing,
             digest_item=shown.digest_item,
             list_answerable_questions=self._list_answerable_questions,
+            list_item_forms=item_forms.list_forms,
+            list_item_instructions=item_forms.list_instructions,
+            bind_action=self._bind_action,
         )
         templates.globals.update(
             verdict_label=verdict_text.format_label,
@@ -184,6 +190,10 @@ class Site:
     def _list_answerable_questions(self, task: str) -> list[AgentQuestion]:
         with self.space.stored() as local_space:
             return shown.list_answerable_questions(local_space, task)
+
+    def _bind_action(self, item: AttentionItem, action: UserAction) -> dict[str, str]:
+        with self.space.stored() as local_space:
+            return item_forms.build_binding(local_space, item, action)
 
     def hide_secret(self, text: str) -> str:
         """Return `text` without the local secret, which a task or a transcript may quote."""

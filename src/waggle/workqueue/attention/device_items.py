@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from waggle.base.actions import Reason, TextChoice, TextInput, UserAction
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import format_count, format_truncated_list, shorten_id
 from waggle.core.files import doubts
@@ -56,6 +57,8 @@ def _iter_start_obstacles(facts: AttentionFacts) -> Iterator[AttentionItem]:
         kind: AttentionKind = "paused" if block.is_pause else "blocked"
         item = build_item_from_reason(kind, "", "No work starts", block.reason, "upgrade waggle")
         if block.is_pause:
+            resume = UserAction(label="Resume", command="resume", outcome="ends the pause")
+            item = build_item(kind, "", item.title, Reason(item.cause, (resume,)))
             yield replace(item, id=build_item_id(kind, block.since_ms), since_ms=block.since_ms)
         else:
             identity = build_item_id(item.id, facts.replica)
@@ -93,7 +96,7 @@ def _find_agent_item(agent: ClientBackoff) -> AttentionItem | None:
     name = label_agent(agent.name)
     subject = f"{agent.device}/{agent.name.rpartition('/')[2]}"
     cause = f"{name} cannot work: {agent.why}"
-    item = build_item("agent", subject, f"Agent {name}", cause, action, agent.since_ms)
+    item = build_item("agent", subject, f"Agent {name}", Reason(cause, (UserAction(label=action),)))
     return replace(item, since_ms=agent.since_ms, device=agent.device)
 
 
@@ -105,7 +108,12 @@ def _iter_budget_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             "start the worker again with `--price INPUT/OUTPUT`, in dollars per million tokens, "
             "among that agent's own options; `--price 0/0` declares it free"
         )
-        item = build_item("budget", f"{facts.replica}/{name}", f"Agent {name}", cause, action)
+        item = build_item(
+            "budget",
+            f"{facts.replica}/{name}",
+            f"Agent {name}",
+            Reason(cause, (UserAction(label=action),)),
+        )
         yield replace(item, device=facts.replica)
 
 
@@ -117,24 +125,39 @@ def _iter_sync_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         if remote.trouble and not _is_transient(remote.trouble):
             cause = f"sync failed ({remote.trouble})"
             action = "`waggle sync` tries again, and says how to correct it"
-            occasion = facts.replica, remote.done_ms
-            item = build_item("sync", name, f"Remote {name}", cause, action, occasion)
+            item = build_item(
+                "sync", name, f"Remote {name}", Reason(cause, (UserAction(label=action),))
+            )
             items.append(replace(item, since_ms=remote.done_ms or None))
     for entry in facts.quarantined:
         places = [f"{hit.rule} in {hit.place}:{hit.line}" for hit in entry.draft.findings]
         name = shorten_id(entry.id)
         action = f"`waggle held` shows it, and `waggle release {name}` records it if it is harmless"
         cause = f"it may contain a secret: {format_truncated_list(places, 3)}"
-        items.append(build_item("secret", entry.id, f"Quarantined entry {name}", cause, action))
+        items.append(
+            build_item(
+                "secret",
+                entry.id,
+                f"Quarantined entry {name}",
+                Reason(cause, (UserAction(label=action),)),
+            )
+        )
     if facts.quarantined_count > len(facts.quarantined):
         cause, action = "some of them cannot be read", "`waggle held` says why"
-        items.append(build_item("secret", facts.replica, "Quarantined entries", cause, action))
+        items.append(
+            build_item(
+                "secret",
+                facts.replica,
+                "Quarantined entries",
+                Reason(cause, (UserAction(label=action),)),
+            )
+        )
     if facts.unpushed:
         cause = f"{format_count(len(facts.unpushed), 'candidate')} based on unpushed commits"
         action = "push those commits, or run `waggle sync --unpushed`"
         title = "Candidates that are not sent"
         items.append(
-            build_item("unpushed", facts.replica, title, cause, action, min(facts.unpushed))
+            build_item("unpushed", facts.replica, title, Reason(cause, (UserAction(label=action),)))
         )
     for item in items:
         yield replace(item, device=facts.replica)
@@ -155,16 +178,22 @@ def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             f"`waggle verify` shows the fork, and `{admit}` keeps the longest history, which ends "
             f"with entry {shorten_id(last)}"
         )
-        yield build_item("fork", device, _name_device(device), cause, action)
+        yield build_item(
+            "fork", device, _name_device(device), Reason(cause, (UserAction(label=action),))
+        )
     for device in sorted(facts.invalid_logs):
         cause = "a part of its log failed verification"
         action = "`waggle verify` says how to correct it"
-        yield build_item("invalid log", device, _name_device(device), cause, action)
+        yield build_item(
+            "invalid log", device, _name_device(device), Reason(cause, (UserAction(label=action),))
+        )
     for device, count in facts.untrusted.items():
         cause = f"{format_count(count, 'candidate')} ignored, because it is not trusted"
         trust = f"waggle members trust {device[:12]} --operator --reason mine"
         action = f"if it is yours, run `{trust}`"
-        item = build_item("untrusted", device, _name_device(device), cause, action)
+        item = build_item(
+            "untrusted", device, _name_device(device), Reason(cause, (UserAction(label=action),))
+        )
         yield replace(item, ignored_candidates=count)
     for ignored in facts.ignored_operators:
         title = _name_device(ignored.device)
@@ -172,13 +201,16 @@ def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             "ignored decision",
             ignored.device,
             title,
-            ignored.cause,
-            ignored.action,
-            ignored.latest_ms,
+            Reason(ignored.cause, (UserAction(label=ignored.action),)),
         )
     for device in facts.older_devices:
         cause = describe_older_devices([device])
-        item = build_item("upgrade", device, _name_device(device), cause, UPGRADE_STEP)
+        item = build_item(
+            "upgrade",
+            device,
+            _name_device(device),
+            Reason(cause, (UserAction(label=UPGRADE_STEP),)),
+        )
         yield replace(item, summary=f"{cause}. {UPGRADE_STEP}")
 
 
@@ -196,17 +228,21 @@ def _iter_unresponsive_agents(facts: AttentionFacts) -> Iterator[AttentionItem]:
         cause = f"no heartbeat since {last_seen}, while working on task {name}"
         action = f"restart the agent, or take over with `waggle task take {name} --anyway`"
         title = label_agent(format_writer(writer, facts.replica))
-        item = build_item("unresponsive", writer, title, cause, action, last_seen)
+        item = build_item("unresponsive", writer, title, Reason(cause, (UserAction(label=action),)))
         yield replace(item, task=task, device=agent.replica)
 
 
 def _iter_file_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for removal in doubts.select_one_removal_per_file(facts.files):
         cause, action = doubts.describe_removal(removal), doubts.format_restore_step(removal)
-        yield build_item("file conflict", removal.path, removal.path, cause, action, removal.save)
+        yield build_item(
+            "file conflict", removal.path, removal.path, Reason(cause, (UserAction(label=action),))
+        )
     for kept in facts.files.kept:
         cause, action = doubts.describe_kept_lines(kept), doubts.KEPT_LINES_STEP
-        item = build_item("file conflict", kept.path, kept.path, cause, action)
+        item = build_item(
+            "file conflict", kept.path, kept.path, Reason(cause, (UserAction(label=action),))
+        )
         yield replace(item, summary=f"{cause}. {action}", device=facts.replica)
 
 
@@ -214,13 +250,13 @@ def _build_task_conflict_item(conflict: TaskConflict) -> AttentionItem:
     task, name = conflict.task, shorten_id(conflict.task.id)
     cause = f"two devices changed its {format_truncated_list(conflict.fields, 5)}"
     action = f"`waggle task show {name}` shows both values, and the edit that keeps one"
-    item = build_item("task conflict", task.id, task.body.title, cause, action, conflict.heads)
+    item = build_item(
+        "task conflict", task.id, task.body.title, Reason(cause, (UserAction(label=action),))
+    )
     return replace(item, task=task.id, since_ms=conflict.at_ms, fields=tuple(conflict.fields))
 
 
 def _build_fact_conflict_item(register: Register[Fact], replica: str) -> AttentionItem:
-    import shlex  # `status` should start quickly
-
     current = register.latest_head
     options = []
     for head in register.heads:
@@ -228,10 +264,33 @@ def _build_fact_conflict_item(register: Register[Fact], replica: str) -> Attenti
         author = label_writer(head.writer, replica)
         options.append(PossibleAnswer(value=head.value, by=author + source))
     seen = ",".join(head.id[:12] for head in register.heads)
-    key = shlex.join([current.entity, current.attribute])
-    action = f"`waggle fact add {key} VALUE --supersedes {seen}` records the correct one"
+    actions = _list_fact_actions(current, options, seen)
     cause = "agents recorded different values for this fact"
-    item = build_item("fact conflict", current.entity, current.attribute, cause, action, seen)
+    item = build_item("fact conflict", current.entity, current.attribute, Reason(cause, actions))
     return replace(
         item, options=tuple(options), seen=seen, since_ms=timestamp_to_millis(current.at)
     )
+
+
+def _list_fact_actions(
+    fact: Fact, options: Sequence[PossibleAnswer], seen: str
+) -> tuple[UserAction, ...]:
+    choices = tuple(
+        TextChoice(value=option.value, label=option.value, source=option.by)
+        for option in options
+        if option.value is not None
+    )
+    value = TextInput(caption="The correct value", placeholder="VALUE")
+    keep = UserAction(
+        label="Keep this value",
+        command="fact add",
+        operands=(fact.entity, fact.attribute),
+        options=(("supersedes", seen),),
+        text=replace(value, choices=choices),
+        outcome="records the correct one",
+    )
+    actions = [keep, replace(keep, label="Another value", text=value)]
+    if len(choices) < len(options):
+        retract = replace(keep, label="Retract it", command="fact retract", text=None, outcome="")
+        actions.append(retract)
+    return tuple(actions)

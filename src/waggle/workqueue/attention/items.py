@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from hashlib import blake2b
 from typing import Literal
 
 from msgspec import Struct
 
+from waggle.base.actions import Reason, UserAction, format_actions, format_reason
 from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import shorten_id
@@ -18,7 +20,8 @@ from waggle.core.votes.verdicts import Verdict
 from waggle.workqueue.goals.goal_state import GoalStatus
 
 AttentionKind = Literal[
-    "paused", "blocked", "worker", "agent", "budget", "sync", "goal", "routine", "question",
+    "paused", "blocked", "worker", "no worker", "agent", "budget", "sync", "forge",
+    "pull request", "goal", "routine", "question",
     "tie-break", "tie", "failed", "stopped", "review", "answer", "on hold", "answer conflict",
     "dependency", "effect", "in doubt", "landing", "objection", "winner", "file conflict",
     "task conflict", "fact conflict", "unresponsive", "fork", "invalid log", "untrusted",
@@ -38,9 +41,12 @@ KINDS: dict[str, KindTraits] = {
     "paused": KindTraits("Paused"),
     "blocked": KindTraits("Blocked", is_problem=True),
     "worker": KindTraits("Worker blocked", is_problem=True),
+    "no worker": KindTraits("Worker ended", is_problem=True),
     "agent": KindTraits("Agent unavailable", is_problem=True),
     "budget": KindTraits("Not in budget"),
     "sync": KindTraits("Sync failed", is_problem=True),
+    "forge": KindTraits("Forge", is_problem=True),
+    "pull request": KindTraits("Pull request"),
     "goal": KindTraits("Goal", is_problem=True),
     "routine": KindTraits("Routine", is_problem=True),
     "question": KindTraits("Needs input"),
@@ -70,7 +76,7 @@ KINDS: dict[str, KindTraits] = {
     "unpushed": KindTraits("Not sent"),
     "upgrade": KindTraits("Older version"),
 }
-"""Every kind, in the order in which `status` shows them."""
+"""Every kind."""
 ID_BYTES = 6
 _CLAUSE_END = re.compile(r"[.;:] ")
 
@@ -95,13 +101,15 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
     title: str
     cause: str
     action: str
-    """What removes the cause, with its commands in backticks."""
+    """`actions` as one text, with their commands in backticks."""
     summary: str
     """The cause and the action as one text."""
     since_ms: int | None
     """Since when it has waited, in milliseconds since the epoch; None if that is not recorded."""
     blocks: int
     """How many other tasks, or periods of a routine, wait directly for it."""
+    actions: tuple[UserAction, ...] = ()
+    """What a person can do about it. The first one removes the cause."""
     task: str | None = None
     candidate: str | None = None
     device: str | None = None
@@ -133,6 +141,10 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
     """The fields of a task that have conflicting values."""
     seen: str = ""
     """The value for `--supersedes` that replaces exactly these `options`."""
+    to_land: tuple[str, ...] = ()
+    """The candidates that a landing would include."""
+    has_revert: bool = False
+    """Whether it would also revert changes that have landed."""
 
     @property
     def label(self) -> str:
@@ -158,24 +170,25 @@ def build_item_id(*parts: object) -> str:
     return blake2b(text.encode(errors="surrogatepass"), digest_size=ID_BYTES).hexdigest()
 
 
-def build_item(
-    kind: AttentionKind, subject: str, title: str, cause: str, action: str, occasion: object = ""
-) -> AttentionItem:
-    """Return an item with the common fields.
-
-    `occasion` tells it from earlier items about `subject`, so that it is notified as a new one.
-    """
+def build_item(kind: AttentionKind, subject: str, title: str, reason: Reason) -> AttentionItem:
+    """Return an item with the common fields."""
     return AttentionItem(
-        id=build_item_id(kind, subject, occasion),
+        id=build_item_id(kind, subject),
         kind=kind,
         subject=subject,
         title=title,
-        cause=cause,
-        action=action,
-        summary=f"{cause.rstrip('. ')}; {action}",
+        cause=reason.cause,
+        action=format_actions(reason.actions),
+        summary=format_reason(reason),
         since_ms=None,
         blocks=0,
+        actions=reason.actions,
     )
+
+
+def sort_for_inbox(items: Iterable[AttentionItem]) -> list[AttentionItem]:
+    """Return `items` as people are shown them: problems first, and otherwise in their order."""
+    return sorted(items, key=lambda item: not item.is_problem)
 
 
 def build_item_from_reason(
@@ -190,7 +203,7 @@ def build_item_from_reason(
     before, command, _ = reason.partition("`waggle ")
     clause_ends = list(_CLAUSE_END.finditer(before)) if command else []
     if not clause_ends:
-        return build_item(kind, subject, title, reason, default_action)
+        return build_item(kind, subject, title, Reason(reason, (UserAction(label=default_action),)))
     action = reason[clause_ends[-1].end() :]
     return AttentionItem(
         id=build_item_id(kind, subject, action),

@@ -10,7 +10,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from waggle.base.actions import Reason, TextInput, UserAction
 from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.core.state.task_actions import build_drop_action
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.workqueue.attention.device_items import list_device_items
 from waggle.workqueue.attention.facts import AttentionFacts
@@ -20,8 +22,8 @@ from waggle.workqueue.attention.items import (
     build_item_id,
 )
 from waggle.workqueue.attention.next_actors import list_idle_tasks
+from waggle.workqueue.attention.summary_shapes import QueueSummary
 from waggle.workqueue.attention.task_items import iter_task_items
-from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
 
 
@@ -64,9 +66,25 @@ def _build_step_item(task: str, facts: AttentionFacts) -> AttentionItem:
     """Return the item for a shared step that no worker takes, so that it is left to a person."""
     name = shorten_id(task)
     cause = "a program has asked for an answer, and no worker here takes it"
-    action = f"`waggle task show {name}` shows the question, and "
-    action += f"`waggle approve {name} --text ANSWER` answers it"
-    return replace(build_item("answer", task, facts.shared_steps[task], cause, action), task=task)
+    answer = UserAction(
+        label="Answer",
+        command="approve",
+        operands=(name,),
+        text=TextInput(caption="Your answer", option="text", placeholder="ANSWER"),
+        outcome="answers it",
+    )
+    reason = Reason(cause, (answer, _build_task_show_action(task, "shows the question")))
+    return replace(build_item("answer", task, facts.shared_steps[task], reason), task=task)
+
+
+def _build_task_show_action(task: str, outcome: str) -> UserAction:
+    return UserAction(
+        label="See the task",
+        command="task show",
+        operands=(shorten_id(task),),
+        outcome=outcome,
+        is_reading=True,
+    )
 
 
 def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
@@ -75,7 +93,9 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     Otherwise a branch that is ready is a result, which the user takes when it suits them.
     """
     for queue in facts.queues:
-        land = f"`waggle land{format_onto_option('' if queue is facts.queue else queue.onto)}`"
+        land = UserAction(label="Land", command="land", outcome="lands them")
+        if queue is not facts.queue:
+            land = replace(land, options=(("onto", queue.onto),))
         title = f"The merge queue for {queue.onto}"
         to_land = {result.task for result in queue.results}
         waiting = [
@@ -87,15 +107,20 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             note.plans.lands and note.branch == queue.onto for note in facts.workers
         )
         if queue.stuck:
-            action = f"remove that cause, and run {land}"
-            item = build_item(
-                "landing", queue.onto, title, f"nothing can land: {queue.stuck}", action
-            )
-            yield replace(item, blocks=len(to_land))
+            retry = replace(land, label="Try again", outcome="lands once that cause is removed")
+            reason = Reason(f"nothing can land: {queue.stuck}", (retry,))
+            item = build_item("landing", queue.onto, title, reason)
+            yield replace(_add_changes(item, queue), blocks=len(to_land))
         elif waiting and queue.to_land > queue.via_pull_requests and not is_landed_by_worker:
             cause = "an effect waits for its changes to land, and no worker in this clone lands"
-            item = build_item("landing", queue.onto, title, cause, f"run {land}", min(waiting))
+            item = build_item("landing", queue.onto, title, Reason(cause, (land,)))
+            item = _add_changes(item, queue)
             yield replace(item, blocks=len(waiting), since_ms=_find_latest_ms(facts, to_land))
+
+
+def _add_changes(item: AttentionItem, queue: QueueSummary) -> AttentionItem:
+    candidates = tuple(task.result for task in queue.results if task.result)
+    return replace(item, to_land=candidates, has_revert=queue.to_land > len(candidates))
 
 
 def _find_latest_ms(facts: AttentionFacts, tasks: Iterable[str]) -> int | None:
@@ -132,8 +157,8 @@ def _iter_invalid_routines(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for note in facts.workers:
         problems = note.plans.routine_problems | problems
     for name, problem in problems.items():
-        action = "correct .waggle.toml on the target"
-        item = build_item("routine", name, name, problem, action, problem)
+        correct = UserAction(label="Correct .waggle.toml on the target")
+        item = build_item("routine", name, name, Reason(problem, (correct,)))
         yield replace(item, summary=problem, routine=name)
 
 
@@ -170,13 +195,15 @@ def _build_skipped_routine_item(
         f"routine {routine.name}: skipped {skipped[0].time}, because an earlier period is "
         "unfinished"
     )
-    name = shorten_id(open_tasks[0])
-    action = f"`waggle task show {name}` says why, and `waggle task edit {name} --state dropped` "
-    action += "gives it up"
+    task = open_tasks[0]
+    actions: tuple[UserAction, ...] = (
+        build_drop_action(task),
+        _build_task_show_action(task, "says why"),
+    )
     if causes:
         cause += f": {sanitize_line(causes[0].title)}: {causes[0].cause}"
-        action = causes[0].action
-    item = build_item("routine", routine.name, routine.name, cause, action)
+        actions = causes[0].actions
+    item = build_item("routine", routine.name, routine.name, Reason(cause, actions))
     return replace(
         item,
         id=_build_routine_id(routine, routine.periods[0]),

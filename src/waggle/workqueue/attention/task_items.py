@@ -7,16 +7,21 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from waggle.base.actions import Reason, TextChoice, TextInput, UserAction
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.base.utils.text import format_epoch_ms, format_truncated_list, shorten_id
 from waggle.core.log.format.device_labels import format_device, label_writer
-from waggle.core.state.edit_rules import (
-    format_depends_command,
-    format_failure_hint,
-    format_rewire_hint,
-)
+from waggle.core.state.edit_rules import format_depends_command, format_rewire_hint
 from waggle.core.state.fields import WORKER_NAME_PREFIX
-from waggle.core.votes.finding_text import format_choices, list_choices
+from waggle.core.state.task_actions import (
+    build_approve_action,
+    build_continue_action,
+    build_drop_action,
+    build_reject_action,
+    build_retry_action,
+    build_show_action,
+)
+from waggle.core.votes.finding_text import list_choice_actions, list_choices
 from waggle.workqueue.attention.facts import AttentionFacts, OpenRace, StuckTask
 from waggle.workqueue.attention.items import (
     AttentionItem,
@@ -85,10 +90,6 @@ def _get_ms(facts: AttentionFacts, task: str) -> int:
     return activity.at_ms if activity else 0
 
 
-def _format_reject(candidate: str) -> str:
-    return f"`waggle reject {candidate} --reason TEXT`"
-
-
 def _format_drop_step(task: str) -> str:
     return f"`waggle task edit {shorten_id(task)} --state dropped` gives it up"
 
@@ -98,13 +99,16 @@ def _format_drop_step(task: str) -> str:
 
 def _iter_queue_items(queue: QueueSummary, facts: AttentionFacts) -> Iterator[AttentionItem]:
     for task in queue.failed:
-        action = format_failure_hint(task.task)
-        occasion = _get_ms(facts, task.task)
-        item = build_item("failed", task.task, task.title, task.why, action, occasion)
+        actions = (
+            build_retry_action(task.task),
+            build_drop_action(task.task),
+            build_show_action(task.task, "See why"),
+        )
+        item = build_item("failed", task.task, task.title, Reason(task.why, actions))
         yield _add_details(item, task)
     for task in queue.stopped:
-        occasion = _get_ms(facts, task.task)
-        item = build_item("stopped", task.task, task.title, "it was stopped", task.why, occasion)
+        remedies = (build_continue_action(task.task), build_drop_action(task.task))
+        item = build_item("stopped", task.task, task.title, Reason("it was stopped", remedies))
         yield _add_details(item, task)
     yield from map(_build_question_item, queue.questions)
     for task in queue.for_you:
@@ -127,19 +131,38 @@ def _add_details(item: AttentionItem, task: WaitingTask) -> AttentionItem:
 
 def _build_question_item(task: WaitingTask) -> AttentionItem:
     name = shorten_id(task.task)
-    action = f'reply: `waggle answer {name} "TEXT"`'
+    actions = [
+        UserAction(
+            label="Accept the answer",
+            command="task done",
+            operands=(name,),
+            options=(("result", shorten_id(offered.result)),),
+        )
+        for offered in task.offered_answers
+    ]
+    reply = UserAction(
+        label="Reply",
+        command="answer",
+        operands=(name,),
+        text=TextInput(caption="Your reply", placeholder='"TEXT"'),
+    )
     if task.offered_answers:
-        action = f"accept it: `{task.offered_answers[0].accept}`"
-    item = build_item("question", task.task, task.title, task.why, action, task.why)
-    return _add_details(replace(item, summary=f"the agent asks: {task.why}; {action}"), task)
+        reply = replace(reply, label="Insist on a change")
+    actions += [reply, build_drop_action(task.task)]
+    item = build_item("question", task.task, task.title, Reason(task.why, tuple(actions)))
+    return _add_details(replace(item, summary=f"the agent asks: {task.why}; {item.action}"), task)
 
 
 def _build_review_item(task: WaitingTask, candidate: str) -> AttentionItem:
-    name = shorten_id(candidate)
-    action = f"`waggle show {name}`, then `waggle approve {name}` or {_format_reject(name)}"
+    approvals: tuple[UserAction, ...] = (build_approve_action(candidate),)
     if list_choices(task.finding):
-        action = "; ".join(format_choices(task.finding, queued=True))
-    item = build_item("review", candidate, task.title, task.why, action)
+        approvals = list_choice_actions(task.finding, queued=True)
+    actions = (
+        *approvals,
+        build_reject_action(candidate),
+        build_show_action(candidate, "See the change"),
+    )
+    item = build_item("review", candidate, task.title, Reason(task.why, actions))
     return replace(item, summary=f"needs review: {item.summary}")
 
 
@@ -163,7 +186,9 @@ def _build_stuck_item(stuck: StuckTask) -> AttentionItem:
     if task.body.assignee:  # it may be an effect
         action = format_rewire_hint(task.id)
     cause = f"needs {shorten_id(first.id)}, {state}"
-    item = build_item("dependency", task.id, task.body.title, cause, action, gone)
+    item = build_item(
+        "dependency", task.id, task.body.title, Reason(cause, (UserAction(label=action),))
+    )
     return replace(item, task=task.id)
 
 
@@ -177,7 +202,9 @@ def _iter_goal_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         elif goal.state == "working" and goal.task in problems:
             cause = f"the worker cannot advance this goal: {problems[goal.task]}"
             action = f"remove that cause and restart the worker; {_format_drop_step(goal.task)}"
-            item = build_item("goal", goal.task, goal.title, cause, action)
+            item = build_item(
+                "goal", goal.task, goal.title, Reason(cause, (UserAction(label=action),))
+            )
             yield replace(item, task=goal.task, device=facts.replica)
 
 
@@ -187,8 +214,9 @@ def _build_goal_item(goal: GoalStatus) -> AttentionItem:
         cause += f": {goal.reason}"
     if goal.missing:
         cause += f". Still missing: {'; '.join(goal.missing)}"
-    occasion = goal.state, goal.limit, goal.commit
-    item = build_item("goal", goal.task, goal.title, cause, describe_next_step(goal), occasion)
+    item = build_item(
+        "goal", goal.task, goal.title, Reason(cause, (UserAction(label=describe_next_step(goal)),))
+    )
     return replace(item, task=goal.task, goal=goal)
 
 
@@ -208,7 +236,8 @@ def _build_effect_item(effect: EffectTask) -> AttentionItem:
     kind = _KINDS_BY_EFFECT_STATE[effect.state]
     name = f"effect {effect.offer}"
     if kind == "effect" and effect.request:
-        item = build_item(kind, effect.request, effect.title, f"{name} needs approval", effect.why)
+        reason = Reason(f"{name} needs approval", _list_request_actions(effect.request))
+        item = build_item(kind, effect.request, effect.title, reason)
     else:
         action = f"remove that cause, and it is tried again; {_format_drop_step(effect.task)}"
         subject = effect.key if kind == "in doubt" else effect.task
@@ -243,9 +272,26 @@ def _build_request_item(request: RecordedRequest, replica: str) -> AttentionItem
         f"{label_writer(request.by, replica)} requests {command_line}, "
         f"valid until {format_epoch_ms(request.until_ms)}"
     )
-    action = f"`waggle effects approve {shorten_id(request.id)}` lets it run"
-    item = build_item("effect", request.id, request.body.effect, cause, action)
+    reason = Reason(cause, _list_request_actions(request.id))
+    item = build_item("effect", request.id, request.body.effect, reason)
     return replace(item, since_ms=request.requested_ms, device=get_writer_replica(request.by))
+
+
+def _list_request_actions(request: str) -> tuple[UserAction, ...]:
+    approve = UserAction(
+        label="Approve", command="effects approve", operands=(shorten_id(request),)
+    )
+    deny = replace(approve, label="Deny", options=(("refuse", ""),))
+    return replace(approve, outcome="lets it run"), deny
+
+
+def _list_doubt_actions(key: str) -> tuple[UserAction, ...]:
+    note = TextInput(caption="How did you check?", option="reason", is_optional=True)
+    resolve = UserAction(label="It happened", command="effects resolve", operands=(key,), text=note)
+    return (
+        replace(resolve, options=(("done", ""),)),
+        replace(resolve, label="It did not happen", options=(("not-done", ""),)),
+    )
 
 
 def _iter_doubt_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
@@ -253,13 +299,11 @@ def _iter_doubt_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for doubt in facts.doubts:
         if doubt.key in reported:
             continue
-        from waggle.core.ledger.effects import format_resolve_commands  # slow to load
-
         cause = "the outcome of this effect is unknown"
         if doubt.message:
             cause += f" ({doubt.message})"
-        action = f"check whether it happened, then run {format_resolve_commands(doubt.key)}"
-        item = build_item("in doubt", doubt.key, doubt.key, cause, action, doubt.run)
+        reason = Reason(f"{cause}, so check whether it happened", _list_doubt_actions(doubt.key))
+        item = build_item("in doubt", doubt.key, doubt.key, reason)
         yield replace(item, since_ms=doubt.at_ms or None, device=doubt.runner)
 
 
@@ -268,9 +312,14 @@ def _iter_doubt_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
 
 def _iter_interrupted_races(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for task, title in facts.interrupted_races.items():
-        action = f"`waggle race --resume --task {shorten_id(task)}` continues it"
-        occasion = _get_ms(facts, task)
-        item = build_item("stopped", task, title, "its race ended early", action, occasion)
+        resume = UserAction(
+            label="Continue the race",
+            command="race",
+            options=(("resume", ""), ("task", shorten_id(task))),
+            outcome="continues it",
+        )
+        reason = Reason("its race ended early", (resume, build_drop_action(task)))
+        item = build_item("stopped", task, title, reason)
         yield replace(item, task=task, is_race=True)
 
 
@@ -292,13 +341,20 @@ def _build_lost_race_item(race: OpenRace) -> AttentionItem | None:
     best = outcome.places[0].candidate
     verdict = best.verdict if best.rejected is None else None
     if verdict and verdict.awaits_review:
-        name = shorten_id(best.id)
-        action = f"`waggle show {name}`, then `waggle apply {name}` or {_format_reject(name)}"
-        item = build_item("review", best.id, race.title, verdict.reason, action)
+        actions = (
+            _build_apply_action(best.id),
+            build_reject_action(best.id),
+            build_show_action(best.id, "See the change"),
+        )
+        item = build_item("review", best.id, race.title, Reason(verdict.reason, actions))
         return replace(item, candidate=best.id, verdict=verdict)
-    action = f"see why with `waggle show {shorten_id(outcome.task)}`; "
-    action += _format_drop_step(outcome.task)
-    return build_item("failed", outcome.task, race.title, outcome.said, action, best.id)
+    remedies = (build_drop_action(outcome.task), build_show_action(outcome.task, "See why"))
+    return build_item("failed", outcome.task, race.title, Reason(outcome.said, remedies))
+
+
+def _build_apply_action(candidate: str) -> UserAction:
+    operands = (shorten_id(candidate),)
+    return UserAction(label="Apply", command="apply", operands=operands, outcome="takes it")
 
 
 def _build_winner_item(race: OpenRace) -> AttentionItem:
@@ -312,8 +368,8 @@ def _build_winner_item(race: OpenRace) -> AttentionItem:
         kind = "objection"
         reasons = [f"{voter}: {reason}" for voter, reason in race.objections if reason]
         cause = format_truncated_list(reasons, 2) or f"{len(race.objections)} voted against it"
-    action = f"`waggle apply {shorten_id(leader.id)}` takes it"
-    item = build_item(kind, leader.id, race.title, cause, action)
+    actions = (_build_apply_action(leader.id), build_drop_action(outcome.task))
+    item = build_item(kind, leader.id, race.title, Reason(cause, actions))
     return replace(item, candidate=leader.id, verdict=leader.verdict)
 
 
@@ -324,11 +380,32 @@ def _build_tie_item(race: OpenRace, leader: str) -> AttentionItem:
             f"{len(race.outcome.equals)} candidates pass the same tests but differ on this input. "
             "Your answer becomes a test."
         )
-        action = f"`waggle question {name} --answer NUMBER` says which is right"
-        item = build_item("tie-break", task, race.title, cause, action, race.call)
+        item = build_item("tie-break", task, race.title, Reason(cause, _list_tie_breaks(race)))
         return replace(item, call=race.call, options=race.options)
-    choices = "; ".join(format_choices(race.finding, queued=False))
-    first = shorten_id(leader)
-    default = f"`waggle choose {name}` compares them; {first} is first: `waggle apply {first}`"
-    action = choices or default
-    return build_item("tie", task, race.title, race.outcome.said, action, leader)
+    actions = list_choice_actions(race.finding, queued=False)
+    if not actions:
+        actions = (
+            replace(
+                _build_apply_action(leader), label="Apply the first", outcome="takes the first"
+            ),
+            UserAction(label="Break the tie", command="question", operands=(name,)),
+            UserAction(label="Compare them", command="choose", operands=(name,), is_reading=True),
+        )
+    return build_item("tie", task, race.title, Reason(race.outcome.said, actions))
+
+
+def _list_tie_breaks(race: OpenRace) -> tuple[UserAction, ...]:
+    choices = tuple(
+        TextChoice(value=str(number), label=option.value or "", source=option.by)
+        for number, option in enumerate(race.options, start=1)
+    )
+    pick = UserAction(
+        label="Confirm this answer",
+        command="question",
+        operands=(shorten_id(race.outcome.task),),
+        text=TextInput(caption="Answer", option="answer", placeholder="NUMBER", choices=choices),
+        outcome="says which is right",
+    )
+    caption = "The correct value, in the same format"
+    value = TextInput(caption=caption, option="value", placeholder="VALUE")
+    return pick, replace(pick, label="Another value", text=value, outcome="")
