@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from waggle.core.votes.briefings import Briefing
     from waggle.core.votes.findings import RankingFinding
     from waggle.core.votes.outcome import Outcome
-    from waggle.workqueue.attention.items import PossibleAnswer
+    from waggle.workqueue.attention.items import AttentionItem, PossibleAnswer
     from waggle.workqueue.attention.queue_notices import QueueNotice
     from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
     from waggle.workqueue.goals.goal_state import GoalStatus
@@ -122,6 +122,8 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     doubts: Sequence[EffectDoubt] = ()
     goals: tuple[GoalStatus, ...] = ()
     routines: tuple[RoutineStatus, ...] = ()
+    forge_items: Sequence[AttentionItem] = ()
+    """What the forge and its pull requests need from a person."""
 
     fact_conflicts: Sequence[Register[Fact]] = ()
     task_conflicts: Sequence[TaskConflict] = ()

@@ -145,6 +145,8 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
     """The candidates that a landing would include."""
     has_revert: bool = False
     """Whether it would also revert changes that have landed."""
+    is_own_decision: bool = False
+    """Whether a person, not an agent, has decided this, so that it is no news to them."""
 
     @property
     def label(self) -> str:

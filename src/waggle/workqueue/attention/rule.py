@@ -31,6 +31,7 @@ def list_attention_items(facts: AttentionFacts) -> tuple[AttentionItem, ...]:
     """Return what needs a person: the riskiest changes first, then what blocks the most."""
     dependents = Counter(needed for waits in facts.unfinished.values() for needed in waits)
     items = [_add_task_facts(item, facts, dependents) for item in _list_one_per_task(facts)]
+    items += (_add_task_facts(item, facts, dependents) for item in facts.forge_items)
     items += _iter_landing_items(facts)
     items += list_device_items(facts, items)
     for task in list_idle_tasks(facts, items, facts.shared_steps):

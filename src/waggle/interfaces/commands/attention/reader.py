@@ -33,6 +33,7 @@ from waggle.core.sync.last_sync import is_removed_remote
 from waggle.core.sync.replication_status import RemoteStatus, load_remote_statuses
 from waggle.core.votes import candidates
 from waggle.core.winners.finished_questions import QuestionState
+from waggle.interfaces.commands.attention.forge_reader import read_forge_items
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output.queue_summary import summarize_queue
 from waggle.interfaces.commands.output.untrusted_candidates import count_untrusted_candidates
@@ -276,6 +277,7 @@ def _add_decisions(
         doubts=list_doubts(space),
         goals=list_goal_statuses(space),
         routines=list_routine_statuses(space),
+        forge_items=read_forge_items(space),
     )
 
 
