@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from waggle.base.shared_types import ReviewDiff
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.web.site import PageRequest, PageView
-from waggle.workqueue.attention.items import AttentionItem
+from waggle.workqueue.attention.items import AttentionItem, sort_for_inbox
 from waggle.workqueue.decisions.review_diffs import read_review_diff
 
 DIFFS_MAX = 50
@@ -16,7 +16,7 @@ DIFFS_MAX = 50
 
 def build_item_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of an item, or one that says that it no longer waits."""
-    items = request.attention.items
+    items = sort_for_inbox(request.attention.items)
     found = [item for item in items if item.id == request.path["item"]]
     return PageView(
         template="item.html",
@@ -25,8 +25,8 @@ def build_item_page(context: Context, request: PageRequest) -> PageView:
         status=200 if found else 404,
         values={
             "entry": found[0] if found else None,
-            "others": len(items) - len(found),
-            "diffs": read_review_diffs(context, found),
+            "position": items.index(found[0]) + 1 if found else 0,
+            "count": len(items),
         },
     )
 
