@@ -18,7 +18,7 @@ from typing import Annotated, ClassVar
 from msgspec import Meta, Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.clock import COUNTER_BITS, timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.core.log.format.entry import Body, Entry, Id
 from waggle.core.log.view.view import Tables, build_filter_sql, encode_json_array
@@ -283,6 +283,18 @@ def list_writer_claims(
         now_ms - EXPIRED_SHOWN_MS,
     )
     return [claim for claim in claims if task in (None, claim.task)]
+
+
+def list_last_unreleased_claims(db: sqlite3.Connection, name_prefix: str) -> list[Claim]:
+    """Return the last open claim of each writer whose name starts with `name_prefix`.
+
+    One is left out if its writer has made another claim since it expired.
+    """
+    condition = """id IN (SELECT id FROM (SELECT id, max(ends_ms) FROM task_claim
+        WHERE released=0 AND taken_over=0 AND by GLOB '*/' || ? || '*' GROUP BY by))
+      AND NOT EXISTS(SELECT 1 FROM task_claim later
+        WHERE later.by=task_claim.by AND later.at >> ? > task_claim.ends_ms) ORDER BY by"""
+    return _select_claims(db, condition, name_prefix, COUNTER_BITS)
 
 
 def find_claim(db: sqlite3.Connection, claim_id: str) -> Claim:

@@ -30,11 +30,10 @@ class LastSync(Model, frozen=True, kw_only=True):
 def read_last_sync(space: LocalSpace) -> LastSync | None:
     """Return when this device last synced, or None if there is nothing to sync with."""
     contact = load_live_contact(space.store_dir, space.name)
-    remotes = read_raw_remote_statuses(space.store_dir, space.name).values()
     if not (contact.at_ms or has_remote(space) or _has_other_devices(space)):
         return None
     now_ms = space.runtime.now_ms()
-    at_ms = max([contact.at_ms, *(remote.done_ms for remote in remotes)])
+    at_ms = read_last_sync_ms(space)
     # A daemon that was killed or is suspended has not recorded the end of its connection.
     is_connected = contact.is_connected and _is_recent(contact.at_ms, now_ms)
     return LastSync(
@@ -42,6 +41,13 @@ def read_last_sync(space: LocalSpace) -> LastSync | None:
         is_connected=is_connected and is_daemon_running(space.store_dir),
         is_current=_is_recent(at_ms, now_ms),
     )
+
+
+def read_last_sync_ms(space: LocalSpace) -> int:
+    """Return the time of the last complete sync or live connection, or 0 if there was none."""
+    contact = load_live_contact(space.store_dir, space.name)
+    remotes = read_raw_remote_statuses(space.store_dir, space.name).values()
+    return max([contact.at_ms, *(remote.done_ms for remote in remotes)])
 
 
 def _is_recent(at_ms: int, now_ms: int) -> bool:

@@ -9,6 +9,7 @@ unreviewed_changes  the changes in it that no reviewer has seen
 rule                the pure function that lists the items
 task_items          its rules for tasks, races and effects
 device_items        its rules for this device, its agents and its data
+worker_states       whether each worker is alive, and the rule for one that is lost
 next_actors         who acts next on each unfinished task
 notifications       the notification about an item, and when it is due
 

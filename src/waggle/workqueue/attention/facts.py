@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from waggle.core.ledger.effect_doubts import EffectDoubt
     from waggle.core.log.journal.quarantine import QuarantinedEntry
     from waggle.core.membership.agent_status import AgentShape
+    from waggle.core.state.claims import Claim
     from waggle.core.state.effect_shapes import EffectTask
     from waggle.core.state.effects import RecordedRequest
     from waggle.core.state.facts import Fact
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
     from waggle.workqueue.goals.goal_state import GoalStatus
     from waggle.workqueue.integration.worker_notes import WorkerNote, WorkerPlans
+    from waggle.workqueue.integration.worker_records import WorkerRecord
     from waggle.workqueue.routines.routine_status import RoutineStatus
 
 
@@ -103,7 +105,11 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     """Whether `waggle work` is running in this clone."""
     workers: Sequence[WorkerNote] = ()
     """What those workers say about themselves."""
-
+    worker_records: Sequence[WorkerRecord] = ()
+    worker_claims: Sequence[Claim] = ()
+    """The last claim of each worker on another device that holds or has left an unfinished task."""
+    synced_ms: int = 0
+    """When this device last received everything that a remote or a connected device had."""
     has_daemon: bool = False
 
     block: StartBlock | None = None

@@ -24,6 +24,7 @@ from waggle.workqueue.attention.items import (
 from waggle.workqueue.attention.next_actors import list_idle_tasks
 from waggle.workqueue.attention.summary_shapes import QueueSummary
 from waggle.workqueue.attention.task_items import iter_task_items
+from waggle.workqueue.attention.worker_states import iter_lost_worker_items
 from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
 
 
@@ -34,6 +35,7 @@ def list_attention_items(facts: AttentionFacts) -> tuple[AttentionItem, ...]:
     items += (_add_task_facts(item, facts, dependents) for item in facts.forge_items)
     items += _iter_landing_items(facts)
     items += list_device_items(facts, items)
+    items += list(iter_lost_worker_items(facts, items))
     for task in list_idle_tasks(facts, items, facts.shared_steps):
         items.append(_add_task_facts(_build_step_item(task, facts), facts, dependents))
     items += _iter_invalid_routines(facts)

@@ -35,6 +35,7 @@ target_files     where the store keeps each target's files
 work_settings    the last worker's settings for each target
 required_settings adds what the target has come to require to those settings
 worker_notes     what running workers tell the daemon and `status`
+worker_records   whether each worker of this clone runs, has ended or was killed
 remote_branches  notices that the remote has renamed or deleted it
 push_errors      what to do when the remote refuses what should land
 """

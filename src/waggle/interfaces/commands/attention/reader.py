@@ -29,7 +29,7 @@ from waggle.core.state.ignored_decisions import list_passed_on_operators
 from waggle.core.state.replicas import list_replicas
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
-from waggle.core.sync.last_sync import is_removed_remote
+from waggle.core.sync.last_sync import is_removed_remote, read_last_sync_ms
 from waggle.core.sync.replication_status import RemoteStatus, load_remote_statuses
 from waggle.core.votes import candidates
 from waggle.core.winners.finished_questions import QuestionState
@@ -59,6 +59,7 @@ from waggle.workqueue.attention.race_reader import list_race_questions, read_ope
 from waggle.workqueue.attention.rule import list_attention_items
 from waggle.workqueue.goals.goal_status import list_goal_statuses, list_goal_tasks
 from waggle.workqueue.integration.worker_notes import read_worker_notes
+from waggle.workqueue.integration.worker_records import read_worker_records
 from waggle.workqueue.routines.routine_status import list_routine_statuses
 from waggle.workqueue.scheduling.status_cache import is_worker_running
 
@@ -114,6 +115,8 @@ def _read_device_facts(context: Context) -> AttentionFacts:
         replica=space.replica,
         has_worker=is_worker_running(space.store_dir),
         workers=read_worker_notes(space.store_dir),
+        worker_records=read_worker_records(space.store_dir),
+        synced_ms=read_last_sync_ms(space),
         has_daemon=is_daemon_running(space.store_dir),
         block=find_start_block(space),
         fact_conflicts=FACTS.list_conflicts(space.refresh_view()),
@@ -197,6 +200,7 @@ def _add_progress(
         facts,
         unfinished=unfinished,
         holders={task: claim.by for task, claim in working.items() if task in unfinished},
+        worker_claims=_list_worker_claims(space, unfinished),
         assignees=assignees,
         shared_steps=_read_shared_steps(space, open_questions),
         offered_effects=_list_offered_effects(space) if assignees else (),
@@ -207,6 +211,17 @@ def _add_progress(
         stuck_tasks=[item for item in _iter_stuck_tasks(space) if item.task.id in unfinished],
         interrupted_races=_read_interrupted_races(space, unfinished),
     )
+
+
+def _list_worker_claims(space: LocalSpace, unfinished: Container[str]) -> list[claims.Claim]:
+    """Return the last claim on one of the `unfinished` tasks of each worker on another device."""
+    view = space.read_snapshot()
+    found = []
+    for claim in claims.list_last_unreleased_claims(view.db, WORKER_NAME_PREFIX):
+        device = get_writer_replica(claim.by)
+        if claim.task in unfinished and device != space.replica and view.trusts(device):
+            found.append(claim)
+    return found
 
 
 def _read_shared_steps(space: LocalSpace, questions: Iterable[Task]) -> dict[str, str]:

@@ -67,6 +67,7 @@ from waggle.workqueue.integration import target
 from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.integration.worker_records import keep_worker_record
 from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
 from waggle.workqueue.monitoring.monitor import WorkerMonitor, monitor_worker
@@ -254,7 +255,10 @@ def _process_queue(
     if needs_isolation_warning(test_env.sandbox):
         context.emit("warning", describe_isolation(test_env.sandbox))
     context.emit_web_link()
-    with acquire_worker_name(repository.store_dir) as name:
+    with (
+        acquire_worker_name(repository.store_dir) as name,
+        keep_worker_record(repository.store_dir, name, context.runtime.now_ms),
+    ):
         try:
             worker_factory = create_worker_factory(
                 context, request, test_env, settings, until_ms, name
