@@ -419,7 +419,7 @@ def _explain_first_rank(
     """Return a sentence that explains why the first candidate ranks first."""
     first = places[0]
     candidate = first.candidate
-    if first.by in {"ruling", RULED_OUT} and first.reason.startswith("the operator"):
+    if first.by in {"ruling", RULED_OUT}:
         return f"{first.reason[0].upper()}{first.reason[1:]}"
     if status == "failing":
         return _explain_why_no_winner(places)

@@ -4,6 +4,7 @@ importer      imports a file of any format, or previews the import
 source        reads a file or directory
 encoding      decodes its bytes
 limits        the limits on its size and nesting
+file_errors   the errors about a whole file, to which the importer adds its path
 writer        appends the entries of an import
 proposal      the task file that an agent proposes for a goal
 set_import    adds a whole list at once, for a round of a goal or a period of a routine

@@ -17,6 +17,7 @@ from waggle.core.state.task_entries import State
 from waggle.workqueue.taskfile import header
 from waggle.workqueue.taskfile.diff import diff_against_snapshot
 from waggle.workqueue.taskfile.document import parse_document
+from waggle.workqueue.taskfile.file_errors import TaskFileError
 from waggle.workqueue.taskfile.formats.model import ParsedTaskList, build_format_error
 from waggle.workqueue.taskfile.history import (
     ImportedTask,
@@ -86,11 +87,8 @@ def import_task_file(
             outcome = _import_rendered_file(source, destination, options)
         else:
             outcome = _import_foreign_file(source, destination, options)
-    except WaggleError as error:
-        if not error.message.startswith("the file "):
-            raise
-        message = path + error.message.removeprefix("the file")  # Readers do not know the path.
-        raise WaggleError(error.code, message, error.next_step) from error
+    except TaskFileError as error:
+        raise error.add_path(path) from error
     for omissions in (outcome.refused, outcome.skipped):
         omissions.sort(key=lambda omission: omission.line)
     return outcome

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from waggle.base.errors import WaggleError
+from waggle.workqueue.taskfile.file_errors import TaskFileLimitError
 
 FILE_BYTES_MAX = 16 * 1024 * 1024
 """The size of a file, or of all task files in a directory."""
@@ -20,8 +20,8 @@ CSV_CELLS_MAX = 2_000_000
 def check_limit(count: int, limit: int, unit: str) -> None:
     """Raise `limit` if the file has more than `limit` of `unit`."""
     if count > limit:
-        raise WaggleError(
+        raise TaskFileLimitError(
             "limit",
-            f"the file has more than {limit:,} {unit}; nothing was changed",
+            f"has more than {limit:,} {unit}",
             "Split or simplify the file, then try again.",
         )

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 
 import msgspec
 
-from waggle.base.errors import WaggleError
 from waggle.base.utils.parsing import InputLimitError, parse_nested
+from waggle.workqueue.taskfile.file_errors import TaskFileLimitError
 from waggle.workqueue.taskfile.formats.model import build_format_error
 from waggle.workqueue.taskfile.limits import TASKS_MAX, check_limit
 
@@ -20,9 +20,9 @@ def decode_json(text: str, first_line: int = 1) -> object:
     try:
         return parse_nested(msgspec.json.decode, text)
     except InputLimitError as error:
-        raise WaggleError(
+        raise TaskFileLimitError(
             "limit",
-            f"the file cannot be read: {error}; nothing was changed",
+            f"cannot be read: {error}",
             "Simplify the file, then try again.",
         ) from error
     except msgspec.DecodeError as error:

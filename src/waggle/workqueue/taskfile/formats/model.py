@@ -10,6 +10,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import NAME_CHARS_MAX
 from waggle.base.utils.model import Model
 from waggle.core.state.task_entries import State
+from waggle.workqueue.taskfile.file_errors import TaskFileFormatError
 
 Status = Literal["open", "started", "blocked", "deferred", "done", "cancelled", "unknown"]
 STATUS_BY_STATE: dict[State, Status] = {"open": "open", "done": "done", "dropped": "cancelled"}
@@ -108,9 +109,9 @@ def build_file_id(file_format: Format, name: str) -> str:
 
 def build_format_error(reason: str, next_step: str = "") -> WaggleError:
     """Return the error for a file that is not a task list."""
-    return WaggleError(
+    return TaskFileFormatError(
         "invalid",
-        f"the file is not a task list: {reason}; nothing was changed",
+        f"is not a task list: {reason}",
         next_step or "`waggle import --help` lists the formats that waggle reads.",
     )
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_count, format_truncated_list
+from waggle.workqueue.taskfile.file_errors import TaskFileTagError
 from waggle.workqueue.taskfile.formats.json_values import Record, get_names, get_records, get_text
 from waggle.workqueue.taskfile.formats.model import (
     ParsedTaskList,
@@ -31,10 +31,9 @@ def read_task_master(document: Record, tag: str | None) -> ParsedTaskList | None
     used = [name for name, tasks in tags.items() if tasks]
     tag = tag or (used[0] if len(used) == 1 else DEFAULT_TAG)
     if tag not in tags:
-        raise WaggleError(
+        raise TaskFileTagError(
             "not_found",
-            f"the file has no tag {tag!r}, only {format_truncated_list(tags, 20)}; nothing was "
-            "changed",
+            f"has no tag {tag!r}, only {format_truncated_list(tags, 20)}",
             "Choose one with --tag.",
         )
     records = get_records(tags[tag], "`tasks`")
