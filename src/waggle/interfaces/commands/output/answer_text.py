@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from waggle.base.utils.text import (
     ELLIPSIS,
+    count_columns,
     format_count,
     format_truncated_list,
     quote_untrusted,
@@ -19,11 +20,14 @@ from waggle.core.log.format.device_labels import label_agent, label_sentence
 from waggle.core.log.view.trust import format_trust_command
 from waggle.core.state.task_stage import TaskStage, append_stage
 from waggle.core.winners.answer_shapes import AnswerShape, TaskAnswers
+from waggle.interfaces.commands.output.briefing_lines import get_output_columns
 from waggle.interfaces.commands.output.verdict_text import quote_lines
 
 LINE_CHARS = 76
 """How many characters of a text count as one line when it is shortened."""
 NAMES_SHOWN_MAX = 5
+ONE_LINE_TITLE_CHARS = 30
+ONE_LINE_TEXT_BYTES_MIN = 6
 
 
 # --- text output ---------------------------------------------------------------------------------
@@ -78,6 +82,21 @@ def format_task_heading(
     suffix = "" if stage == label else append_stage("", stage)
     title = sanitize_line(result.title, max(8, title_chars - len(suffix)))
     return f"{label:<8} task {shorten_id(result.task)} {title}{suffix}"
+
+
+def format_answer_line(result: TaskAnswers, stage: TaskStage | None) -> str:
+    """Return the task of `result` and the start of its first answer as one line."""
+    heading = format_task_heading(result, ONE_LINE_TITLE_CHARS, stage)
+    hint = f": `waggle choose {shorten_id(result.task)}`"
+    if not result.ranked:
+        return heading + hint
+    answer = result.ranked[0]
+    heading += " " if result.chosen else f" {answer.state}: "
+    bytes_max = get_output_columns() - count_columns(f'{heading}""{hint}')
+    if bytes_max < ONE_LINE_TEXT_BYTES_MIN:
+        return heading.rstrip(": ") + hint
+    # What precedes `answer_start` may have been taken back.
+    return heading + quote_untrusted(answer.text[answer.answer_start :], bytes_max) + hint
 
 
 def format_answered_task(

@@ -44,6 +44,14 @@ def shorten_to_columns(text: str, columns: int) -> str:
     return next(line for line in lines if count_columns(line) <= columns)
 
 
+def shorten_outside_commands(text: str, columns: int) -> str:
+    """Return `text` like `shorten_to_columns`, but without a part of a command in backticks."""
+    line = shorten_to_columns(text, columns)
+    if line.endswith(ELLIPSIS) and line.count("`") % 2:
+        return line.rpartition("`")[0].rstrip() + ELLIPSIS
+    return line
+
+
 def keep_first_lines(lines: list[str], count: int, columns: int) -> list[str]:
     """Return the first `count` of `lines`, ending in an ellipsis if there are more."""
     kept = lines[:count]

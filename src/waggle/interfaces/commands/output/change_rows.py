@@ -18,6 +18,7 @@ from waggle.core.votes.briefing_text import (
     list_follow_ups,
 )
 from waggle.core.votes.finding_text import format_choices
+from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.verdicts import Verdict
 from waggle.interfaces.commands.output import verdict_text
 from waggle.interfaces.commands.output.briefing_lines import (
@@ -136,14 +137,21 @@ def _format_title(row: ChangeRow, columns: int) -> str:
     change = row.change
     label = verdict_text.format_label(change.verdict, accepted=row.is_accepted)
     tags = [] if label in {"verified", "needs review"} else [label]
-    if change.finding.kind == "disagree":
-        tags.append("disputed")
-    if change.finding.question:
-        tags.append("to decide")
+    tags += list_finding_tags(change.finding)
     if follow_ups := list_follow_ups(change.briefing):
         tags.append(format_count(len(follow_ups), "follow-up"))
     suffix = f" [{', '.join(tags)}]" if tags else ""
     return shorten_to_columns(change.title, max(TITLE_CHARS_MIN, columns - len(suffix))) + suffix
+
+
+def list_finding_tags(finding: RankingFinding) -> list[str]:
+    """Return the words that mark a change whose `finding` leaves something open."""
+    tags = []
+    if finding.kind == "disagree":
+        tags.append("disputed")
+    if finding.question:
+        tags.append("to decide")
+    return tags
 
 
 def _list_notes(change: ListedChange, columns: int) -> list[_RowNote]:

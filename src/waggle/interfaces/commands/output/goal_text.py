@@ -4,28 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from waggle.base.utils.text import format_count, sanitize_line, shorten_prose
+from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.interfaces.commands.output.briefing_lines import get_output_columns, shorten_to_columns
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.goals.goal_status import describe_next_step, describe_stage
 
 ROWS_MAX = 3
-TITLE_CHARS_MAX = 50
+TITLE_COLUMNS_MIN = 20
 LINE_CHARS_MAX = 300
 OUTPUT_LINES_MAX = 5
 
 
 def format_goals(
-    goals: Sequence[GoalStatus], waits: Mapping[str, str] | None = None
+    goals: Sequence[GoalStatus], waits: Mapping[str, str] | None = None, *, is_brief: bool = False
 ) -> Iterator[str]:
-    """Yield `goals`. `waits` says, by task, what those wait for on which nobody is working."""
+    """Yield `goals`. `waits` says, by task, what those wait for on which nobody is working.
+
+    If `is_brief`, a goal that is under way takes one line.
+    """
     for goal in goals[:ROWS_MAX]:
-        title = shorten_prose(goal.title, TITLE_CHARS_MAX)
         wait = (waits or {}).get(goal.task)
-        stage = describe_stage(goal, is_waiting=bool(wait))
-        details = describe_task_count(goal)
-        if goal.state == "met" and goal.commit:  # once it has landed, nothing checks it again
-            details += f", checked on {goal.commit[:8]}"
-        yield f"goal     {stage}: {title} ({details})"
+        yield _format_heading(goal, is_waiting=bool(wait))
+        if is_brief and goal.state != "met":
+            continue
         if wait:
             yield f"  {wait}"
         if goal.reason:
@@ -41,6 +42,18 @@ def format_goals(
         yield f"  {describe_next_step(goal)}"
     if len(goals) > ROWS_MAX:
         yield f"… {len(goals) - ROWS_MAX} more goals: `waggle status --json`"
+
+
+def _format_heading(goal: GoalStatus, *, is_waiting: bool) -> str:
+    prefix = f"goal     {describe_stage(goal, is_waiting=is_waiting)}: "
+    details = describe_task_count(goal)
+    if goal.state != "met":
+        details += f", task {shorten_id(goal.task)}"
+    elif goal.commit:  # once it has landed, nothing checks it again
+        details += f", checked on {goal.commit[:8]}"
+    suffix = f" ({details})"
+    columns = max(TITLE_COLUMNS_MIN, get_output_columns() - len(prefix) - len(suffix))
+    return prefix + shorten_to_columns(goal.title, columns) + suffix
 
 
 def describe_task_count(goal: GoalStatus) -> str:

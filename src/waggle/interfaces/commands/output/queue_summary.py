@@ -195,7 +195,7 @@ def _build_waiting_task_models(
 def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
     """Yield the number of tasks in each state, and the paused agents."""
     for task in summary.attempting[:ROWS_MAX]:
-        yield format_waiting_heading("attempts", task)
+        yield f"attempts task {shorten_id(task.task)} {shorten_prose(task.title, TITLE_CHARS_MAX)}"
         yield f"  {sanitize_line(task.why, 1000)}"
     if len(summary.attempting) > ROWS_MAX:
         yield f"… {len(summary.attempting) - ROWS_MAX} more with several attempts: `waggle next`"
@@ -222,50 +222,69 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
         yield f"paused   {name}{until}: {sanitize_line(agent.why, len(agent.why))}"
 
 
-def format_waiting_heading(label: str, task: WaitingTask) -> str:
-    """Return the line that names `task` after `label`. The hints below it take the task's id."""
-    title = shorten_prose(task.title, TITLE_CHARS_MAX)
-    waiting = f" (blocks {task.holds_up})" if task.holds_up else ""
-    return f"{label:<8} task {shorten_id(task.task)} {title}{waiting}"
-
-
 def format_landing(summary: QueueSummary, lines_max: int) -> Iterator[str]:
-    """Yield what would land, shortening the agents' words to stay within `lines_max` lines."""
+    """Yield what would land. To stay within `lines_max`, shorten the agents' words, then the list.
+
+    The riskiest change and the warnings are shown in any case.
+    """
     headlines = list(_format_headlines(summary))
-    footer = list(_format_landing_footer(summary))
+    warnings = list(_format_landing_warnings(summary))
     rows = [ChangeRow(task) for task in sort_riskiest_first(summary.results)[:CHANGES_MAX]]
+    spare_lines = lines_max - len(headlines) - len(warnings)
+    # One line is kept for the tally.
+    table = list(format_change_rows(rows, spare_lines - 1))
+    while len(table) >= spare_lines and len(rows) > 1:
+        rows.pop()
+        table = list(format_change_rows(rows, spare_lines - 1))
     yield from headlines
-    yield from format_change_rows(rows, lines_max - len(headlines) - len(footer))
-    yield from footer
+    yield from table
+    if len(table) < spare_lines or _lacks_proof(summary):
+        yield from _format_tally(summary, len(summary.results) - len(rows))
+    yield from warnings
 
 
 def _format_headlines(summary: QueueSummary) -> Iterator[str]:
-    if summary.stuck:
-        yield f"nothing can land: {summary.stuck}"
+    if summary.stuck:  # an item says why
+        if summary.results:
+            yield f"{format_count(len(summary.results), 'change')} cannot land: `waggle next`"
         return
     describe = partial(format_readiness, tested=summary.tested, tests_fail=summary.tests_fail)
     if local_count := summary.to_land - summary.via_pull_requests:
-        shown = "ID"
+        reading = "`waggle next` lists all"
         if len(summary.results) == 1:
-            shown = shorten_id(summary.results[0].result or "")
-        next_step = "" if summary.tests_fail else f": `waggle show {shown}`, `waggle land`"
+            reading = f"`waggle show {shorten_id(summary.results[0].result or '')}`"
+        next_step = "" if summary.tests_fail else f": {reading}, `waggle land`"
         yield describe(local_count, "land") + next_step
     if summary.via_pull_requests:
         yield describe(summary.via_pull_requests, "merge through pull requests")
 
 
-def _format_landing_footer(summary: QueueSummary) -> Iterator[str]:
-    if len(summary.results) > CHANGES_MAX:
-        yield f"  … {len(summary.results) - CHANGES_MAX} more: `waggle next`"
-    if summary.to_land > len(summary.results):
-        yield "  one change reverts work that has landed: `waggle next`"
+def _lacks_proof(summary: QueueSummary) -> bool:
+    """Return whether the tally says more than that all changes are ready."""
+    if summary.needs_local_test or summary.tests_fail or summary.via_pull_requests:
+        return True
+    return any(verdict_text.format_unverified_warning(task.verdict) for task in summary.results)
+
+
+def _format_tally(summary: QueueSummary, omitted_count: int) -> Iterator[str]:
+    """Yield one line with the verdicts of all changes, and where they were tested together."""
+    parts = []
+    if omitted_count:
+        parts.append(f"… {omitted_count} more: `waggle next`")
     if summary.results:
-        yield f"  {verdict_text.format_label_counts(task.verdict for task in summary.results)}"
+        parts.append(verdict_text.format_label_counts(task.verdict for task in summary.results))
     devices = ["this device"] if summary.tested_here else []
     devices += [f"device {format_device(device)}" for device in summary.tested_by]
     if devices:
         caveat = " (invited, so `waggle land` tests it again)" if summary.needs_local_test else ""
-        yield f"  tested on {format_truncated_list(devices, ROWS_MAX)}{caveat}"
+        parts.append(f"tested on {format_truncated_list(devices, ROWS_MAX)}{caveat}")
+    if parts:
+        yield f"  {'; '.join(parts)}"
+
+
+def _format_landing_warnings(summary: QueueSummary) -> Iterator[str]:
+    if summary.to_land > len(summary.results):
+        yield "  one change reverts work that has landed: `waggle next`"
     verdicts = [task.verdict for task in summary.results if task.verdict]
     if packages := sorted({name for verdict in verdicts for name in verdict.added_packages}):
         yield f"  added packages: {format_truncated_list(packages, 10)}"

@@ -6,7 +6,14 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 
-from waggle.base.utils.text import format_count, format_dollars, sanitize_line, shorten_id
+from waggle.base.utils.text import (
+    count_columns,
+    format_count,
+    format_dollars,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.interfaces.commands.output.briefing_lines import get_output_columns, shorten_to_columns
 from waggle.workqueue.routines.routine_status import (
     COST_DAYS,
     PERIODS_MAX,
@@ -19,7 +26,8 @@ LINE_CHARS_MAX = 300
 _NOT_RUN = ("missed", "skipped")
 
 
-def format_routines(routines: Sequence[RoutineStatus]) -> Iterator[str]:
+def format_routines(routines: Sequence[RoutineStatus], *, is_brief: bool = False) -> Iterator[str]:
+    """Yield the results of `routines`. If `is_brief`, an agent's reply takes one line."""
     for routine in routines[:ROWS_MAX]:
         if routine.problem:
             yield f"routine  {routine.problem}"
@@ -28,9 +36,18 @@ def format_routines(routines: Sequence[RoutineStatus]) -> Iterator[str]:
         yield f"routine  {routine.name}: {'; '.join(parts)}"
         yield from (f"  {sanitize_line(note, LINE_CHARS_MAX)}" for note in list_notes(routine))
         if routine.last_reply:
-            yield f"  an agent changed nothing, and replied: {routine.last_reply}"
+            yield _format_reply(routine.last_reply, is_brief=is_brief)
     if len(routines) > ROWS_MAX:
         yield f"… {len(routines) - ROWS_MAX} more routines: `waggle status --json`"
+
+
+def _format_reply(reply: str, *, is_brief: bool) -> str:
+    line = f"  an agent changed nothing, and replied: {reply}"
+    if not is_brief or count_columns(line) <= get_output_columns():
+        return line
+    hint = " (`waggle status --verbose`)"
+    line = f"  an agent replied: {reply}"
+    return shorten_to_columns(line, get_output_columns() - len(hint)) + hint
 
 
 def find_last_run(routine: RoutineStatus) -> PeriodStatus | None:

@@ -48,11 +48,13 @@ def list_assignments(space: LocalSpace) -> tuple[Assignment, ...]:
 
 def format_assignments(assignments: Sequence[Assignment]) -> Iterator[str]:
     for assignment in assignments[:ASSIGNMENTS_SHOWN_MAX]:
-        yield f"assigned task {shorten_id(assignment.task)} {sanitize_line(assignment.title, 50)}"
+        title = sanitize_line(assignment.title, 30)
+        heading = f"assigned task {shorten_id(assignment.task)} {title}"
         name = sanitize_line(assignment.assignee, 40)
         if assignment.blockers:
-            yield f"  waits for {format_count(assignment.blockers, 'task')}, and then for {name}"
+            blockers = format_count(assignment.blockers, "task")
+            yield f"{heading}: waits for {blockers}, and then for {name}"
         else:
-            yield f"  waits for an agent or effect named {name}"
+            yield f"{heading}: waits for an agent or effect named {name}"
     if len(assignments) > ASSIGNMENTS_SHOWN_MAX:
         yield f"… {len(assignments) - ASSIGNMENTS_SHOWN_MAX} more assigned: `waggle task list`"

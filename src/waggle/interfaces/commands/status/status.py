@@ -1,13 +1,14 @@
-"""The `status` command, which summarizes this replica on one screen of 24 by 100 characters.
+"""The `status` command, which summarizes this replica in about 30 lines of 100 characters.
 
-It shows what needs the user, what is running and what would land, each with the command that shows
-more. `--verbose` adds where the log's entries are stored.
+It shows what needs the user, then what would land, and then the rest. `--verbose` shortens no item,
+and adds optional hints and where the log's entries are stored.
 """
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
@@ -27,6 +28,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
     shorten_prose,
+    wrap_line,
 )
 from waggle.core.files.doubts import FileDoubts
 from waggle.core.log.format.device_labels import format_device
@@ -47,20 +49,24 @@ from waggle.core.votes.candidates import RECENT_CANDIDATES
 from waggle.core.winners.answer_news import list_latest_answers
 from waggle.core.winners.answer_shapes import TaskAnswers
 from waggle.interfaces.commands.attention.reader import read_attention
-from waggle.interfaces.commands.attention.text import format_items, format_next_actors
+from waggle.interfaces.commands.attention.text import (
+    format_items,
+    format_items_in_full,
+    format_next_actors,
+)
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
 from waggle.interfaces.commands.operation import operation
 from waggle.interfaces.commands.output.answer_text import (
     BRIEF,
+    format_answer_line,
     format_answered_task,
     format_next_step,
-    format_task_heading,
 )
+from waggle.interfaces.commands.output.briefing_lines import get_output_columns, shorten_to_columns
 from waggle.interfaces.commands.output.goal_text import format_goals
 from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
 from waggle.interfaces.commands.output.notice_text import format_other_targets
 from waggle.interfaces.commands.output.queue_summary import (
-    TITLE_CHARS_MAX,
     format_landing,
     format_queue_summary,
 )
@@ -97,7 +103,7 @@ from waggle.workqueue.integration.worker_notes import STALL_CONSEQUENCE, find_st
 from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice, load_host_notices
 from waggle.workqueue.routines.routine_status import RoutineStatus
 
-LINES = 24
+LINES = 30
 ITEMS_PER_SCREEN = 9
 """How many changes and pull requests, of two lines each, fit beside the other lines."""
 COLUMNS = 80
@@ -105,6 +111,8 @@ ROWS_MAX = 3
 """How many remotes, and how many ranges of entries, the text output shows."""
 RUNNING_MAX = 10
 HOST_LINES_MAX = 6
+TITLE_COLUMNS_MIN = 20
+_IDLE_ACTORS = frozenset({"nobody", "time", "unknown"})
 
 
 class RemoteShape(Model, frozen=True, kw_only=True):
@@ -222,48 +230,73 @@ class StatusShape(Model, frozen=True, kw_only=True):
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
-    above = list(_format_decisions_and_runs(result))
-    below = list(_format_counts_and_sync(result))
-    yield from above
+    rest = [*_format_progress(result), *_format_counts_and_sync(result)]
+    lines_max = LINES - _count_screen_lines(rest)
+    if is_debug_enabled():
+        items = list(format_items_in_full(result.attention, result.stages))
+        lines_max = sys.maxsize
+    else:
+        shortest_landing = format_landing(result.work, 0) if result.work else ()
+        item_lines_max = lines_max - _count_screen_lines(shortest_landing)
+        items = format_items(result.attention, result.stages, item_lines_max)
+    yield from items
     if result.work:
-        yield from format_landing(result.work, LINES - len(above) - len(below))
-    yield from below
+        yield from format_landing(result.work, lines_max - len(items))
+    yield from rest
 
 
-def _format_decisions_and_runs(result: StatusShape) -> Iterator[str]:
-    held = len(result.work.held) if result.work else 0
-    yield from format_items(result.attention, result.stages, held)
+def _count_screen_lines(lines: Iterable[str]) -> int:
+    columns = get_output_columns()
+    return sum(len(wrap_line(line, columns)) for line in lines)
+
+
+def _format_progress(result: StatusShape) -> Iterator[str]:
+    """Yield what is under way, and needs nobody."""
+    is_brief = not is_debug_enabled()
     if result.remote_stalled_ms:
         since = format_local_time(result.remote_stalled_ms)
         yield f"stalled  a remote has been slow or silent since {since}"
         yield f"  {STALL_CONSEQUENCE}"
     listed = {item.task for item in result.attention if item.goal or item.effect}
     goals = [goal for goal in result.goals if goal.task not in listed]
-    yield from format_goals(goals, describe_goal_waits(goals, result.next_actors))
+    waits = describe_goal_waits(goals, result.next_actors)
+    yield from format_goals(goals, waits, is_brief=is_brief)
     for notice in result.host_notices:
         yield from format_host_notice(notice, HOST_LINES_MAX)
-    effects = [effect for effect in result.effects if effect.task not in listed]
-    yield from format_effect_tasks(effects[:ROWS_MAX])
-    if len(effects) > ROWS_MAX:
-        yield f"… {len(effects) - ROWS_MAX} more effects: `waggle effects`"
+    yield from _format_effects([effect for effect in result.effects if effect.task not in listed])
     yield from _format_running(result.running)
     yield from format_assignments(result.assignments)
     changes = len(result.work.results) if result.work else 0
     yield from format_linked_tasks(result.forge, max(1, ITEMS_PER_SCREEN - changes))
 
 
+def _format_effects(effects: Sequence[EffectTask]) -> Iterator[str]:
+    if is_debug_enabled():
+        yield from format_effect_tasks(effects)
+        return
+    for effect in effects[:ROWS_MAX]:
+        heading = f"effect   task {shorten_id(effect.task)} {shorten_prose(effect.title, 30)}"
+        yield f"{heading}: {effect.state}: {sanitize_line(effect.why, len(effect.why))}"
+    if len(effects) > ROWS_MAX:
+        yield f"… {len(effects) - ROWS_MAX} more effects: `waggle effects`"
+
+
 def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
+    is_brief = not is_debug_enabled()
     if result.work:
         yield from format_queue_summary(result.work)
-    yield from format_next_actors(result.next_actors)
-    yield from format_routines([routine for routine in result.routines if not routine.problem])
+    # The other lines show what people, agents and workers are about to do.
+    if not is_brief or any(actor.who in _IDLE_ACTORS for actor in result.next_actors):
+        yield from format_next_actors(result.next_actors)
+    routines = [routine for routine in result.routines if not routine.problem]
+    yield from format_routines(routines, is_brief=is_brief)
     yield from format_other_targets(result.other_targets)
     yield from _format_latest_answers(result)
     yield from format_tables(result.tables)
     yield from format_chains(result.chains)
     for line in (
         *_format_pending_work(result),
-        *(_format_logs(result) if is_debug_enabled() else ()),
+        *(() if is_brief else _format_logs(result)),
         *_format_remotes(_select_remotes_to_show(result)),
         *format_last_sync(result.last_sync),
     ):
@@ -278,30 +311,29 @@ def _select_remotes_to_show(result: StatusShape) -> list[RemoteShape]:
 
 
 def _format_latest_answers(result: StatusShape) -> Iterator[str]:
-    """Yield the answers to the newest task, and one line for each earlier one.
-
-    Their holds and conflicts are among the items.
-    """
-    for latest in result.answers[:1]:
-        stage = result.stages.get(latest.task)
-        yield from format_answered_task(msgspec.structs.replace(latest, conflict=""), BRIEF, stage)
+    """Yield the recent answers. Their holds and conflicts are among the items."""
+    for answers in result.answers:
+        stage = result.stages.get(answers.task)
+        if not is_debug_enabled():
+            yield format_answer_line(answers, stage)
+            continue
+        yield from format_answered_task(msgspec.structs.replace(answers, conflict=""), BRIEF, stage)
         explained = [task.task for task in result.work.attempting] if result.work else []
-        if latest.chosen is None and latest.task not in explained:
-            yield from (f"  {line}" for line in format_next_step(latest))
-    for earlier in result.answers[1:]:
-        heading = format_task_heading(earlier, 30, result.stages.get(earlier.task))
-        yield f"{heading}: `waggle choose {shorten_id(earlier.task)}`"
+        if answers.chosen is None and answers.task not in explained:
+            yield from (f"  {line}" for line in format_next_step(answers))
 
 
 def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
     for item in running[:RUNNING_MAX]:
-        yield f"running  task {shorten_id(item.task)} {shorten_prose(item.title, TITLE_CHARS_MAX)}"
-        yield f"  {format_running_details(item)}"
-        if item.last_action:
+        prefix = f"running  task {shorten_id(item.task)} "
+        suffix = f": {format_running_details(item)}"
+        columns = max(TITLE_COLUMNS_MIN, get_output_columns() - len(prefix) - len(suffix))
+        yield prefix + shorten_to_columns(item.title, columns) + suffix
+        if item.last_action and is_debug_enabled():
             yield sanitize_line(f"  | {item.last_action}", COLUMNS)
     if len(running) > RUNNING_MAX:
         yield f"… {len(running) - RUNNING_MAX} more running: `waggle status --json`"
-    if running:
+    if running and is_debug_enabled():
         task = shorten_id(running[0].task)
         watch = f"`waggle transcript {task}`, " if running[0].is_local else ""
         yield f'  {watch}`waggle remark {task} "TEXT"` or `waggle stop {task}`'
@@ -468,21 +500,24 @@ def _format_candidates(result: StatusShape) -> Iterator[str]:
     race = result.race
     if race is not None and race.queued and result.work is not None:
         return  # The queue summary already covers these candidates, which need no votes.
-    undecided = {other.task for other in result.open_races if other.finding.needs_person}
-    if race is not None and race.task not in undecided:
+    listed = {item.task for item in result.attention}
+    if race is not None and race.task not in listed:
         yield format_latest_race(race, result.stages.get(race.task), COLUMNS)
+    if not is_debug_enabled() and (result.work or result.attention):
+        return  # Votes are optional, and what needs a decision is listed.
     newest = f" (of the newest {RECENT_CANDIDATES})" if candidates.older else ""
-    task = "TASK"
+    task = ""
     # A race that has a leader, and no ruling, is among the open tasks that are counted.
     is_race_open = race is not None and race.state == "open" and race.leads and not race.approved
     if race is not None and is_race_open and candidates.tasks == 1 and not candidates.older:
         task = shorten_id(race.task)
     if candidates.open:
         summary = f"{candidates.open} for {format_count(candidates.tasks, 'open task')}{newest}"
-        yield f"candidates: {summary}: `waggle choose {task}`"
-    if candidates.unvoted:
+        command = f"waggle choose {task}" if task else "waggle tasks"
+        yield f"candidates: {summary}: `{command}`"
+    if candidates.unvoted and is_debug_enabled():
         summary = f"{format_count(candidates.unvoted, 'candidate')} without your vote"
-        yield f"optional: {summary}: `waggle show {task} --blind`"
+        yield f"optional: {summary}: `waggle show {task or 'TASK'} --blind`"
 
 
 def _format_task_counts(result: StatusShape) -> Iterator[str]:
