@@ -282,7 +282,7 @@ def test_an_explicit_answer_to_a_coding_task_waits_for_the_person(team):
         assert shown.index(offered["accept"]) < shown.index("waggle answer"), command
         assert "question" not in shown, command
         assert "input    task" not in shown, command
-    team.follow_advice(team.waggle("status").out)
+    team.follow_advice(team.waggle("status").out.partition("\n")[2])
     assert not team.json("status")["work"]["questions"]
     team.add_task("Go on", "--depends", task)
     run(team, "work", "--land", "--agent", COPIER)
@@ -294,7 +294,7 @@ def test_accepting_the_answer_of_a_race_gives_it_to_the_dependents(team):
     agent = "--agent=ann=echo ANSWER: It is fixed already."
     task = run(team, "race", "Fix it", agent, status=EXIT_FAILED).result["task"]
     dependent = team.add_task("Go on", "--depends", task)
-    status = team.waggle("status").out
+    _, _, status = team.waggle("status").out.partition("\n")
     assert status.startswith("answer ")
     for _ in range(2):
         team.follow_advice(status)

@@ -156,5 +156,5 @@ def test_status_names_the_device_and_the_flaky_tests_of_the_branch(project: Proj
     project.change({"b.md": "x"})
     assert project.run_queue("--jobs", "2")["counts"] == {"done": 2}
     lines = project.waggle("status").out.splitlines()
-    assert "  tested on this device" in lines
+    assert any(line.endswith("; tested on this device") for line in lines), lines
     assert any(line.startswith("flaky ") and "test_sometimes" in line for line in lines), lines

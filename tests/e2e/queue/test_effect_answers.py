@@ -76,7 +76,7 @@ def test_any_device_shows_the_text_and_the_effect_gets_exactly_that(team):
 
     team.json("sync", cwd=other)
     assert team.json("effects", cwd=other)["tasks"][0]["answers"][0]["text"] == LETTER
-    assert "701 more lines" in team.waggle("status", cwd=other).out
+    assert "read first: `waggle effects`" in team.waggle("status", cwd=other).out
     assert "  | Bob\n" in team.waggle("effects", cwd=other).out
     with lose_attached_files():
         assert "cannot be approved here" in team.waggle("effects", cwd=other).out

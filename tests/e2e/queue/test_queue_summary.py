@@ -29,7 +29,9 @@ def count_entries(project: QueueProject) -> int:
 
 def test_one_approve_and_one_land_finish_the_queue(queue_project: QueueProject) -> None:
     tasks = run_queue(queue_project)
-    status, branch = run_and_read(queue_project, "status"), run_and_read(queue_project, "next")
+    assert "| Which currency?" in run_and_read(queue_project, "status")
+    status = run_and_read(queue_project, "status", "--verbose")
+    branch = run_and_read(queue_project, "next")
     for text in (status, branch):
         assert "1 verified, 1 unverified, 1 no code change" in text
         assert re.search("already failing on main: .*test_old_bug", text)

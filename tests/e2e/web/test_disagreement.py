@@ -42,8 +42,8 @@ def test_a_race_prints_a_working_command_for_each_side(web_project: WebProject) 
     summary = web_project.waggle("race", "halve", *write_agents(web_project), *TEST).out
     choice = web_project.json("choose")
     assert choice["finding"]["kind"] == "disagree"
-    status = web_project.waggle("status").out
-    assert status.startswith("decide ")
+    assert "(disputed" in web_project.waggle("status").out
+    status = web_project.waggle("status", "--verbose").out
     for text in (summary, status, web_project.waggle("choose").out):
         assert text.count(choice["finding"]["line"]) == 1
         assert all(part in text for part in ("1 != 2", "2 != 1", "agreement: "))
@@ -52,7 +52,7 @@ def test_a_race_prints_a_working_command_for_each_side(web_project: WebProject) 
     runner_up = choice["places"][1]["candidate"]["author"]
     (command,) = re.findall(rf"if \w+ by {runner_up} is right: `waggle (.*)`", summary)
     assert web_project.json(*command.split())["author"] == runner_up
-    assert "decide " not in web_project.waggle("status").out
+    assert "disputed" not in web_project.waggle("status").out
 
 
 @pytest.mark.timeout(900)  # it takes minutes on a loaded machine
@@ -62,7 +62,8 @@ def test_a_disagreement_in_the_queue_is_decided_on_the_page(
     web_project.json("task", "add", "halve")
     summary = web_project.waggle("work", "--race", "2", *write_agents(web_project), *TEST).out
     (task,) = web_project.json("status")["work"]["for_you"]
-    for text in (summary.partition("agent runs")[2], web_project.waggle("status").out):
+    status = web_project.waggle("status", "--verbose").out
+    for text in (summary.partition("agent runs")[2], status):
         assert text.count(task["finding"]["line"]) == 1
         assert re.findall(r"(\S+) `waggle approve", text) == ["right:", "right:"]
 

@@ -26,7 +26,7 @@ def assert_goal_state(project: WebProject, question: str, expected: str) -> None
     """Check that every view of the goal that `question` checks has the same word for its state."""
     row = rf"^{question[:8]} .*\(goal: (\w+)\)"
     views = {
-        "status": (r"^goal +(\w+) in round", project.waggle("status").out),
+        "status": (r"(?:^|: |  )goal +(\w+) in round", project.waggle("status").out),
         "task list": (row, project.waggle("task", "list", "--all").out),
         "task show": (row, project.waggle("task", "show", question).out),
         "overview": (r'(?s)id="goals".*?class="kind">(\w+)<', project.get().text.lower()),

@@ -107,7 +107,7 @@ def test_a_task_of_the_queue_has_one_state(web_project: WebProject) -> None:
     assert_stage(project, later, "waiting")
 
     project.waggle("work", "--agent", project.write_fixer(), "--test", TEST, "--until", "empty")
-    assert_stage(project, task, "in review", summary="1 change for you to approve or reject")
+    assert_stage(project, task, "in review", summary="1 thing needs you")
     assert '"Fix the sum" [in review]' in project.waggle("prime").out
     approve(project, project.json("choose", task)["winner"]["id"])
     assert_stage(project, task, "accepted", summary="1 ready, 1 accepted")

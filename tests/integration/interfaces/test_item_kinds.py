@@ -21,9 +21,6 @@ from waggle.workqueue.attention.items import (
 
 __all__ = ["local_server", "project", "uninitialized_project"]
 
-COUNTED_IN_STATUS = {"task conflict", "fact conflict", "secret", "invalid log"}
-"""`status` counts these, and names the command that lists them."""
-
 
 def render_pages(space, item):
     with closing(Site(open_context(space), "secret")) as site, site.open_context() as context:
@@ -45,13 +42,11 @@ def test_every_interface_shows_every_kind(project, local_server, monkeypatch):
     monkeypatch.setitem(KINDS, "new", KindTraits("A new kind"))
     items = []
     monkeypatch.setattr(reader, "list_attention_items", lambda _facts: tuple(items))
-    without_items = project.waggle("status").out
     for kind in KINDS:
         mark = f"marked {kind}"
         item = build_item(kind, candidate, f"{mark} title", f"{mark} cause", f"{mark} action")
         items[:] = [replace(item, task=task, candidate=candidate)]
-        text = project.waggle("status").out
-        assert mark in text or (kind in COUNTED_IN_STATUS and text != without_items), kind
+        assert mark in project.waggle("status").out, kind
         assert [shown["cause"] for shown in project.json("status")["attention"]] == [item.cause]
         assert mark in str(local_server.call("prime")["sections"]), kind
         with project.space() as space:

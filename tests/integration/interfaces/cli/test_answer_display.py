@@ -15,6 +15,7 @@ from waggle.core.votes.question_records import COUNTER_NAME
 from waggle.core.votes.votes import Vote
 
 ABOUT_CODE = re.compile(r"\b(tests?|tested|changes?|apply|land|waggle/next)\b")
+FULL_STATUS = ["status", "--verbose"]
 
 
 @pytest.fixture
@@ -54,7 +55,7 @@ def read(team, *args):
 def test_every_report_has_the_first_text_then_the_dissent_and_the_reasons(team):
     task, leading, _ = ask(team)
     for state, absent in (("leading", "chosen"), ("chosen", "leading")):
-        for command in (["choose"], ["show", task], ["task", "show", task], ["status"]):
+        for command in (["choose"], ["show", task], ["task", "show", task], FULL_STATUS):
             text = read(team, *command)
             order = f"{state}: .*Use SQLite.*needs no server.*dissenting: .*Use Redis.*loses data"
             assert re.search(order, text, re.DOTALL), text
@@ -62,6 +63,7 @@ def test_every_report_has_the_first_text_then_the_dissent_and_the_reasons(team):
             assert "ann, bob" in text or "bob, ann" in text
             assert f"{absent}:" not in text
             assert not ABOUT_CODE.search(text), text
+        assert f'"Use SQLite.": `waggle choose {task[:8]}`' in read(team, "status")
         assert (team.json("choose")["answers"]["chosen"] is None) == (state == "leading")
         team.json("approve", leading)
     row = team.json("task", "show", task)["task"]
@@ -154,7 +156,7 @@ def test_status_reports_conflicting_choices_until_one_is_confirmed(team):
     for answer in (leading, dissenting):
         append(team, ResultChosen(candidate=answer))
     append(team, AnswersUsed(task=deployment, candidates=(dissenting,)))
-    assert read(team, "status").startswith("conflict task")
+    assert "\nconflict task" in read(team, "status")
     assert '"Deploy" has already started its effect' in read(team, "approve", leading)
     (notice,) = team.read_notices().values()
     assert f"`waggle approve {leading[:8]}` then ends this notice" in notice
@@ -234,7 +236,7 @@ def test_every_report_puts_an_explained_answer_before_its_reasoning(team):
     task = team.add_task("Which database?", "--answer", "--explain")
     reasoning = "\n".join(f"thought {number}" for number in range(50))
     answer = publish(team, task, "ann", f"{reasoning}\n\nANSWER: SQLite")
-    for command in (["choose"], ["show", task, "--blind"], ["task", "show", task], ["status"]):
+    for command in (["choose"], ["show", task, "--blind"], ["task", "show", task], FULL_STATUS):
         assert re.search("SQLite.*reasoning", read(team, *command), re.DOTALL)
     assert "thought 49" in read(team, "show", answer)
     (shown,) = team.json("choose")["answers"]["others"]

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from tests.conftest import World
 from tests.support.race.workspace import Workspace
 
+from waggle.base.actions import Reason
 from waggle.base.git.remote import Remote
 from waggle.base.git.transport import Transport
 from waggle.core.log.format.entry import Agent, Body
@@ -22,6 +23,7 @@ from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.claims import TaskClaim
 from waggle.core.state.facts import FactAssert
 from waggle.core.state.members import Join, Leave
+from waggle.core.state.task_actions import build_drop_action, build_show_action
 from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.task_lists import Counts
 from waggle.core.state.tasks import TaskAdd
@@ -96,11 +98,7 @@ def test_work_is_counted(world: World, space: LocalSpace) -> None:
     assert result.fact_conflicts == 1
     assert result.agents == {"alive": 1, "left": 1}
     text = "\n".join(status.show(result))
-    for fragment in (
-        "5 open (3 ready, 1 started), 1 done",
-        "1 candidate without your vote",
-        "1 fact",
-    ):
+    for fragment in ("5 open (3 ready, 1 started), 1 done", "3 for 2 open tasks", "fact conflict"):
         assert fragment in text
 
 
@@ -217,10 +215,10 @@ def test_only_a_failing_remote_takes_a_line(world: World, space: LocalSpace) -> 
 
 
 def test_suggested_commands_are_valid(world: World, space: LocalSpace) -> None:
-    counted_kinds = ("task conflict", "fact conflict", "secret", "invalid log")
+    reason = Reason("", (build_drop_action("a" * 64), build_show_action("a" * 64, "See why")))
     full_status = msgspec.structs.replace(
         run_status(world, space),
-        attention=tuple(build_item(kind, "a" * 64, "", "", "") for kind in counted_kinds),
+        attention=(build_item("failed", "a" * 64, "", reason),),
         unsealed=1,
         held_back={"a": 1},
         candidates=CandidateCount(unvoted=1, open=1, tasks=1, older=True),
@@ -228,7 +226,7 @@ def test_suggested_commands_are_valid(world: World, space: LocalSpace) -> None:
         agents={"alive": 1},
     )
     suggested = re.findall(r"`waggle ([^`]*)`", "\n".join(status.show(full_status)))
-    assert len(suggested) > 8
+    assert len(suggested) > 6
     for command_line in suggested:
         name = max(
             (item for item in operation.COMMAND_NAMES if f"{command_line} ".startswith(f"{item} ")),
@@ -329,4 +327,4 @@ def test_remotes_are_shown_as_of_last_sync(world: World, space: LocalSpace) -> N
     exchange.sync([hub])
     after = run_status(world, space)
     assert [(item.own, item.synced) for item in after.remotes] == [(1, before.remotes[0].synced)]
-    assert "Remote hub\n  sync failed (absent); `waggle sync`" in "\n".join(status.show(after))
+    assert "Remote hub: sync failed (absent)\n  `waggle sync" in "\n".join(status.show(after))

@@ -182,7 +182,7 @@ def build_night(items):
 
 
 def format_one(item, lines_max=30):
-    return format_items([item], {}, lines_max)[1:]
+    return format_items([item], lines_max)[1:]
 
 
 def list_commands(lines):
@@ -230,14 +230,14 @@ def test_every_kind_takes_at_most_three_lines_and_no_command_is_cut(filler, line
 
 def test_the_full_form_has_every_cause_and_every_action():
     items = build_seven_items()
-    lines = list(format_items_in_full(items, {}))
+    lines = list(format_items_in_full(items))
     assert sum(LONG_TEXT in line for line in lines) == len(items)
     actions = [action for item in items for action in item.actions if action.command]
     assert set(list_commands(lines)) >= set(map(format_command_line, actions))
 
 
 def test_many_items_of_one_kind_leave_room_for_another():
-    lines = format_items([*map(build_failure, range(10, 50)), build_question()], {}, 30)
+    lines = format_items([*map(build_failure, range(10, 50)), build_question()], 30)
     assert lines[-4].startswith("input ")
     assert lines[-1] == "… 35 more (35 failed): `waggle status --verbose`"
 
@@ -276,7 +276,7 @@ def test_no_hint_takes_a_side_in_a_dispute(briefing):
     lines = format_one(item)
     assert "disputed" in lines[0]
     assert list_commands(lines) == ["waggle choose a0000001"]
-    assert "1 != 2" in "\n".join(format_items_in_full([item], {}))
+    assert "1 != 2" in "\n".join(format_items_in_full([item]))
 
 
 def test_an_effect_in_doubt_gets_both_outcomes_or_neither():

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 from waggle.base.actions import UserAction, format_actions
 from waggle.base.utils.text import count_columns, format_count, sanitize_line, shorten_id
 from waggle.core.log.format.device_labels import label_sentence
-from waggle.core.state.task_stage import TaskStage, append_stage
 from waggle.core.votes.briefing_text import get_lead
 from waggle.interfaces.commands.attention.hint_lines import (
     FULL_STATUS_COMMAND,
@@ -48,14 +47,12 @@ _COMMAND_PATTERN = r"`[^`]*`"
 _SHORT_ID_PATTERN = r"\b[0-9a-f]{8}\b"
 
 
-def format_items(
-    items: Sequence[AttentionItem], stages: Mapping[str, TaskStage], lines_max: int
-) -> list[str]:
+def format_items(items: Sequence[AttentionItem], lines_max: int) -> list[str]:
     """Return `items` in the inbox's order. To stay within `lines_max`, shorten their causes."""
     if not items:
         return []
     shown, omitted = _select_shown_items(items)
-    forms = [_format_item(item, stages, is_compact=True) for item in shown]
+    forms = [_format_item(item, is_compact=True) for item in shown]
     footer = list(_format_omitted(omitted))
     spare_lines = lines_max - 1 - sum(map(len, forms)) - len(footer)
     lines = [f"{_format_item_count(items)} (in full: `{FULL_STATUS_COMMAND}`)"]
@@ -63,21 +60,19 @@ def format_items(
         if spare_lines <= 0:
             lines += form
             continue
-        longer_form = _format_item(item, stages, is_compact=False)
+        longer_form = _format_item(item, is_compact=False)
         spare_lines -= len(longer_form) - len(form)
         lines += longer_form
     return lines + footer
 
 
-def format_items_in_full(
-    items: Sequence[AttentionItem], stages: Mapping[str, TaskStage]
-) -> Iterator[str]:
+def format_items_in_full(items: Sequence[AttentionItem]) -> Iterator[str]:
     """Yield all `items` in the inbox's order, with their evidence and all their actions."""
     if items:
         yield _format_item_count(items)
     for item in sort_for_inbox(items):
         hints = _format_each_action(list_actions(item))
-        prefix, suffix = _format_title_frame(item, stages, hints)
+        prefix, suffix = _format_title_frame(item, hints)
         yield f"{prefix}{sanitize_line(item.title, len(item.title))}{suffix}"
         if cause := _get_cause(item):
             yield from _format_whole_cause(cause)
@@ -143,9 +138,7 @@ def _join_lines(text: str) -> str:
 # --- in three lines ------------------------------------------------------------------------------
 
 
-def _format_item(
-    item: AttentionItem, stages: Mapping[str, TaskStage], *, is_compact: bool
-) -> list[str]:
+def _format_item(item: AttentionItem, *, is_compact: bool) -> list[str]:
     """Return the heading, the cause, the most important note and the hints of `item`.
 
     The cause follows the title if it fits there, if there is no line for it, or if `is_compact`.
@@ -156,7 +149,7 @@ def _format_item(
     hint_lines_max = ITEM_LINES_MAX - 1 - len(shown_notes)
     hints = format_hint_lines(item, columns, hint_lines_max, has_more_notes=shown_notes != notes)
     details = [*shown_notes, *hints]
-    prefix, suffix = _format_title_frame(item, stages, hints)
+    prefix, suffix = _format_title_frame(item, hints)
     title_columns = get_output_columns() - count_columns(prefix + suffix)
     title = _join_lines(item.title)
     cause = label_sentence(_join_lines(_get_cause(item)))
@@ -201,9 +194,7 @@ def _list_notes(item: AttentionItem) -> list[str]:
 # --- the heading ---------------------------------------------------------------------------------
 
 
-def _format_title_frame(
-    item: AttentionItem, stages: Mapping[str, TaskStage], hints: Sequence[str]
-) -> tuple[str, str]:
+def _format_title_frame(item: AttentionItem, hints: Sequence[str]) -> tuple[str, str]:
     """Return what precedes and what follows the title. They introduce the ids in `hints`."""
     hint_text = " ".join(hints)
     prefix = f"{_get_label(item):<8} "
@@ -219,7 +210,7 @@ def _format_title_frame(
         if name not in explained:
             tags.append(f"{_name_id(item, name)} {name}")
     suffix = f" ({', '.join(tags)})" if tags else ""
-    return prefix, append_stage(suffix, stages.get(item.task or ""))
+    return prefix, suffix
 
 
 def _list_tags(item: AttentionItem) -> list[str]:

@@ -233,12 +233,12 @@ def _format_status(result: StatusShape) -> Iterator[str]:
     rest = [*_format_progress(result), *_format_counts_and_sync(result)]
     lines_max = LINES - _count_screen_lines(rest)
     if is_debug_enabled():
-        items = list(format_items_in_full(result.attention, result.stages))
+        items = list(format_items_in_full(result.attention))
         lines_max = sys.maxsize
     else:
         shortest_landing = format_landing(result.work, 0) if result.work else ()
         item_lines_max = lines_max - _count_screen_lines(shortest_landing)
-        items = format_items(result.attention, result.stages, item_lines_max)
+        items = format_items(result.attention, item_lines_max)
     yield from items
     if result.work:
         yield from format_landing(result.work, lines_max - len(items))
@@ -500,11 +500,12 @@ def _format_candidates(result: StatusShape) -> Iterator[str]:
     race = result.race
     if race is not None and race.queued and result.work is not None:
         return  # The queue summary already covers these candidates, which need no votes.
+    is_brief = result.work is not None and not is_debug_enabled()
     listed = {item.task for item in result.attention}
-    if race is not None and race.task not in listed:
+    if race is not None and not (is_brief and race.task in listed):
         yield format_latest_race(race, result.stages.get(race.task), COLUMNS)
-    if not is_debug_enabled() and (result.work or result.attention):
-        return  # Votes are optional, and what needs a decision is listed.
+    if is_brief:
+        return  # A queue needs the screen, and what needs a decision is among the items.
     newest = f" (of the newest {RECENT_CANDIDATES})" if candidates.older else ""
     task = ""
     # A race that has a leader, and no ruling, is among the open tasks that are counted.
@@ -540,7 +541,7 @@ def _format_pending_work(result: StatusShape) -> Iterator[str]:
     if result.work is None:  # Otherwise the queue summary covers the tasks.
         yield from _format_task_counts(result)
     yield from _format_candidates(result)
-    if result.agents:
+    if result.agents and (result.work is None or is_debug_enabled()):
         counts = ", ".join(f"{count} {state}" for state, count in result.agents.items())
         yield f"agents: {counts}: `waggle members`"
     if result.held_back:
