@@ -9,15 +9,23 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from waggle.base.actions import UserAction
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.core.log.format.entry import Body
+from waggle.core.state.task_actions import build_reject_action
 from waggle.forge.errors import ForgeError
 from waggle.forge.model import Comment, Issue, PullRequest
 from waggle.forge.round import Round, format_marker
+from waggle.workqueue.attention.forge_waits import ForgeWait
+from waggle.workqueue.integration.push_errors import PushRefusedError
+from waggle.workqueue.landing.landing import HookRejectedError
 
 LABEL_COLOR = "#d93f0b"
+_PASSING_CODES = frozenset({"unreachable", "in_doubt", "busy", "behind", "undecided", "not_run"})
+"""The errors that usually end without a person."""
 
 
 class Action(Struct, frozen=True, kw_only=True):
@@ -44,16 +52,38 @@ class RoundFailure(Model, frozen=True, kw_only=True):
     code: str
     message: str
     next_step: str
+    forge_failure: str = ""
+    """How the request failed, if it was one to the forge."""
+    may_pass: bool = False
+    remedies: tuple[UserAction, ...] = ()
+    """What a person can do, if that is known better than from `next_step`."""
+    candidate: str | None = None
+    """The candidate that was refused."""
 
     @classmethod
     def from_error(cls, subject: str, error: WaggleError, action: str = "") -> RoundFailure:
-        return cls(
+        failure = cls(
             subject=subject,
             action=action,
             code=error.code,
             message=error.message,
             next_step=error.next_step,
+            may_pass=error.code in _PASSING_CODES,
         )
+        if isinstance(error, ForgeError):
+            may_pass = failure.may_pass and not error.needs_setting
+            return replace(failure, forge_failure=error.failure, may_pass=may_pass)
+        if isinstance(error, PushRefusedError):
+            refusal = error.refusal
+            return replace(failure, remedies=refusal.remedies, candidate=refusal.candidate)
+        if isinstance(error, HookRejectedError):
+            return replace(
+                failure,
+                may_pass=error.is_retried,
+                remedies=(build_reject_action(error.candidate),),
+                candidate=error.candidate,
+            )
+        return failure
 
 
 class Plan(Struct, frozen=True, kw_only=True):
@@ -63,7 +93,9 @@ class Plan(Struct, frozen=True, kw_only=True):
     failures: tuple[RoundFailure, ...] = ()
     """The items that could not be observed. Nothing is planned for them."""
     notes: tuple[str, ...] = ()
-    """What waits for a person, one line each."""
+    """What a person should know, one line each."""
+    waits: tuple[ForgeWait, ...] = ()
+    """What does not go on until a person acts."""
 
 
 StagePlanner = Callable[[Round], Plan]

@@ -33,7 +33,7 @@ class ForgeError(WaggleError):
     """A failed request to a forge. Only `unknown_outcome` may have changed something there.
 
     `status` is the HTTP status or 0, `detail` is the forge's own explanation, and `retry_at_ms` is
-    the end of a rate limit.
+    the end of a rate limit. `needs_setting` marks an outage that lasts until a setting is changed.
     """
 
     def __init__(
@@ -51,6 +51,7 @@ class ForgeError(WaggleError):
         self.status = status
         self.detail = detail
         self.retry_at_ms = retry_at_ms
+        self.needs_setting = False
 
     @property
     def affects_all_requests(self) -> bool:
@@ -103,14 +104,17 @@ def make_outage_error(
             status=status,
         )
     next_step = "Check the network and the forge's status, then run `waggle forge sync`."
-    if "CERTIFICATE_VERIFY_FAILED" in reason:
+    lacks_certificate = "CERTIFICATE_VERIFY_FAILED" in reason
+    if lacks_certificate:
         next_step = "Set SSL_CERT_FILE to the certificate of the authority that the forge uses."
-    return ForgeError(
+    error = ForgeError(
         "unreachable",
         f"{location.url} is unavailable, so {request} had no effect: {reason}",
         next_step,
         status=status,
     )
+    error.needs_setting = lacks_certificate
+    return error
 
 
 def make_bad_response_error(location: ForgeLocation, request: str, reason: str) -> ForgeError:
@@ -123,13 +127,15 @@ def make_bad_response_error(location: ForgeLocation, request: str, reason: str) 
 
 
 def make_redirect_error(location: ForgeLocation, request: str) -> ForgeError:
-    return ForgeError(
+    error = ForgeError(
         "bad_response",
         f"{location.url} answered {request} with a redirect that cannot be followed, so the "
         "request had no effect; the repository may have moved",
         "If it was renamed or transferred, run `waggle forge init` and commit the new name, which "
         "keeps all tasks. Otherwise correct `url` under [forge] in .waggle.toml.",
     )
+    error.needs_setting = True
+    return error
 
 
 def make_refusal_error(

@@ -11,6 +11,7 @@ from waggle.agents.records.agent_questions import (
     AgentQuestion,
     RunAnswer,
 )
+from waggle.base.actions import UserAction
 from waggle.base.utils.markdown import escape_markdown
 from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.forge.actions import Action, AppendEntries
@@ -52,6 +53,8 @@ _SITUATION_TEXTS = {
     ),
 }
 """Why no agent gets what a maintainer has written, and the remedy."""
+_STOPPED_SITUATIONS = frozenset({"finished", "overtaken"})
+"""Those in which a request stays unmet, although nobody has decided that."""
 _REFUSAL_TEXTS: dict[RefusalKind, tuple[str, str]] = {
     "unapproved": (
         "nobody with write access has approved it",
@@ -108,7 +111,8 @@ def list_notices(facts: IssueFacts, wanted: WantedIssue, cycle: str) -> Iterator
             text.format(task=shorten_id(task.link.task)) for text in _SITUATION_TEXTS[situation]
         )
         key = f"{situation}:{task.link.task}:{task.edited_at}{asked}"
-        yield Notice(key, reason, f"{reason[0].upper()}{reason[1:]}. {remedy}")
+        remedies = _list_remedies(remedy) if situation in _STOPPED_SITUATIONS else ()
+        yield Notice(key, reason, f"{reason[0].upper()}{reason[1:]}. {remedy}", remedies)
     if task is None or task.status != "active":
         return
     for question in task.questions:
@@ -138,6 +142,11 @@ def list_notices(facts: IssueFacts, wanted: WantedIssue, cycle: str) -> Iterator
         yield _describe_waiting(facts, wanted, task, cycle)
 
 
+def _list_remedies(remedy: str) -> tuple[UserAction, ...]:
+    """Return the Markdown sentence `remedy` as an instruction in plain text."""
+    return (UserAction(label=remedy.replace("`", "").rstrip(".")),)
+
+
 def _find_situation(wanted: WantedIssue, task: IssueTask) -> str:
     """Return the key in `_SITUATION_TEXTS` that applies, or ""."""
     if task.status == "dismissed":
@@ -165,7 +174,8 @@ def _describe_refusal(
     if refusal.kind in {"unapproved", "edited"}:
         key = f"approval:{wanted.approval}"
     summary = f"its current text was not taken, because {reason}"
-    return Notice(key + asked, summary, f"{text}\n\n{remedy}")
+    plain_remedy = _REFUSAL_TEXTS[refusal.kind][1].format(label=f'"{label}"')
+    return Notice(key + asked, summary, f"{text}\n\n{remedy}", _list_remedies(plain_remedy))
 
 
 def _describe_waiting(
@@ -179,11 +189,18 @@ def _describe_waiting(
     # Closed blockers stay in the key, so that no comment follows each one that is finished. The
     # task is not in it, because a killed device may have added a second one for the issue.
     blockers = sorted(f"{link.repository}#{link.number}" for link in wanted.links)
+    remedies: tuple[UserAction, ...] = ()
+    if cycle:
+        remedies = (UserAction(label="Remove one of these blockers on the forge"),)
+    elif task.link.hold:  # no agent works on those blockers
+        remedies = (UserAction(label="Close what blocks the issue, or remove it as a blocker"),)
     return Notice(
         f"waiting:{task.link.generation}:{bool(cycle)}:{','.join(blockers)}",
         reason,
         f"waggle cannot offer a change for this issue yet, because {escape_markdown(reason)}. "
         "After that, it continues by itself.",
+        remedies,
+        task.link.task,
     )
 
 

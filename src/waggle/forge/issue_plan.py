@@ -22,6 +22,7 @@ from waggle.forge.issue_facts import (
 )
 from waggle.forge.model import IssueLink
 from waggle.forge.round import format_marker
+from waggle.workqueue.attention.forge_waits import ForgeWait
 from waggle.workqueue.records.forge_entries import (
     REASON_CHARS_MAX,
     URL_CHARS_MAX,
@@ -40,6 +41,7 @@ def plan_issue_changes(facts: IssueFacts) -> Plan:
     """
     actions: list[Action] = []
     notes: list[str] = []
+    stops: list[ForgeWait] = []
     waits = _Waits(facts)
     for number, task in sorted(facts.tasks.items()):
         if task.status == "active" and number in facts.unwanted:
@@ -58,18 +60,22 @@ def plan_issue_changes(facts: IssueFacts) -> Plan:
         actions += updates
         # An update can answer a question, end a failure or lift a hold, so notices wait for it.
         for notice in () if updates else list_notices(facts, wanted, waits.describe_cycle(number)):
-            notes.append(f"{format_subject(number)}: {notice.summary}")
-            if format_marker(notice.key) not in wanted.conversation.markers:
+            subject = format_subject(number)
+            is_posted = format_marker(notice.key) in wanted.conversation.markers
+            notes.append(f"{subject}: {notice.summary}")
+            if notice.remedies:
+                stops.append(notice.build_wait(subject, wanted.issue.url, is_posted=is_posted))
+            if not is_posted:
                 actions.append(
                     PostComment(
-                        subject=format_subject(number),
+                        subject=subject,
                         item=wanted.issue,
                         key=notice.key,
                         text=notice.text,
                         summary=f"comment that {notice.summary}",
                     )
                 )
-    return Plan(actions=tuple(actions), notes=tuple(notes))
+    return Plan(actions=tuple(actions), notes=tuple(notes), waits=tuple(stops))
 
 
 def is_followed(task: IssueTask) -> bool:

@@ -19,11 +19,12 @@ from waggle.forge.errors import ForgeError
 from waggle.forge.hook_output import quote_hook_output
 from waggle.forge.issue_stage import needs_more_work
 from waggle.forge.model import CommitStatus, PullRequest
-from waggle.forge.pull_commits import PullCommits, PushRefusedError
+from waggle.forge.pull_commits import PullCommits
 from waggle.forge.pull_description import describe_offer
 from waggle.forge.pull_model import BranchChange, BranchHead, Notice, Offer
 from waggle.forge.round import Round
 from waggle.isolation.merge.tree_merge import MergeConflict
+from waggle.workqueue.integration.push_errors import PushRefusedError
 from waggle.workqueue.landing.landing import HookRejectedError
 from waggle.workqueue.records.forge_entries import ForgePull
 from waggle.workqueue.workers.hook_checks import record_hook_rejection
@@ -92,13 +93,14 @@ class PushBranch(Action, frozen=True, kw_only=True):
                 git.push_branch(self.branch, commit, expected)
         except WaggleError as error:
             _remember_refusal(store_dir, self.branch, is_refused=True)
-            if isinstance(error, PushRefusedError):
-                self._explain_refusal(round_, self.offer.changes, error.explanation, is_remote=True)
+            if isinstance(error, PushRefusedError) and error.refusal.is_rule:
+                output = error.refusal.explanation.replace(" / ", "\n")
+                self._explain_refusal(round_, self.offer.changes, output, is_remote=True)
             elif isinstance(error, HookRejectedError):
                 refused = [item for item in self.offer.changes if item.candidate == error.candidate]
                 # A failed candidate is not pushed again, so the comment comes first.
                 self._explain_refusal(round_, refused, error.rejection, is_remote=False)
-                record_hook_rejection(round_.space, snapshot.queue, error)
+                error.is_retried = record_hook_rejection(round_.space, snapshot.queue, error)
             raise
         _remember_refusal(store_dir, self.branch, is_refused=False)
 

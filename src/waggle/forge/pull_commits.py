@@ -48,13 +48,6 @@ _INSPECTED_COMMITS_MAX = 1000
 """A branch with more commits than this on top of the target is not waggle's."""
 
 
-class PushRefusedError(WaggleError):
-    """A hook or a rule of the remote refused a push."""
-
-    explanation = ""
-    """The remote's own words, which are untrusted."""
-
-
 class PullCommits:
     """The commits of pull requests into the target of one snapshot."""
 
@@ -126,14 +119,14 @@ class PullCommits:
             return
         if push_errors.is_refused(failure):
             allow = f"Allow waggle to push and force-push to the branches {BRANCH_PREFIX}*."
-            # Without a rule, the cause is this device's credentials or the remote's disk.
-            error = (PushRefusedError if failure.refusal else WaggleError)(
+            error = push_errors.PushRefusedError(
                 "not_allowed",
                 f"{remote} refused the push to {branch}; the candidate is kept: {failure.text}",
                 push_errors.advise_on_refused_push(self._repository, failure, base, commit, allow),
             )
-            if isinstance(error, PushRefusedError):
-                error.explanation = failure.text.replace(" / ", "\n")
+            error.refusal = push_errors.describe_refusal(
+                self._repository, failure, base, commit, allow
+            )
             raise error
         current = self.list_remote_branches().get(branch, "")
         if current == commit:

@@ -6,7 +6,9 @@ from collections.abc import Collection, Mapping
 
 from msgspec import Struct
 
+from waggle.base.actions import Reason, UserAction
 from waggle.forge.model import CiCheck, CommitStatus, PullRequest, Review
+from waggle.workqueue.attention.forge_waits import ForgeWait
 from waggle.workqueue.records.forge_entries import ForgeFeedback, ForgePull
 
 BRANCH_PREFIX = "waggle/"
@@ -18,6 +20,11 @@ STATUS_NAME = "waggle/queue"
 def format_issue_branch(number: int) -> str:
     """Return the branch for an issue. Every device derives the same name."""
     return f"{BRANCH_PREFIX}issue-{number}"
+
+
+def format_pull_subject(number: int) -> str:
+    """Return the subject of the actions that concern a pull request."""
+    return f"pull request #{number}"
 
 
 class BranchChange(Struct, frozen=True):
@@ -91,6 +98,24 @@ class Notice(Struct, frozen=True):
     summary: str
     """A clause for the terminal, such as `the candidate is rejected`."""
     text: str
+    remedies: tuple[UserAction, ...] = ()
+    """If nothing goes on until a person acts, what they can do."""
+    task: str | None = None
+    """The task that is held up until then."""
+    candidate: str | None = None
+    """The candidate on which they are to decide."""
+
+    def build_wait(self, subject: str, url: str = "", *, is_posted: bool) -> ForgeWait:
+        """Return the wait that this notice about `subject` announces. It must have remedies."""
+        return ForgeWait(
+            subject=subject,
+            key=self.key,
+            reason=Reason(self.summary, self.remedies),
+            task=self.task,
+            candidate=self.candidate,
+            url=url,
+            was_announced=is_posted,
+        )
 
 
 class FailedRevision(Struct, frozen=True, kw_only=True):

@@ -4,21 +4,34 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from waggle.base.actions import UserAction
 from waggle.base.utils.markdown import escape_markdown
 from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.core.state.task_actions import (
+    build_approve_action,
+    build_reject_action,
+    build_show_action,
+)
 from waggle.forge.pull_model import Notice
 from waggle.workqueue.settings.forge_settings import NEEDS_HUMAN_LABEL
 
 
-def describe_ci_change(candidate: str, paths: Collection[str]) -> Notice:
+def describe_ci_change(task: str, candidate: str, paths: Collection[str]) -> Notice:
     """Explain how to approve a candidate that would change what runs in CI."""
     name, files = shorten_id(candidate), escape_markdown(format_truncated_list(sorted(paths), 5))
     return Notice(
         f"ci-files-{candidate}",
-        f"candidate {name} changes CI files and needs `waggle approve {name}`",
+        f"candidate {name} changes CI files, so it is not pushed until it is approved",
         f"Candidate {name} changes CI files ({files}). A pushed branch would run them in your CI, "
         f"so waggle has not pushed it.\n\nRead it with `waggle diff {name}` in a clone that runs "
         f"waggle. Then run `waggle approve {name}`, or `waggle reject {name} --reason TEXT`.",
+        remedies=(
+            build_approve_action(candidate),
+            build_reject_action(candidate),
+            build_show_action(candidate, "See the change"),
+        ),
+        task=task,
+        candidate=candidate,
     )
 
 
@@ -31,6 +44,8 @@ def describe_empty_change(candidate: str, target: str) -> Notice:
         f"The task is finished, but candidate {name} changes nothing in {escape_markdown(target)}, "
         f"so there is no pull request. `waggle show {name}` has the details. If something is "
         f"missing, run `waggle reject {name} --reason TEXT`.",
+        remedies=(UserAction(label="Close the issue"), build_reject_action(candidate)),
+        candidate=candidate,
     )
 
 

@@ -72,7 +72,7 @@ def _find_unapproved_ci_change(
     paths = set(filter_ci_paths(git.list_changed_paths(candidate.id)))
     if paths and lane.open_pull and lane.remote_head:
         paths &= git.list_differing_paths(lane.remote_head.commit, candidate.commit)
-    return pull_notices.describe_ci_change(candidate.id, paths) if paths else None
+    return pull_notices.describe_ci_change(candidate.task, candidate.id, paths) if paths else None
 
 
 def _rank_candidates(snapshot: Snapshot, task: str) -> list[QueuedCandidate]:

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from waggle.base.actions import Reason, UserAction
 from waggle.base.utils.text import format_count
 from waggle.forge import feedback, pull_notices
 from waggle.forge.actions import (
@@ -42,9 +43,11 @@ from waggle.forge.pull_model import (
     Offer,
     OutdatedOffer,
     PullsState,
+    format_pull_subject,
 )
 from waggle.forge.pull_offers import OUTDATED_STATUS
 from waggle.forge.round import format_marker
+from waggle.workqueue.attention.forge_waits import ForgeWait
 from waggle.workqueue.records.forge import CI_LABELS, format_review_label
 from waggle.workqueue.records.forge_entries import ForgeFeedback, ForgePull
 from waggle.workqueue.scheduling.retries import CLOSED_PULLS_MAX
@@ -61,6 +64,7 @@ def plan_pulls(state: PullsState, settings: ForgeSettings) -> Plan:
     actions: list[Action] = []
     failures: list[RoundFailure] = []
     notes: list[str] = []
+    waits: list[ForgeWait] = []
     ready: list[tuple[Lane, Offer]] = []
     for lane in state.lanes:
         # A merge or a rejection changes what the queue offers, so the rest waits for the next pass.
@@ -74,6 +78,7 @@ def plan_pulls(state: PullsState, settings: ForgeSettings) -> Plan:
             if lane.issue is not None and not lane.is_notice_posted:
                 actions.append(CommentOnIssue(subject=lane.name, number=lane.issue, notice=notice))
             notes.append(f"{lane.name}: {notice.summary}")
+        waits += _iter_waits(lane, notice)
         if _is_blocked_by_foreign_branch(lane):
             failures.append(_report_foreign_branch(lane))
         elif offer := find_unopened_offer(lane):
@@ -87,7 +92,26 @@ def plan_pulls(state: PullsState, settings: ForgeSettings) -> Plan:
     if waiting := len(ready[free:]):
         limit = format_count(settings.max_pull_requests, "open pull request")
         notes.append(f"the limit of {limit} blocks {format_count(waiting, 'candidate')}")
-    return Plan(actions=tuple(actions), failures=tuple(failures), notes=tuple(notes))
+        waits.append(_describe_full_limit(notes[-1]))
+    return Plan(
+        actions=tuple(actions), failures=tuple(failures), notes=tuple(notes), waits=tuple(waits)
+    )
+
+
+def _iter_waits(lane: Lane, notice: Notice | None) -> Iterator[ForgeWait]:
+    """Yield why `lane`, which has `notice`, gets no pull request until a person acts."""
+    if notice is not None and notice.remedies:
+        yield notice.build_wait(lane.name, is_posted=lane.is_notice_posted)
+    if _is_declined_batch(lane):
+        yield _describe_declined_batch(lane)
+
+
+def _describe_full_limit(cause: str) -> ForgeWait:
+    remedies = (
+        UserAction(label="Merge one of the open pull requests"),
+        UserAction(label="Or raise max_pull_requests under [forge] in .waggle.toml"),
+    )
+    return ForgeWait(subject="open pull requests", key="limit", reason=Reason(cause, remedies))
 
 
 # --- opening -------------------------------------------------------------------------------------
@@ -103,9 +127,30 @@ def find_unopened_offer(lane: Lane) -> Offer | None:
         return None  # this device has not fetched the merge yet
     if lane.issue is not None:
         return offer if lane.rejections < CLOSED_PULLS_MAX else None
-    last = lane.list_records(lane.records[-1].number) if lane.records else []
+    return None if _is_declined_batch(lane) else offer
+
+
+def _is_declined_batch(lane: Lane) -> bool:
+    """Return whether a person has closed the pull request for exactly what the batch offers."""
+    if lane.offer is None or lane.open_pull is not None or not lane.records:
+        return False
+    last = lane.list_records(lane.records[-1].number)
     declined = {item.candidate for item in last if item.needs_human == _CLOSED_BATCH}
-    return None if declined == offered else offer
+    return declined == {change.candidate for change in lane.offer.changes}
+
+
+def _describe_declined_batch(lane: Lane) -> ForgeWait:
+    cause = "it was closed, and no other is opened until the batch has different changes"
+    remedies = (
+        UserAction(label="Reopen the pull request"),
+        UserAction(label="Or reject the changes that should not land"),
+    )
+    return ForgeWait(
+        subject=format_pull_subject(lane.records[-1].number),
+        key="closed",
+        reason=Reason(cause, remedies),
+        was_announced=True,  # the comment comes before the record that it was closed
+    )
 
 
 def find_notice(lane: Lane) -> Notice | None:
@@ -131,6 +176,7 @@ def _report_foreign_branch(lane: Lane) -> RoundFailure:
         message=f"branch {lane.branch} has commits that waggle did not make; it was not touched, "
         "and the candidate is kept",
         next_step="Rename that branch on the forge, then run `waggle forge sync`.",
+        remedies=(UserAction(label=f"Rename or delete the branch {lane.branch} on the forge"),),
     )
 
 
@@ -458,7 +504,7 @@ def _plan_recording(
 
 
 def _format_subject(pull: PullRequest) -> str:
-    return f"pull request #{pull.number}"
+    return format_pull_subject(pull.number)
 
 
 def _plan_comment(pull: PullRequest, notice: Notice) -> PostComment:

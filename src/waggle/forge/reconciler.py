@@ -1,7 +1,7 @@
 """One round of reconciling the log with the forge: observe, plan, apply.
 
 A round that plans nothing takes no lease. Otherwise it takes the lease, syncs the log and plans
-again, so that it acts on everything that the previous holder did. It keeps no state of its own,
+again, so that it acts on everything that the previous holder did. It needs no state of its own,
 which is why it can be killed anywhere.
 """
 
@@ -21,20 +21,20 @@ from waggle.core.sync.git_sync import GitSync
 from waggle.core.sync.withheld_commits import publish_withheld_commits
 from waggle.forge.actions import Action, Plan, RoundFailure, StagePlanner, is_fatal
 from waggle.forge.driver import ForgeDriver
+from waggle.forge.findings import collect_findings
 from waggle.forge.issue_stage import plan_issues
 from waggle.forge.lease import ForgeLease, LeaseLostError
 from waggle.forge.pull_stage import plan_pull_requests
 from waggle.forge.repository_stage import plan_repository_change
 from waggle.forge.round import CommitRewriter, Round
 from waggle.isolation.worktree.lfs_upload import upload_candidate_content
+from waggle.workqueue.attention.forge_waits import ROUND_SUBJECT, RoundFindings, record_findings
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 
 STAGES: tuple[StagePlanner, ...] = (plan_repository_change, plan_issues, plan_pull_requests)
 PASSES_MAX = 6
 """How often a stage is planned and applied in one round. What remains is left for the next."""
 SYNC_TIMEOUT_S = 120.0
-ROUND_SUBJECT = "forge"
-"""The subject of failures that concern no single issue or pull request."""
 
 
 class ReportedAction(Model, frozen=True, kw_only=True):
@@ -70,7 +70,7 @@ def reconcile(  # noqa: PLR0913 - the options of a round are keywords
     rewrite: CommitRewriter | None = None,
     on_done: Callable[[ReportedAction], None] = lambda _step: None,
 ) -> RoundReport:
-    """Run one round, and report errors instead of raising them.
+    """Run one round, and report errors instead of raising them. Record what is left to a person.
 
     `tests` and `onto` are the queue's test commands and target. `wait_s` is how long to wait for
     the lease. `on_done` receives each action as soon as it has been applied.
@@ -87,7 +87,16 @@ def reconcile(  # noqa: PLR0913 - the options of a round are keywords
     )
     runner = _RoundRunner(round_, on_done)
     runner.run_and_record_error(lambda: runner.run(wait_s))
-    return runner.build_report()
+    report = runner.build_report()
+    if not dry_run:
+        record_findings(space, runner.collect_findings(report.failed), onto)
+    return report
+
+
+def record_failure_to_connect(space: LocalSpace, error: WaggleError, onto: str) -> None:
+    """Record that no round for the target `onto` could start, for example without a token."""
+    failure = RoundFailure.from_error(ROUND_SUBJECT, error)
+    record_findings(space, collect_findings(space, (), [failure], is_complete=False), onto)
 
 
 def release_abandoned_lease(space: LocalSpace, wait_s: float) -> None:
@@ -144,6 +153,9 @@ class _RoundRunner:
         self._done: list[Action] = []
         self._failed: list[tuple[Action | None, RoundFailure]] = []
         self._holder = ""
+        self._unannounced: set[tuple[str, str]] = set()
+        """The waits that had no comment yet in some plan of this round."""
+        self._has_tried_all = False
 
     def run(self, wait_s: float) -> None:
         round_ = self._round
@@ -153,7 +165,10 @@ class _RoundRunner:
         remotes = _list_remotes(round_.space)
         # This also publishes what a killed round left in the journal.
         is_synced = self.run_and_record_error(lambda: sync_log(round_, remotes))
-        if not self._plan_all_stages() or not is_synced:
+        if not self._plan_all_stages():
+            self._has_tried_all = True
+            return
+        if not is_synced:
             return
         lease = ForgeLease(round_.space, remotes[0])
         try:
@@ -191,6 +206,7 @@ class _RoundRunner:
                 raise
             plan = Plan(failures=(RoundFailure.from_error(ROUND_SUBJECT, error),))
         self._plans[stage] = plan
+        self._unannounced.update(wait.identity for wait in plan.waits if not wait.was_announced)
         return plan
 
     def _apply_all_stages(self) -> None:
@@ -206,7 +222,8 @@ class _RoundRunner:
                         return
             idle_count = 0 if len(self._done) > done_before else idle_count + 1
             if idle_count == len(STAGES):
-                return
+                break
+        self._has_tried_all = True
 
     def _has_failed(self, subject: str) -> bool:
         return any(failure.subject == subject for _, failure in self._failed)
@@ -225,21 +242,40 @@ class _RoundRunner:
         self._on_done(_to_step(action))
         return True
 
+    def collect_findings(self, failures: Sequence[RoundFailure]) -> RoundFindings:
+        """Return what waits after this round, whose report has `failures`."""
+        plans = self._plans.values()
+        waits = [
+            replace(wait, was_announced=wait.identity not in self._unannounced)
+            for plan in plans
+            for wait in plan.waits
+        ]
+        has_unread_stage = any(
+            failure.subject == ROUND_SUBJECT for plan in plans for failure in plan.failures
+        )
+        is_complete = self._has_tried_all and not has_unread_stage
+        return collect_findings(self._round.space, waits, failures, is_complete=is_complete)
+
+    def _redact_token(self, failure: RoundFailure) -> RoundFailure:
+        redact = self._round.driver.redact_token  # git's remote and its hooks may print the token
+        return replace(
+            failure,
+            message=redact(failure.message),
+            next_step=redact(failure.next_step),
+            remedies=tuple(replace(item, label=redact(item.label)) for item in failure.remedies),
+        )
+
     def build_report(self) -> RoundReport:
         plans = self._plans.values()
         tried = [*self._done, *(action for action, _ in self._failed)]
         failures = [failure for plan in plans for failure in plan.failures]
         failures += [failure for _, failure in self._failed]
-        redact = self._round.driver.redact_token  # git's remote and its hooks may print the token
         return RoundReport(
             done=tuple(map(_to_step, self._done)),
             planned=tuple(
                 _to_step(action) for plan in plans for action in plan.actions if action not in tried
             ),
-            failed=tuple(
-                replace(item, message=redact(item.message), next_step=redact(item.next_step))
-                for item in dict.fromkeys(failures)
-            ),
+            failed=tuple(map(self._redact_token, dict.fromkeys(failures))),
             notes=tuple(dict.fromkeys(note for plan in plans for note in plan.notes)),
             busy=self._holder,
         )

@@ -35,13 +35,15 @@ class KindTraits(Struct, frozen=True):
     label: str
     is_problem: bool = False
     """Whether something has gone wrong. Otherwise a decision is wanted."""
+    has_moving_time: bool = False
+    """Whether `since_ms` moves with another attempt or a restart, although the item has stayed."""
 
 
 KINDS: dict[str, KindTraits] = {
     "paused": KindTraits("Paused"),
     "blocked": KindTraits("Blocked", is_problem=True),
-    "worker": KindTraits("Worker blocked", is_problem=True),
-    "no worker": KindTraits("Worker ended", is_problem=True),
+    "worker": KindTraits("Worker blocked", is_problem=True, has_moving_time=True),
+    "no worker": KindTraits("Worker lost", is_problem=True),
     "agent": KindTraits("Agent unavailable", is_problem=True),
     "budget": KindTraits("Not in budget"),
     "sync": KindTraits("Sync failed", is_problem=True),
@@ -54,16 +56,16 @@ KINDS: dict[str, KindTraits] = {
     "tie": KindTraits("Tie"),
     "failed": KindTraits("Failed", is_problem=True),
     "stopped": KindTraits("Stopped"),
-    "review": KindTraits("In review"),
+    "review": KindTraits("In review", has_moving_time=True),
     "answer": KindTraits("On hold"),
     "on hold": KindTraits("On hold"),
     "answer conflict": KindTraits("Answer conflict"),
-    "dependency": KindTraits("Missing dependency"),
-    "effect": KindTraits("Effect request"),
+    "dependency": KindTraits("Missing dependency", has_moving_time=True),
+    "effect": KindTraits("Effect request", has_moving_time=True),
     "in doubt": KindTraits("Effect in doubt", is_problem=True),
     "landing": KindTraits("Not landed"),
-    "objection": KindTraits("Objection"),
-    "winner": KindTraits("Winner"),
+    "objection": KindTraits("Objection", has_moving_time=True),
+    "winner": KindTraits("Winner", has_moving_time=True),
     "file conflict": KindTraits("Shared file"),
     "task conflict": KindTraits("Edit conflict"),
     "fact conflict": KindTraits("Fact conflict"),
@@ -145,6 +147,8 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
     """The candidates that a landing would include."""
     has_revert: bool = False
     """Whether it would also revert changes that have landed."""
+    forge_url: str | None = None
+    """The address of the issue or pull request that it is about."""
     is_own_decision: bool = False
     """Whether a person, not an agent, has decided this, so that it is no news to them."""
 
@@ -175,7 +179,7 @@ def build_item_id(*parts: object) -> str:
 def build_item(kind: AttentionKind, subject: str, title: str, reason: Reason) -> AttentionItem:
     """Return an item with the common fields."""
     return AttentionItem(
-        id=build_item_id(kind, subject),
+        id=build_item_id(kind, subject, ""),  # as in earlier versions, whose notices count
         kind=kind,
         subject=subject,
         title=title,

@@ -16,6 +16,7 @@ from waggle.core.state.task_actions import build_drop_action
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.workqueue.attention.device_items import list_device_items
 from waggle.workqueue.attention.facts import AttentionFacts
+from waggle.workqueue.attention.forge_items import merge_forge_items
 from waggle.workqueue.attention.items import (
     AttentionItem,
     build_item,
@@ -32,8 +33,9 @@ def list_attention_items(facts: AttentionFacts) -> tuple[AttentionItem, ...]:
     """Return what needs a person: the riskiest changes first, then what blocks the most."""
     dependents = Counter(needed for waits in facts.unfinished.values() for needed in waits)
     items = [_add_task_facts(item, facts, dependents) for item in _list_one_per_task(facts)]
-    items += (_add_task_facts(item, facts, dependents) for item in facts.forge_items)
     items += _iter_landing_items(facts)
+    forge_items = [_add_task_facts(item, facts, dependents) for item in facts.forge_items]
+    items = merge_forge_items(items, forge_items)
     items += list_device_items(facts, items)
     items += list(iter_lost_worker_items(facts, items))
     for task in list_idle_tasks(facts, items, facts.shared_steps):
@@ -118,7 +120,7 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             cause = "an effect waits for its changes to land, and no worker in this clone lands"
             item = build_item("landing", queue.onto, title, Reason(cause, (land,)))
             item = _add_changes(item, queue)
-            yield replace(item, blocks=len(waiting), since_ms=_find_latest_ms(facts, to_land))
+            yield replace(item, blocks=len(waiting), since_ms=_find_earliest_ms(facts, to_land))
 
 
 def _add_changes(item: AttentionItem, queue: QueueSummary) -> AttentionItem:
@@ -126,16 +128,18 @@ def _add_changes(item: AttentionItem, queue: QueueSummary) -> AttentionItem:
     return replace(item, to_land=candidates, has_revert=queue.to_land > len(candidates))
 
 
-def _find_latest_ms(facts: AttentionFacts, tasks: Iterable[str]) -> int | None:
+def _find_earliest_ms(facts: AttentionFacts, tasks: Iterable[str]) -> int | None:
     times = (facts.activity[task].at_ms for task in tasks if task in facts.activity)
-    return max(times, default=None)
+    return min(times, default=None)
 
 
 def _add_routine(items: list[AttentionItem], routine: RoutineStatus) -> list[AttentionItem]:
     """Return `items` with what is wrong with `routine`."""
     period_by_task = {task: period for period in routine.periods for task in period.open_tasks}
+    doubts = [item for item in items if item.kind == "in doubt" and item.task in period_by_task]
+    first_doubt_ms = min((item.since_ms or 0 for item in doubts), default=0)
     items = [
-        _attribute_to_routine(item, routine, period_by_task[item.task])
+        _attribute_to_routine(item, routine, period_by_task[item.task], first_doubt_ms)
         if item.task in period_by_task and _is_failure(item, period_by_task[item.task])
         else item
         for item in items
@@ -174,13 +178,14 @@ def _build_routine_id(routine: RoutineStatus, period: PeriodStatus) -> str:
 
 
 def _attribute_to_routine(
-    item: AttentionItem, routine: RoutineStatus, period: PeriodStatus
+    item: AttentionItem, routine: RoutineStatus, period: PeriodStatus, first_doubt_ms: int
 ) -> AttentionItem:
     """Return the failure `item` as that of `routine`, so that each period is not news again."""
     reason = f"{sanitize_line(item.title, 60)}: {item.cause}"
     notice_id = _build_routine_id(routine, period)
-    if item.kind == "in doubt":  # unlike an earlier failure, it will not go away by itself
-        notice_id = build_item_id("routine", notice_id, item.kind)
+    # Unlike an earlier failure, a doubt will not go away by itself, and one that returns is news.
+    if item.kind == "in doubt":
+        notice_id = build_item_id("routine", notice_id, item.kind, first_doubt_ms)
     return replace(
         item,
         notice_id=notice_id,
@@ -209,7 +214,8 @@ def _build_skipped_routine_item(
     item = build_item("routine", routine.name, routine.name, Reason(cause, actions))
     return replace(
         item,
-        id=_build_routine_id(routine, routine.periods[0]),
+        id=build_item_id(item.kind, routine.name, "skipped"),
+        notice_id=_build_routine_id(routine, routine.periods[0]),
         routine=routine.name,
         since_ms=skipped[-1].start_ms,
         blocks=len(skipped),

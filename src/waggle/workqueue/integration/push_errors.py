@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import re
 
-from waggle.base.errors import WaggleError
+from msgspec import Struct
+
+from waggle.base.actions import UserAction
+from waggle.base.errors import NotAllowedError, WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.refusals import COMMIT_CAUSES, CONTENT_CAUSES
 from waggle.base.git.remote_errors import RemoteProblem, find_prompt_step
@@ -18,6 +21,26 @@ _NEXT_STEPS = {
     "readonly": "Make the repository writable on its host first.",
     "shallow": "Deepen this clone with `git fetch --unshallow` first.",
 }
+
+
+class PushRefusal(Struct, frozen=True, kw_only=True):
+    """Why a remote has refused a push, and what a person can do about it."""
+
+    explanation: str
+    """The remote's own words, which are untrusted."""
+    is_rule: bool
+    """Whether a hook or a rule refused it, and not this device's credentials or a full disk."""
+    is_about_branch: bool = False
+    """Whether another branch may take the same commits."""
+    candidate: str | None = None
+    """The candidate that the remote objects to, if that is known."""
+    remedies: tuple[UserAction, ...]
+
+
+class PushRefusedError(NotAllowedError):
+    """A remote has refused a push, and would refuse it again."""
+
+    refusal: PushRefusal
 
 
 def is_refused(failure: RemoteProblem) -> bool:
@@ -34,6 +57,54 @@ def make_unconfirmed_push_error(remote: str, branch: str, failure: RemoteProblem
     )
 
 
+def describe_refusal(
+    repository: Repository, failure: RemoteProblem, base: str, tip: str, otherwise: str
+) -> PushRefusal:
+    """Return the refusal of the commits `base..tip`. See `advise_on_refused_push`."""
+    candidate, is_file_named = _find_refused_candidate(repository, failure.text, base, tip)
+    reason = _explain_content_rule(failure, is_file_named=is_file_named)
+    if reason:
+        remedies = _list_content_remedies(failure, candidate, reason)
+    else:
+        advice = advise_on_refused_push(repository, failure, base, tip, otherwise)
+        remedies = [UserAction(label=advice.rstrip("."))]
+    return PushRefusal(
+        explanation=failure.text,
+        is_rule=failure.refusal is not None,
+        is_about_branch=not reason and failure.refusal in {"protected", "other"},
+        candidate=candidate if reason else None,
+        remedies=tuple(remedies),
+    )
+
+
+def _explain_content_rule(failure: RemoteProblem, *, is_file_named: bool) -> str:
+    """Return the reason for rejecting a candidate if the rule is about files, or else ""."""
+    if failure.refusal in CONTENT_CAUSES or (failure.refusal == "other" and is_file_named):
+        return f"the host refused it: {_REASONS.get(failure.refusal, 'a file breaks a rule')}"
+    return ""
+
+
+def _list_content_remedies(
+    failure: RemoteProblem, candidate: str | None, reason: str
+) -> list[UserAction]:
+    remedies = [UserAction(label="Reject the change that the host objects to")]
+    if candidate:
+        remedies[0] = UserAction(
+            label="Reject the change",
+            command="reject",
+            operands=(shorten_id(candidate),),
+            options=(("reason", reason),),
+        )
+    if failure.refusal == "secret":
+        remedies.append(UserAction(label=_advise_on_false_alarm(failure)))
+    return remedies
+
+
+def _advise_on_false_alarm(failure: RemoteProblem) -> str:
+    place = f"at {failure.link}" if failure.link else "on the host"
+    return f"If it is not a secret, allow it {place} first"
+
+
 def advise_on_refused_push(
     repository: Repository, failure: RemoteProblem, base: str, tip: str, otherwise: str
 ) -> str:
@@ -43,12 +114,11 @@ def advise_on_refused_push(
     """
     see_link = f" See {failure.link}" if failure.link else ""
     candidate, is_file_named = _find_refused_candidate(repository, failure.text, base, tip)
-    if failure.refusal in CONTENT_CAUSES or (failure.refusal == "other" and is_file_named):
-        reason = f"the host refused it: {_REASONS.get(failure.refusal, 'a file breaks a rule')}"
-        reject = f"`waggle reject {candidate} --reason '{reason}'`; the rest can land then."
+    if reason := _explain_content_rule(failure, is_file_named=is_file_named):
+        name = shorten_id(candidate) if candidate else "CANDIDATE"
+        reject = f"`waggle reject {name} --reason '{reason}'`; the rest can land then."
         if failure.refusal == "secret":
-            place = f"at {failure.link}" if failure.link else "on the host"
-            return f"If it is not a secret, allow it {place} first. Otherwise, run {reject}"
+            return f"{_advise_on_false_alarm(failure)}. Otherwise, run {reject}"
         return f"Run {reject}{see_link}"
     if failure.refusal in COMMIT_CAUSES:
         commit_yourself = (
@@ -72,8 +142,8 @@ def advise_on_refused_push(
 
 def _find_refused_candidate(
     repository: Repository, explanation: str, base: str, tip: str
-) -> tuple[str, bool]:
-    """Return the candidate that the host means, or a placeholder, and whether it names a file."""
+) -> tuple[str | None, bool]:
+    """Return the candidate that the host means, if that is clear, and whether it names a file."""
     git, commit_by_candidate = open_common_git(repository), dict[str, str]()
     for record in git.run_text("log", "-z", "--format=%H %B", f"{base}..{tip}").split("\0"):
         commit, _, message = record.partition(" ")
@@ -89,5 +159,5 @@ def _find_refused_candidate(
     suspects = by_path or list(commit_by_candidate)
     by_commit = [item for item in suspects if commit_by_candidate[item][:7] in explanation]
     if by_commit or by_path or len(suspects) == 1:
-        return shorten_id((by_commit or suspects)[-1]), bool(by_path)  # the oldest comes last
-    return "CANDIDATE", False
+        return (by_commit or suspects)[-1], bool(by_path)  # the oldest comes last
+    return None, False

@@ -358,11 +358,14 @@ def _make_push_error(
     next_step = push_errors.advise_on_refused_push(
         repository, failure, target.commit, tip, use_pull_request
     )
-    return WaggleError(
+    error = push_errors.PushRefusedError(
         "not_allowed",
         f"{remote} refused the push to {target.name}: {failure.text}",
         f"Nothing landed. {next_step}",
     )
+    allow = f"Allow the push to {target.name} on the host"
+    error.refusal = push_errors.describe_refusal(repository, failure, target.commit, tip, allow)
+    return error
 
 
 def _make_retry_error(target: Target, problem: str) -> WaggleError:

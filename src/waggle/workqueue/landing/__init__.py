@@ -3,6 +3,7 @@
 landing              signs the commits that land and moves the target
 target_mover         records a landing before and after the target moves
 host_notices         what the host has said while it accepted a landing
+landing_refusals     the landings that a remote has refused
 landing_plan         decides what may land, and has it tested
 landing_holds        the conditions that stop every landing
 race_landing         does the same for a race's winner

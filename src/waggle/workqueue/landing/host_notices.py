@@ -52,6 +52,12 @@ def load_host_notices(store_dir: str) -> tuple[HostNotice, ...]:
     return read_cache_file(os.path.join(store_dir, _NOTICES_FILE), tuple[HostNotice, ...]) or ()
 
 
+def clean_host_text(space: LocalSpace, text: str) -> str:
+    """Return an error's `text`, which may quote a host, shortened and without secrets."""
+    # Errors join a host's lines like this, and a secret should cost only its own line.
+    return " / ".join(_clean_message(space, text.replace(" / ", "\n")))
+
+
 def _clean_message(space: LocalSpace, message: str) -> tuple[str, ...]:
     # `status` imports this module, and the scanner is slow to load.
     from waggle.base.secretscan.line_redaction import redact_secrets

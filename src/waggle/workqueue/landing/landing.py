@@ -44,6 +44,8 @@ class HookRejectedError(FailedError):
 
     candidate = ""
     rejection = ""
+    is_retried = False
+    """Whether the candidate has been failed for it, so that an agent makes another."""
 
 
 class MovedTarget(Struct, frozen=True):

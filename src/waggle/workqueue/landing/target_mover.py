@@ -10,15 +10,22 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
+from waggle.base.actions import Reason
 from waggle.base.errors import WaggleError
 from waggle.base.git.remote_errors import find_prompt_step
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.votes.candidate_entries import split_candidates
 from waggle.isolation.worktree import lfs
+from waggle.workqueue.integration.push_errors import PushRefusedError
 from waggle.workqueue.integration.remote_branches import try_fetch_branch
 from waggle.workqueue.integration.target import Target, move_target
-from waggle.workqueue.landing.host_notices import HostNotice, record_host_notice
+from waggle.workqueue.landing.host_notices import HostNotice, clean_host_text, record_host_notice
 from waggle.workqueue.landing.landing_holds import require_no_hold, require_still_wanted
+from waggle.workqueue.landing.landing_refusals import (
+    RefusedLanding,
+    forget_refused_landing,
+    record_refused_landing,
+)
 from waggle.workqueue.records.branch import (
     RECORDING_AGENT,
     LandingEntry,
@@ -60,12 +67,27 @@ class TargetMover(Struct, frozen=True, kw_only=True):
             try:
                 message = move_target(space.repository, target, commit, environ)
             except WaggleError as error:
+                if isinstance(error, PushRefusedError):
+                    self._record_refusal(space, error)
                 if error.code in _REFUSAL_CODES:
                     self._record_and_send(space, LandingRefused, commit)
                 raise
+            forget_refused_landing(space.store_dir, target.name)
             notice = record_host_notice(space, target.remote or "", target.name, commit, message)
             self._record_and_send(space, ResultLanded, commit)
         return notice
+
+    def _record_refusal(self, space: LocalSpace, error: PushRefusedError) -> None:
+        """Keep the remote's refusal for the list of what needs a person."""
+        refusal = error.refusal
+        landing = RefusedLanding(
+            onto=self.target.name,
+            reason=Reason(clean_host_text(space, error.message), refusal.remedies),
+            candidates=(refusal.candidate,) if refusal.candidate else tuple(self.candidates),
+            is_about_branch=refusal.is_about_branch,
+            since_ms=space.runtime.now_ms(),
+        )
+        record_refused_landing(space.store_dir, landing)
 
     def _record_intent(self, space: LocalSpace, commit: str, environ: Mapping[str, str]) -> None:
         target = self.target

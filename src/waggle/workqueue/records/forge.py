@@ -168,6 +168,8 @@ class StoredPull(Struct, frozen=True):
     """Whether an invited worker recorded it, whose word approves nothing."""
     changed_at: int = 0
     """When others last changed its contents, or undid their changes."""
+    stopped_at: int = 0
+    """When it was last left to a person, if it is now."""
 
 
 def format_review_label(review: ReviewState, *, is_answered: bool) -> str:
@@ -183,13 +185,14 @@ def list_pulls(view: ViewSnapshot, task: str | None = None) -> list[StoredPull]:
     for replica, at, text in _list_rows(view, ForgePull, task):
         body = decode_json(text, ForgePull)
         key = body.number, body.task
-        previous = pulls.get(key) or StoredPull(replace(body, commit=None), at)
+        previous = pulls.get(key) or StoredPull(replace(body, commit=None, needs_human=""), at)
         if previous.body.state != "merged" or body.state == "merged":
             pulls[key] = StoredPull(
                 body,
                 previous.at if previous.body.state == body.state else at,
                 is_enrolled(view.db, replica),
                 previous.changed_at if previous.body.commit == body.commit else at,
+                previous.stopped_at if previous.body.needs_human else at,
             )
     return [pulls[key] for key in sorted(pulls)]
 

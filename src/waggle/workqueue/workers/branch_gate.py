@@ -557,6 +557,7 @@ class BranchTester:
                 self._wakeup.set()
                 return
             self._report_cannot_land(snapshot, f"{error.message}. {error.next_step}")
+            self._context.check_attention()  # a remote's refusal is an item
             if error.code != "busy":
                 self._settled_ms = self.space.runtime.now_ms()
             self._retry_landing_ms = self.space.runtime.now_ms() + int(self._landing_delay_s * 1000)

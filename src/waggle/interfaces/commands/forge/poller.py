@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from collections.abc import Callable
+from contextlib import closing, suppress
 
+from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import sanitize_line
 from waggle.forge.round_hooks import RoundOptions
+from waggle.interfaces.commands.attention.forge_reader import read_forge_waits
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge import rounds
 from waggle.interfaces.commands.forge.rounds import ForgeProblem, ForgeSynced
+from waggle.workqueue.attention.forge_items import needs_person
+from waggle.workqueue.attention.forge_waits import ROUND_SUBJECT, ForgeWait, forget_waits
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.workers.worker_factory import WorkerFactory
 from waggle.workqueue.workers.worker_setup import WorkerOptions
@@ -22,18 +28,27 @@ UNCONFIGURED_INTERVAL_S = 3600.0
 
 
 class ForgePoller:
-    """The worker's companion. It reports a lasting problem or note once, not in every round."""
+    """The worker's companion. It reports what waits once, not in every round."""
 
-    def __init__(self, context: Context, factory: WorkerFactory, worker_name: str) -> None:
+    def __init__(
+        self,
+        context: Context,
+        factory: WorkerFactory,
+        worker_name: str,
+        check_attention: Callable[[], None],
+    ) -> None:
         """Store the dependencies. `factory` has the worker's current policy and environment."""
         self._context = context
         self._factory = factory
         self._name = f"{worker_name}-forge"
         self._result: ForgeSynced | None = None
         self._is_round_unfinished = False
-        self._notes: tuple[str, ...] = ()
-        self._reported: set[tuple[str, str]] = set()
-        """The subject and error code of each problem that was reported and has not ended."""
+        self._check_attention = check_attention
+        self._waits: list[ForgeWait] = []
+        self._may_have_waits = True
+        """Whether the store may have any. An earlier worker may have left them."""
+        self._reported: dict[tuple[str, str], bool] = {}
+        """Whether it needs a person, for each wait that was reported and has not ended."""
         self.interval_s = UNCONFIGURED_INTERVAL_S
         self.problems: tuple[ForgeProblem, ...] = ()
         """The problems of the latest round."""
@@ -43,7 +58,9 @@ class ForgePoller:
         policy = self._factory.get_policy()
         if policy.forge is None:
             self.interval_s, self.problems, self._result = UNCONFIGURED_INTERVAL_S, (), None
+            self._forget_waits(options.onto)
             return
+        self._may_have_waits = True
         self.interval_s = policy.forge.poll_seconds
         round_options = RoundOptions(
             forge=policy.forge,
@@ -63,6 +80,14 @@ class ForgePoller:
             with suppress(WaggleError), self._context.open_space() as space:  # or else it expires
                 reconciler.release_abandoned_lease(space, RELEASE_WAIT_S)
 
+    def _forget_waits(self, onto: str) -> None:
+        """Forget what waited for a forge that is gone, so that it is news if that returns."""
+        if self._may_have_waits:
+            with suppress(WaggleError), self._context.open_space() as space:
+                forget_waits(space, onto)
+        self._may_have_waits = False
+        self._waits = []
+
     def _reconcile(self, options: RoundOptions) -> ForgeSynced:
         shared = self._context
         context = Context(  # a space belongs to one thread
@@ -76,32 +101,53 @@ class ForgePoller:
             return rounds.run_round(context, options)
         except WaggleError as error:
             problem = ForgeProblem(
-                subject="forge", code=error.code, message=error.message, next_step=error.next_step
+                subject=ROUND_SUBJECT,
+                code=error.code,
+                message=error.message,
+                next_step=error.next_step,
             )
             return ForgeSynced(failed=(problem,))
         finally:
-            context.close()
+            with closing(context), suppress(WaggleError):  # the round has met that error too
+                self._waits = read_forge_waits(context.space)
 
     def report_round(self) -> None:
-        """Emit the problems and notes of the latest round that the previous one did not have."""
+        """Emit what waits after the latest round and did not before, and have it notified."""
         self._is_round_unfinished = False
-        if (result := self._result) is None:
-            return
-        emit, self.problems = self._context.emit, result.failed
-        # A device that holds the lease is doing the same work.
-        problems = {
-            (item.subject, item.code): item for item in result.failed if item.code != "busy"
-        }
-        was_stopped = any(subject == "forge" for subject, _ in self._reported)
-        is_stopped = any(subject == "forge" for subject, _ in problems)
-        if was_stopped and not is_stopped:
-            emit("forge", "syncing works again")
-        for key, problem in problems.items():
-            if key not in self._reported:
-                emit("warning", f"{rounds.format_problem(problem)} Agents keep working meanwhile.")
-        for note in result.notes:
-            if note not in self._notes:
-                emit("forge", note)
-        # A round that was cut short says nothing about the items that it did not reach.
-        self._reported = {*problems, *(self._reported if is_stopped else ())}
-        self._notes = (*{*self._notes, *result.notes},) if is_stopped else result.notes
+        if self._result is not None:
+            self.problems = self._result.failed
+        waits = {wait.identity: wait for wait in (*self._waits, *self._list_unrecorded())}
+        was_stopped = any(subject == ROUND_SUBJECT for subject, _ in self._reported)
+        is_stopped = any(subject == ROUND_SUBJECT for subject, _ in waits)
+        if self._result is not None and was_stopped and not is_stopped:
+            self._context.emit("forge", "syncing works again")
+        for identity, wait in waits.items():
+            if identity not in self._reported:
+                self._report_wait(wait)
+        reported = {identity: needs_person(wait) for identity, wait in waits.items()}
+        if reported != self._reported:
+            self._check_attention()
+        self._reported = reported
+
+    def _list_unrecorded(self) -> list[ForgeWait]:
+        """Return the round's problems if the store has none, as when its disk is full."""
+        if any(wait.is_failure for wait in self._waits):
+            return []
+        return [
+            ForgeWait(
+                subject=problem.subject,
+                key=problem.code,
+                reason=Reason(problem.message, (UserAction(label=problem.next_step),)),
+                is_failure=True,
+            )
+            for problem in self.problems
+            if problem.code != "busy"  # a device that holds the lease is doing the same work
+        ]
+
+    def _report_wait(self, wait: ForgeWait) -> None:
+        text = f"{wait.subject}: {format_reason(wait.reason)}"
+        text = sanitize_line(text, rounds.MESSAGE_CHARS_MAX)
+        if wait.is_failure:
+            self._context.emit("warning", f"{text.rstrip('.')}. Agents keep working meanwhile.")
+        else:
+            self._context.emit("forge", text)

@@ -7,12 +7,14 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import sanitize_line
 from waggle.forge.connection import open_forge_driver
 from waggle.forge.round_hooks import RoundOptions, prepare_rewrite
 from waggle.interfaces.commands.context import Context
+from waggle.workqueue.attention.forge_waits import ROUND_SUBJECT
 
 if TYPE_CHECKING:
     from waggle.forge.reconciler import ReportedAction
@@ -62,11 +64,15 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
             prepare_rewrite(context.checkout, context.space, options, base, tip, previous_tip)
         )
 
-    with closing(
-        open_forge_driver(
+    try:
+        driver = open_forge_driver(
             context.checkout, context.runtime, options.forge, is_dry_run=options.dry_run
         )
-    ) as driver:
+    except WaggleError as error:
+        if not options.dry_run and error.code != "interrupted":
+            reconciler.record_failure_to_connect(context.space, error, options.work.onto)
+        raise
+    with closing(driver):
         report = reconciler.reconcile(
             context.space,
             driver,
@@ -84,7 +90,7 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
     failed = result.failed
     if report.busy:
         busy = ForgeProblem(
-            subject=reconciler.ROUND_SUBJECT,
+            subject=ROUND_SUBJECT,
             code="busy",
             message=f"nothing was changed, because {report.busy} is syncing with the forge",
             next_step="Run `waggle forge sync` again in a few minutes.",

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from waggle.workqueue.records.forge_entries import ForgePull
 
 PULL_REQUESTS_SHOWN_MAX = 5
-HELD_ISSUES_SHOWN_MAX = 3
 TITLE_CHARS_MAX = 50
 
 _WEB_URL = re.compile(r"https?://[\w.:\[\]-]+(/[\w.~%+/-]*)?", re.ASCII)
@@ -74,7 +73,7 @@ def read_forge_links(space: LocalSpace) -> dict[str, ForgeLinks]:
     from waggle.workqueue.records import forge
 
     issues = {
-        task: LinkedIssue(number=link.number, url=_filter_web_url(link.url), hold=link.hold)
+        task: LinkedIssue(number=link.number, url=filter_web_url(link.url), hold=link.hold)
         for task, link in forge.read_issue_links(view).items()
         if link.duplicate_of is None
     }
@@ -105,7 +104,7 @@ def _build_pull_request_model(pull: ForgePull) -> LinkedPullRequest:
 
     return LinkedPullRequest(
         number=pull.number,
-        url=_filter_web_url(pull.url),
+        url=filter_web_url(pull.url),
         state=pull.state,
         draft=pull.draft,
         ci=pull.ci,
@@ -117,7 +116,7 @@ def _build_pull_request_model(pull: ForgePull) -> LinkedPullRequest:
     )
 
 
-def _filter_web_url(url: str) -> str | None:
+def filter_web_url(url: str) -> str | None:
     """Return `url` if it is safe to print and to link to. Another device may have written it."""
     return url if _WEB_URL.fullmatch(url) else None
 
@@ -163,29 +162,18 @@ def format_links(links: ForgeLinks | None) -> Iterator[str]:
 def format_linked_tasks(
     tasks: Sequence[LinkedTask], pulls_max: int = PULL_REQUESTS_SHOWN_MAX
 ) -> Iterator[str]:
-    """Yield the open pull requests, starting with those that need a person, then held issues.
-
-    Only those that need a person are listed beyond `pulls_max`.
-    """
+    """Yield at most `pulls_max` open pull requests. Why one needs a person is left to its item."""
     tasks_by_pull: dict[LinkedPullRequest, list[LinkedTask]] = {}
     first_by_number: dict[int, LinkedPullRequest] = {}
     for task in tasks:
         if (pull := task.pull_request) and pull.state == "open":
             tasks_by_pull.setdefault(first_by_number.setdefault(pull.number, pull), []).append(task)
-    pulls = sorted(tasks_by_pull, key=lambda pull: (not pull.needs_human, pull.number))
-    urgent = sum(bool(pull.needs_human) for pull in pulls)
-    shown = min(max(pulls_max, urgent), PULL_REQUESTS_SHOWN_MAX)
+    pulls = sorted(tasks_by_pull, key=lambda pull: pull.number)
+    shown = min(pulls_max, PULL_REQUESTS_SHOWN_MAX)
     for pull in pulls[:shown]:
         yield from _format_open_pull_request(pull, tasks_by_pull[pull])
     if (hidden := len(pulls) - shown) > 0:
         yield f"… {format_count(hidden, 'more pull request')}: `waggle status --json`"
-    held = [(task, task.issue) for task in tasks if task.issue and task.issue.hold]
-    for task, issue in held[:HELD_ISSUES_SHOWN_MAX]:
-        title = shorten_prose(task.title, TITLE_CHARS_MAX)
-        yield f"issue    #{issue.number} {title}  {issue.url or ''}".rstrip()
-        yield from _format_reason("on hold", issue.hold)
-    if (hidden := len(held) - HELD_ISSUES_SHOWN_MAX) > 0:
-        yield f"… {format_count(hidden, 'more issue')} on hold: `waggle task list`"
 
 
 def _format_open_pull_request(
@@ -197,7 +185,6 @@ def _format_open_pull_request(
         subject = f"{shorten_prose(tasks[0].title, TITLE_CHARS_MAX)}{issue}"
     yield f"pull     #{pull.number} {subject}"
     yield f"  {', '.join(list_state_labels(pull))}  {pull.url or ''}".rstrip()
-    yield from _format_reason("reason", pull.needs_human)
 
 
 def _format_reason(label: str, reason: str) -> Iterator[str]:

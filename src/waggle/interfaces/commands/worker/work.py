@@ -205,7 +205,8 @@ def work(context: Context, request: WorkRequest) -> QueueRunResult:
     notifier = None
     if request.notify:
         warn = partial(context.emit, "warning")
-        notifier = Notifier(request.notify, context.cwd, context.environ, warn)
+        project = _find_project_name(context)
+        notifier = Notifier(request.notify, context.cwd, context.environ, warn, project=project)
     on_listening = partial(context.emit, "listening")
     with monitor_worker(metrics, notifier, request.listen, on_listening) as monitor:
         context.on_event = monitor.wrap_listener(context.on_event)
@@ -220,6 +221,12 @@ def work(context: Context, request: WorkRequest) -> QueueRunResult:
         monitor.report_end(_get_exit_status(result))
     answers = list_answers_since(context.space, decisions, snapshot.waiting_questions)
     return msgspec.structs.replace(result, answers=answers)
+
+
+def _find_project_name(context: Context) -> str:
+    with suppress(WaggleError):  # the worker fails on it later, and that is notified
+        return context.repository.name
+    return ""
 
 
 def _send_notifications(
@@ -263,7 +270,7 @@ def _process_queue(
             worker_factory = create_worker_factory(
                 context, request, test_env, settings, until_ms, name
             )
-            poller = ForgePoller(context, worker_factory, name)
+            poller = ForgePoller(context, worker_factory, name, monitor.check_attention)
             # The target of a worker that stays may get a forge later.
             companion = poller if effective_policy.forge or until_ms else None
             if loaded_policy is None:

@@ -1,0 +1,65 @@
+"""The landings that a remote has refused, such as those on a protected branch.
+
+Like a host's notice, the explanation stays in the store and out of the permanent log.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.base.actions import Reason
+from waggle.base.utils.files import read_cache_file, write_cache_file
+
+_REFUSALS_FILE = "landing-refusals.json"
+
+
+class RefusedLanding(Struct, frozen=True, kw_only=True):
+    """This clone's last push of a target, which the remote has refused."""
+
+    onto: str
+    reason: Reason
+    candidates: tuple[str, ...]
+    """The candidate that the remote objects to if that is known, or else all that were pushed."""
+    is_about_branch: bool
+    """Whether the same commits could be pushed to another branch, as far as the remote has said."""
+    since_ms: int
+
+
+def load_refused_landings(store_dir: str) -> list[RefusedLanding]:
+    """Return the refusal of each target whose last push from this clone was refused."""
+    return read_cache_file(os.path.join(store_dir, _REFUSALS_FILE), list[RefusedLanding]) or []
+
+
+def record_refused_landing(store_dir: str, refusal: RefusedLanding) -> None:
+    """Store `refusal`. It continues the last one if that was about some of the same changes."""
+    others = []
+    for stored in load_refused_landings(store_dir):
+        if stored.onto != refusal.onto:
+            others.append(stored)
+        elif is_still_refused(stored, refusal.candidates):
+            refusal = replace(refusal, since_ms=stored.since_ms)
+    _save_refusals(store_dir, [*others, refusal])
+
+
+def is_still_refused(refusal: RefusedLanding, candidates: Sequence[str]) -> bool:
+    """Return whether a landing of `candidates` has something that `refusal` was about."""
+    if not refusal.candidates:  # it was a revert
+        return not candidates
+    return not set(refusal.candidates).isdisjoint(candidates)
+
+
+def forget_refused_landing(store_dir: str, onto: str) -> None:
+    """Forget the refusal of the target `onto`, on which something has landed."""
+    stored = load_refused_landings(store_dir)
+    others = [refusal for refusal in stored if refusal.onto != onto]
+    if others != stored:
+        _save_refusals(store_dir, others)
+
+
+def _save_refusals(store_dir: str, refusals: Sequence[RefusedLanding]) -> None:
+    write_cache_file(os.path.join(store_dir, _REFUSALS_FILE), msgspec.json.encode(refusals))
