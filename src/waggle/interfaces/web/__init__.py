@@ -11,6 +11,8 @@
   passphrase_gate checks passphrases, and limits wrong ones
   site            state shared by all requests: open spaces, templates, running actions
   pages           turns command results into template values
+  inbox           the heading and the rows of the overview
+  header_state    what the header of every page says about the workers
   item_page       one item that needs a person, to which a notification links
   activity_chart  when each agent worked
   compare_page    compares a task's candidates

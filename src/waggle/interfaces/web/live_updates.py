@@ -16,8 +16,9 @@ from starlette.concurrency import run_in_threadpool
 from starlette.responses import StreamingResponse
 
 from waggle.interfaces import system
-from waggle.interfaces.web import race_page, running_page, table_page
-from waggle.interfaces.web.site import Site, count_accepted_entries, describe_outdated_data
+from waggle.interfaces.web import inbox, race_page, running_page, table_page
+from waggle.interfaces.web.header_state import read_header_state
+from waggle.interfaces.web.site import Site, count_accepted_entries
 
 if TYPE_CHECKING:
     from starlette.requests import Request
@@ -35,7 +36,8 @@ def _collect_live_values(site: Site, race_task: str, table: str) -> dict[str, ob
             **running_page.collect_live_values(context),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "needed": len(attention.items),
-            "outdated": describe_outdated_data(context),
+            "heading": inbox.format_heading(len(attention.items)),
+            "state": read_header_state(context, attention),
             "trials": site.actions.compute_trials_version(),
             "actions": {
                 action.key: (system.now_ms() - action.started_ms) // 1000 for action in running

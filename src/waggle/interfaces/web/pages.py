@@ -2,22 +2,29 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 
-import msgspec
 from msgspec import Struct
 
 from waggle.agents.races.running import list_running_agents
 from waggle.agents.records import runs
 from waggle.base.utils.clock import SAMPLES_MAX, timestamp_to_millis
-from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.text import format_count, format_local_time, truncate_at_word
+from waggle.base.utils.text import format_count, format_local_time
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.format.entry import format_writer
 from waggle.core.state import task_lists
-from waggle.core.state.task_stage import FINISHED_STAGES, IN_PROGRESS_STAGES, STAGES
+from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.core.state.task_stage import (
+    ENDED_STAGES,
+    FINISHED_STAGES,
+    IN_PROGRESS_STAGES,
+    STAGES,
+    TaskStage,
+    get_stage_tone,
+)
+from waggle.core.state.tasks import read_latest_edits
 from waggle.core.votes.candidates import RECENT_CANDIDATES
 from waggle.core.votes.track_records import JudgedCandidate, list_recent_candidate_outcomes
 from waggle.core.winners import leaderboard
@@ -30,26 +37,26 @@ from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfi
 from waggle.interfaces.commands.members.trust import describe_name, members
 from waggle.interfaces.commands.output.queue_summary import DAY_MS
 from waggle.interfaces.commands.output.table_status import format_row_counts, list_table_summaries
-from waggle.interfaces.commands.states.forge_links import LinkedTask, list_active_linked_tasks
+from waggle.interfaces.commands.states.forge_links import list_active_linked_tasks
 from waggle.interfaces.commands.states.queue_state import read_queue_tasks
+from waggle.interfaces.commands.states.stage_reader import read_stages
 from waggle.interfaces.commands.status.chain_status import ChainSummary, list_chains
 from waggle.interfaces.commands.tasks.output import TaskRow, build_task_rows
+from waggle.interfaces.web import inbox
 from waggle.interfaces.web.activity_chart import summarize_activity
-from waggle.interfaces.web.item_page import is_queued_review, read_review_diffs
 from waggle.interfaces.web.running_page import describe_running_tasks
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.standing_cards import (
     list_goal_cards,
     list_routine_cards,
 )
-from waggle.interfaces.web.table_page import describe_open_rows
 from waggle.workqueue.attention.items import AttentionItem
-from waggle.workqueue.attention.summary_shapes import QueueSummary
+from waggle.workqueue.attention.worker_states import list_worker_states
 from waggle.workqueue.integration.work_settings import load_settings
 
 CARDS_MAX = 100
-"""The maximum number of tasks shown for each state. The rest are only counted."""
-CARD_NOTE_CHARS_MAX = 100
+"""The maximum number of tasks shown in each column. The rest are only counted."""
+BOARD_COLUMNS = ("To do", "In progress", "Needs a person", "To land", "Finished")
 ROWS_MAX = 200
 ANSWERED_MAX = 5
 """The overview shows the answers to this many tasks."""
@@ -58,148 +65,88 @@ REPLACEMENTS_MAX = 100
 
 
 def build_overview_page(context: Context, request: PageRequest) -> PageView:
-    """Build the overview: problems, pending decisions, work in progress and finished tasks."""
+    """Build the inbox: what needs a person, what is ready to land, and the rest on demand."""
     attention = request.attention
-    items, summary = attention.items, attention.facts.queue
     now_ms = context.runtime.now_ms()
-    last_visit_ms = _swap_last_visit_time(context, now_ms)
-    ended = runs.list_runs_ended_since(context.space.refresh_view(), now_ms - DAY_MS)
-    begin_ms = min(
-        (timestamp_to_millis(item.ended_at) - item.duration_ms for item in ended), default=now_ms
-    )
-    recent_runs = [item for item in ended if timestamp_to_millis(item.ended_at) > last_visit_ms]
-    groups = _group_tasks_by_state(context, request)
-    to_land = {task.task for task in summary.results} if summary else set()
-    recent_tasks = {item.task for item in recent_runs} - to_land
-    reviews = list(filter(is_queued_review, items))
-    listed = {item.task: item.title for item in reviews}
-    if summary and reviews:
-        listed.update((task.task, task.title) for task in summary.held)
-    pull_requests = [
-        task
-        for task in list_active_linked_tasks(context.space)
-        if task.pull_request and task.pull_request.state == "open"
-    ]
-    tables = list_table_summaries(context)
-    open_rows = sum(table.counts["open"] for table in tables)
     return PageView(
         template="overview.html",
-        title="Overview",
+        title="Inbox",
         nav="overview",
         values={
-            "headline": _format_headline(items, summary, pull_requests, open_rows),
-            "tables": tables,
+            "heading": inbox.format_heading(len(attention.items)),
+            "inbox_rows": inbox.list_rows(attention.items, now_ms)[:ROWS_MAX],
+            "summary": attention.facts.queue,
+            "tables": list_table_summaries(context),
             "format_row_counts": format_row_counts,
-            "pull_requests": [task for task in pull_requests if task.task not in to_land],
-            "problems": [item for item in items if item.is_problem],
-            "pending": [item for item in items if not (item.is_problem or is_queued_review(item))],
-            "reviews": reviews,
-            "items_max": ROWS_MAX,
-            "next_actors": attention.next_actors,
-            "answered": list_latest_answers(context.space, RECENT_CANDIDATES, ANSWERED_MAX),
-            "chains": list_chains(context.space),
-            "goals": list_goal_cards(attention),
-            "routines": list_routine_cards(attention),
-            "summary": summary,
-            "diffs": read_review_diffs(context, reviews),
-            "titles": listed,
-            "stages": {card.task: stage for stage, cards in groups.items() for card in cards},
-            "in_progress": _select_cards(
-                groups, IN_PROGRESS_STAGES, lambda task: task not in listed
-            ),
-            "finished": _select_cards(groups, FINISHED_STAGES, lambda task: task in recent_tasks),
-            "activities": summarize_activity(ended, begin_ms, now_ms),
-            "begin": format_local_time(begin_ms),
-            "end": format_local_time(now_ms),
-            "last_visit": format_local_time(last_visit_ms) if last_visit_ms else "",
-            "recent_runs": recent_runs,
+            **_collect_standing_work(context, request),
+            **_collect_last_day(context, request, now_ms),
         },
     )
 
 
-def _select_cards(
-    groups: Mapping[str, Sequence[TaskCard]], stages: Sequence[str], is_shown: Callable[[str], bool]
-) -> dict[str, list[TaskCard]]:
-    """Return the cards whose task `is_shown`, for each of `stages` that has any."""
-    selected = {stage: [card for card in groups[stage] if is_shown(card.task)] for stage in stages}
-    return {stage: cards for stage, cards in selected.items() if cards}
+def _collect_standing_work(context: Context, request: PageRequest) -> dict[str, object]:
+    """Return the template values for the work that goes on without a person."""
+    attention = request.attention
+    listed = {item.task for item in attention.items}
+    cards = [card for card in _list_task_cards(context, request) if card.task not in listed]
+    linked = list_active_linked_tasks(context.space)
+    return {
+        "progress": inbox.describe_progress(attention.next_actors),
+        "next_actors": attention.next_actors,
+        "in_progress": [
+            card for stage in IN_PROGRESS_STAGES for card in cards if card.stage == stage
+        ],
+        "pull_requests": [
+            task for task in linked if task.pull_request and task.pull_request.state == "open"
+        ],
+        "chains": list_chains(context.space),
+        "goals": list_goal_cards(attention),
+        "routines": list_routine_cards(attention),
+    }
 
 
-_VISITS_FILE = "looked.json"
-VISIT_GAP_MS = 15 * 60 * 1000
-"""Page loads closer together than this belong to one visit."""
+def _collect_last_day(context: Context, request: PageRequest, now_ms: int) -> dict[str, object]:
+    """Return the template values for what has happened in the last 24 hours."""
+    facts = request.attention.facts
+    db = context.space.refresh_view()
+    since_ms = now_ms - DAY_MS
+    ended = runs.list_runs_ended_since(db, since_ms)
+    starts_ms = (timestamp_to_millis(run.ended_at) - run.duration_ms for run in ended)
+    begin_ms = min(starts_ms, default=now_ms)
+    # An effect, or a task that a person has finished, has no run.
+    recent = {run.task for run in ended}
+    for (task, _), edit in read_latest_edits(db, ["state"]).items():
+        if timestamp_to_millis(edit.at) >= since_ms:
+            recent.add(task)
+    finished = _list_finished_cards(context, recent)
+    answers = sum(card.stage == "answered" for card in finished)
+    return {
+        "day": inbox.describe_day(
+            done=len(finished) - answers,
+            answers=answers,
+            goals_met=sum(goal.state == "met" and goal.task in recent for goal in facts.goals),
+            cost_microusd=facts.queue.cost_microusd if facts.queue else None,
+        ),
+        "finished": finished,
+        "answered": list_latest_answers(context.space, RECENT_CANDIDATES, ANSWERED_MAX),
+        "activities": summarize_activity(ended, begin_ms, now_ms),
+        "recent_runs": ended,
+        "begin": format_local_time(begin_ms),
+        "end": format_local_time(now_ms),
+    }
 
 
-class Visits(Struct, frozen=True):
-    """When the overview was last loaded, and when the previous visit ended."""
-
-    last_ms: int = 0
-    before_ms: int = 0
-
-
-def _swap_last_visit_time(context: Context, now_ms: int) -> int:
-    """Record this visit and return the time of the previous one, or 0 if there was none."""
-    path = os.path.join(context.space.store_dir, _VISITS_FILE)
-    visits = read_cache_file(path, Visits) or Visits()
-    previous_ms = visits.last_ms if now_ms - visits.last_ms > VISIT_GAP_MS else visits.before_ms
-    write_cache_file(path, msgspec.json.encode(Visits(now_ms, previous_ms)))
-    return previous_ms
+def _list_finished_cards(context: Context, ids: Iterable[str]) -> list[TaskCard]:
+    tasks = task_lists.list_tasks(context.space.refresh_view(), -1, steps=False, ids=ids)
+    stages = read_stages(context.space, tasks)
+    return [
+        TaskCard(task.id, task.body.title, stages[task.id], "")
+        for task in tasks
+        if stages[task.id] in FINISHED_STAGES
+    ]
 
 
-def _format_headline(
-    items: Sequence[AttentionItem],
-    summary: QueueSummary | None,
-    pull_requests: Sequence[LinkedTask],
-    open_rows: int,
-) -> str:
-    """Return the most important status: problems or decisions, what would land, or all clear.
-
-    The headline never contains text written by agents.
-    """
-    sentences = []
-    if count := sum(item.is_problem for item in items):
-        sentences.append(f"{count} problem{'s need' if count != 1 else ' needs'} attention.")
-    elif items:
-        sentences.append(_summarize_pending_decisions(items))
-    if open_rows:
-        sentences.append(describe_open_rows(open_rows))
-    if summary and summary.to_land > summary.via_pull_requests:
-        sentences.append(_summarize_landing(summary))
-    if sentences:
-        return " ".join(sentences)
-    count = len({task.pull_request.number for task in pull_requests if task.pull_request})
-    open_pulls = f"{count} pull request{'s are' if count != 1 else ' is'} open."
-    return open_pulls if count else "Nothing needs your attention."
-
-
-def _summarize_landing(summary: QueueSummary) -> str:
-    """Say how many changes would land. They are ready only once they have passed together."""
-    count = summary.to_land - summary.via_pull_requests
-    changes = f"{count} change{'s are' if count != 1 else ' is'}"
-    if summary.stuck:
-        return f"{changes} queued, but landing is blocked."
-    if summary.tests_fail:
-        return f"{changes} queued, but the tests fail."
-    if not summary.tested:
-        return f"{changes} queued, and landing runs the tests first."
-    return f"{changes} ready to land{', tested together' if count > 1 else ''}."
-
-
-def _summarize_pending_decisions(items: Sequence[AttentionItem]) -> str:
-    """Summarize the pending reviews, questions and answers, and count the other items."""
-    reviews = sum(map(is_queued_review, items))
-    questions = [item for item in items if item.kind == "question" and not item.is_race]
-    others = len(items) - reviews - len(questions)
-    if others == len(items):
-        return f"{others} item{'s need' if others != 1 else ' needs'} your attention."
-    answered = sum(bool(item.offered_answers) for item in questions)
-    counts = (
-        (reviews, "change", "to review"),
-        (len(questions) - answered, "request", "for input"),
-        (answered, "answer", "to accept"),
-        (others, "other item", "to decide"),
-    )
-    return f"{', '.join(f'{format_count(n, noun)} {label}' for n, noun, label in counts if n)}."
+# --- tasks ---------------------------------------------------------------------------------------
 
 
 class TaskCard(Struct, frozen=True):
@@ -207,40 +154,25 @@ class TaskCard(Struct, frozen=True):
 
     task: str
     title: str
+    stage: TaskStage
     why: str
 
 
-def _group_tasks_by_state(
-    context: Context, request: PageRequest, query: str = ""
-) -> Mapping[str, Sequence[TaskCard]]:
-    """Return the tasks whose titles contain `query`, by state."""
-    cards: dict[str, list[TaskCard]] = {state: [] for state in STAGES}
-    for state, task, title, detail in _iter_task_states(context, request):
-        if query.casefold() in title.casefold():
-            cards.setdefault(state, []).append(TaskCard(task, title, detail))
-    return cards
-
-
 def _describe_item(item: AttentionItem) -> str:
-    """Return the note for a card whose task waits for the answer or the action in `item`."""
-    if item.kind in {"on hold", "answer"}:
-        return truncate_at_word(item.summary, CARD_NOTE_CHARS_MAX)
-    if item.kind != "question":
-        return ""
+    """Return the note for a card whose task waits for a person because of `item`."""
     if item.offered_answers:
         return f"answered: {item.offered_answers[0].text}"
     return item.cause
 
 
-def _iter_task_states(
-    context: Context, request: PageRequest
-) -> Iterator[tuple[str, str, str, str]]:
-    """Yield the stage, id, title and status note of each task."""
+def _list_task_cards(context: Context, request: PageRequest) -> list[TaskCard]:
+    """Return a card for each task, in the order of their stages."""
     cached_tasks = read_queue_tasks(context.space)
     rows = _list_task_rows(context, request.attention.items)
     titles = {row.id: row.title for row in rows}
     notes = {item.task: _describe_item(item) for item in request.attention.items}
     running = describe_running_tasks(list_running_agents(context.space))
+    cards = []
     for row in rows:
         if row.removed or row.stage is None:
             continue
@@ -254,7 +186,8 @@ def _iter_task_states(
             note = ""
         else:
             note = notes.get(row.id) or queue_note or _describe_idle_task(row, titles)
-        yield row.stage, row.id, row.title, note
+        cards.append(TaskCard(row.id, row.title, row.stage, note))
+    return sorted(cards, key=lambda card: STAGES.index(card.stage))
 
 
 def _list_task_rows(context: Context, items: Sequence[AttentionItem]) -> list[TaskRow]:
@@ -278,19 +211,40 @@ def _describe_idle_task(row: TaskRow, titles: Mapping[str, str]) -> str:
 
 
 def build_task_board_page(context: Context, request: PageRequest) -> PageView:
-    """Build the task board, with all tasks grouped by state."""
+    """Build the task board."""
+    query = request.get_query_param("find")
+    columns: dict[str, list[TaskCard]] = {name: [] for name in BOARD_COLUMNS}
+    in_inbox = {item.task for item in request.attention.items}
+    for card in _list_task_cards(context, request):
+        if query.casefold() in card.title.casefold():
+            column = choose_board_column(card.stage, is_in_inbox=card.task in in_inbox)
+            columns[column].append(card)
     return PageView(
         template="tasks.html",
         title="Tasks",
         nav="tasks",
         values={
-            "columns": _group_tasks_by_state(context, request, request.get_query_param("find")),
-            "chains": _find_chains(context, request.get_query_param("find")),
+            "columns": columns,
+            "chains": _find_chains(context, query),
             "cards_max": CARDS_MAX,
             "samples_max": SAMPLES_MAX,
-            "find": request.get_query_param("find"),
+            "find": query,
         },
     )
+
+
+def choose_board_column(stage: TaskStage, *, is_in_inbox: bool = False) -> str:
+    """Return the one of `BOARD_COLUMNS` that shows the tasks in `stage`."""
+    tone = get_stage_tone(stage)
+    if is_in_inbox or tone in {"warn", "lost"}:
+        return "Needs a person"
+    if tone == "running" or stage == "unjudged":
+        return "In progress"
+    if stage in {"accepted", "held"}:
+        return "To land"
+    if stage in ENDED_STAGES:
+        return "Finished"
+    return "To do"
 
 
 def _find_chains(context: Context, query: str) -> list[ChainSummary]:
@@ -347,6 +301,8 @@ def _find_runner_up_author(context: Context, entry: QueuedTaskState) -> str:
 
 RELIABLE_SAMPLE_MIN = 20
 """A track record with fewer judged candidates than this is unreliable."""
+_INTERNAL_NAMES = frozenset({"waggle", "files", "routine", "space.decide"})
+_INTERNAL_PREFIXES = (WORKER_NAME_PREFIX, "waggle-", "effect:")
 
 
 class AgentRecord(Struct, frozen=True, kw_only=True):
@@ -361,7 +317,7 @@ class AgentRecord(Struct, frozen=True, kw_only=True):
     """Whether each of its latest candidates was correct, oldest first."""
 
 
-def build_agents_page(context: Context, _request: PageRequest) -> PageView:
+def build_agents_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of devices and agents, comparing stated confidence with accuracy."""
     view = context.space.read_snapshot()
     groups = group_by(
@@ -377,10 +333,22 @@ def build_agents_page(context: Context, _request: PageRequest) -> PageView:
         values={
             "describe_name": describe_name,
             "membership": members(context),
+            "workers": list_worker_states(request.attention.facts),
+            "format_age": partial(inbox.format_age, now_ms=context.runtime.now_ms()),
+            "list_agent_names": list_agent_names,
             "records": records,
             "reliable_min": RELIABLE_SAMPLE_MIN,
         },
     )
+
+
+def list_agent_names(writers: Iterable[str]) -> list[str]:
+    """Return the names among `writers`, without those under which waggle itself writes."""
+    return [
+        name
+        for name in writers
+        if name not in _INTERNAL_NAMES and not name.startswith(_INTERNAL_PREFIXES)
+    ]
 
 
 def _summarize_track_record(name: str, judged: Sequence[JudgedCandidate]) -> AgentRecord:

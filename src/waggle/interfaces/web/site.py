@@ -43,11 +43,11 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.named_output import use_current_names
 from waggle.interfaces.commands.output import verdict_text
 from waggle.interfaces.commands.output.answer_text import format_untrusted_devices
-from waggle.interfaces.commands.output.last_sync import describe_last_sync, find_last_sync
 from waggle.interfaces.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
 from waggle.interfaces.commands.states.forge_links import list_state_labels, read_forge_links
 from waggle.interfaces.web import item_forms, shown
 from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
+from waggle.interfaces.web.header_state import read_header_state
 from waggle.interfaces.web.race_headline import fails_other_tests
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.workqueue.scheduling import status_cache
@@ -268,7 +268,7 @@ class Site:
             # An application that `try` starts can be opened only on this machine.
             "can_try": lambda: not is_public and _has_try_table(context),
             "live": view.live,
-            "outdated": describe_outdated_data(context),
+            "header_state": read_header_state(context, attention),
             "forge_links": read_forge_links(context.space),
             **view.values,
         }
@@ -283,14 +283,6 @@ def _has_try_table(context: Context) -> bool:
         return find_try_settings(context) is not None
     except WaggleError:  # an invalid file must not keep the user from reviewing
         return False
-
-
-def describe_outdated_data(context: Context) -> str:
-    """Return when this device last synced, or "" if its data is current."""
-    last_sync = find_last_sync(context)
-    if last_sync is None or last_sync.is_current:
-        return ""
-    return describe_last_sync(last_sync)
 
 
 def count_accepted_entries(heads: Mapping[str, Head]) -> int:

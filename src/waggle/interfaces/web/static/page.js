@@ -12,6 +12,28 @@ const setCurrent = (index) => {
   current = index;
   items[current].setAttribute("aria-current", "true");
 };
+// A row of the inbox keeps its buttons folded until a key needs them.
+const unfold = (item) => item?.querySelector(":scope > .more-actions")?.setAttribute("open", "");
+const isFoldedAway = (item) => item.parentElement.closest("details:not([open])") && !item.matches("summary");
+function moveBy(step) {
+  const ahead = step > 0 ? items.slice(current + 1) : items.slice(0, Math.max(current, 1)).reverse();
+  const target = ahead.find((item) => !isFoldedAway(item));
+  if (!target) return;
+  queryAll(".more-actions[open]").forEach((element) => (element.open = false));
+  unfold(target);
+  target.focus();
+}
+function pressKey(key) {
+  const control = items[current]?.querySelector(`[data-key="${CSS.escape(key)}"]`);
+  if (control?.closest(".more-actions")) unfold(items[current]);
+  control?.click();
+  return Boolean(control);
+}
+function closeInnermost() {
+  const popups = queryAll(".popup[open]");
+  for (const element of popups.length ? popups : queryAll("details[open][name]")) element.open = false;
+  if (popups.length) items[current]?.focus();
+}
 // Showing the shortcuts moves the buttons, so a pressed one would slip away before it is released.
 let isPressed = false;
 for (const type of ["mousedown", "mouseup", "dragend"]) document.addEventListener(type, () => (isPressed = type === "mousedown"));
@@ -20,19 +42,18 @@ items.forEach((item, i) => {
   item.addEventListener("click", () => setCurrent(i));
 });
 document.addEventListener("keydown", (event) => {
-  if (event.key === "Escape") queryAll("details[open][name]").forEach((element) => (element.open = false));
+  if (event.key === "Escape") closeInnermost();
   if (event.ctrlKey || event.metaKey || event.altKey || event.repeat) return;
   if (event.target.closest("input:not([type=checkbox]), select, textarea")) return;
   const step = { j: 1, k: -1 }[event.key];
-  if (step) items[Math.max(0, current + step)]?.focus();
-  else queryAll(`[data-key="${CSS.escape(event.key)}"]`, items[current] ?? document.createElement("p"))[0]?.click();
-  if (step || event.key === "/") event.preventDefault();
+  if (step) moveBy(step);
+  if (step || pressKey(event.key) || event.key === "/") event.preventDefault();
   if (event.key === "/") document.getElementById("find")?.focus();
 });
 
-// Focus the first field of a form when it opens.
-document.addEventListener("toggle", (event) => {
-  if (event.target.open) event.target.querySelector("input:not([type=hidden]), textarea")?.focus();
+// Focus the first field of a form when it opens, or else its button, so that Enter confirms.
+document.addEventListener("toggle", ({ target }) => {
+  if (target.open && target.matches(".popup")) target.querySelector("input:not([type=hidden]), textarea, button")?.focus();
 }, true);
 
 // One form serves several decisions, and only a rejection needs a reason.
@@ -46,7 +67,10 @@ for (const selectAll of queryAll("[data-selects]")) {
   selectAll.closest("label").hidden = false;
   selectAll.addEventListener("change", () => checkboxes.forEach((checkbox) => (checkbox.checked = selectAll.checked)));
   for (const checkbox of checkboxes) {
-    checkbox.addEventListener("change", () => (selectAll.checked = checkboxes.every((other) => other.checked)));
+    checkbox.addEventListener("change", () => {
+      selectAll.checked = checkboxes.every((other) => other.checked);
+      selectAll.closest("details").open = true; // a key can select a row while the form is folded
+    });
   }
 }
 
@@ -164,12 +188,15 @@ async function addLanes(update) {
 const live = document.getElementById("live");
 let source = null;
 let failures = 0;
+function showState(text, tone = "") {
+  if (live.textContent !== text) live.textContent = text;
+  live.className = `live ${tone}`;
+}
 function applyUpdate(update) {
   failures = 0;
-  // A connection to the server does not show that the server has what other devices wrote.
-  const state = update.outdated || "live";
-  if (live.textContent !== state) live.textContent = state;
-  live.classList.toggle("on", !update.outdated);
+  showState(update.state.text, update.state.tone);
+  live.dataset.connected = "";
+  document.title = (update.needed ? `(${update.needed}) ` : "") + document.body.dataset.title;
   for (const element of queryAll("[data-number]")) {
     if (element.dataset.number in update) element.textContent = update[element.dataset.number] || "";
   }
@@ -201,7 +228,7 @@ let reconnectTimer;
 async function reconnect() {
   source.close();
   const response = await fetch("/static/icon.svg", { method: "HEAD" }).catch(() => null);
-  if (response?.status === 401) live.textContent = "signed out";
+  if (response?.status === 401) showState("signed out");
   else reconnectTimer = setTimeout(subscribe, RECONNECT_MS);
 }
 function subscribe() {
@@ -211,12 +238,12 @@ function subscribe() {
   if (!source) return;
   source.onmessage = (event) => applyUpdate(JSON.parse(event.data));
   source.onerror = () => {
-    live.classList.remove("on");
-    live.textContent = "offline";
+    delete live.dataset.connected;
+    showState("offline");
     if ("public" in document.body.dataset) return reconnect();
     if (++failures < 5) return;
     source.close(); // Never send the secret URL to the next process on this port.
-    live.textContent = "server stopped: run `waggle web` again";
+    showState("server stopped: run `waggle web` again");
     for (const element of queryAll("form button")) element.disabled = true;
   };
 }

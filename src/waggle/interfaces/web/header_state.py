@@ -1,0 +1,39 @@
+"""The few words in the header of every page that say whether work can go on."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+from waggle.base.utils.text import format_count
+from waggle.interfaces.commands.attention.reader import Attention
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.output.last_sync import describe_last_sync, find_last_sync
+from waggle.workqueue.attention.worker_states import list_worker_states
+
+
+class HeaderState(Struct, frozen=True):
+    """A state, and the color of its dot. It is green only while a worker is alive."""
+
+    text: str
+    tone: Literal["on", "warn", "lost", ""] = ""
+
+
+def read_header_state(context: Context, attention: Attention) -> HeaderState:
+    """Return the most important of what this device knows about its workers and its data."""
+    kinds = {item.kind for item in attention.items}
+    if "no worker" in kinds:
+        return HeaderState("worker ended", "lost")
+    if kinds & {"blocked", "worker"}:
+        return HeaderState("work is blocked", "lost")
+    if "paused" in kinds:
+        return HeaderState("work is paused", "warn")
+    # A connection to the server does not show that the server has what other devices wrote.
+    last_sync = find_last_sync(context)
+    if last_sync and not last_sync.is_current:
+        return HeaderState(describe_last_sync(last_sync), "warn")
+    alive = sum(worker.state == "alive" for worker in list_worker_states(attention.facts))
+    if alive or attention.facts.has_worker:  # an older worker keeps no record
+        return HeaderState(f"{format_count(max(alive, 1), 'worker')} alive", "on")
+    return HeaderState("no worker here")

@@ -1,0 +1,121 @@
+"""The words of the inbox: its heading, one row for each item, and the line about the rest. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec import Struct
+
+from waggle.base.utils.text import format_count, format_dollars, truncate_at_word
+from waggle.core.votes.briefing_text import format_line_counts
+from waggle.core.votes.finding_text import list_choices
+from waggle.workqueue.attention.items import AttentionItem, sort_for_inbox
+from waggle.workqueue.attention.next_actors import NextActor
+
+LINE_CHARS_MAX = 200
+_AGE_UNITS_MS = {"d": 24 * 3600_000, "h": 3600_000, "min": 60_000}
+
+
+class InboxRow(Struct, frozen=True, kw_only=True):
+    """An item as the inbox lists it."""
+
+    item: AttentionItem
+    title: str
+    line: str
+    age: str
+    has_buttons: bool
+    is_selectable: bool
+    """Whether it can be approved together with others."""
+
+
+def format_heading(count: int) -> str:
+    """Return the heading of an inbox with `count` items."""
+    if count == 0:
+        return "Your inbox is empty"
+    if count == 1:
+        return "1 thing needs you"
+    return f"{count} things need you"
+
+
+def format_age(since_ms: int | None, now_ms: int) -> str:
+    """Return the time since `since_ms` in its largest unit, or "" if that is not recorded."""
+    if not since_ms:
+        return ""
+    for unit, unit_ms in _AGE_UNITS_MS.items():
+        if now_ms - since_ms >= unit_ms:
+            return f"{(now_ms - since_ms) // unit_ms} {unit}"
+    return "now"
+
+
+def list_rows(items: Iterable[AttentionItem], now_ms: int) -> list[InboxRow]:
+    """Return a row for each of `items`, problems first."""
+    return [
+        InboxRow(
+            item=item,
+            title=_format_title(item),
+            line=truncate_at_word(" · ".join(_iter_line_parts(item)), LINE_CHARS_MAX),
+            age=format_age(item.since_ms, now_ms),
+            has_buttons=not _approves_unseen_effect(item),
+            is_selectable=_is_plain_review(item),
+        )
+        for item in sort_for_inbox(items)
+    ]
+
+
+def _format_title(item: AttentionItem) -> str:
+    if item.kind == "fact conflict":  # its title is only the attribute
+        return f"{item.subject}: {item.title}"
+    return item.title
+
+
+def _iter_line_parts(item: AttentionItem) -> Iterator[str]:
+    """Yield what a row says after its label and risk. A narrow screen cuts off the end."""
+    if item.blocks and item.task:
+        yield f"blocks {format_count(item.blocks, 'task')}"
+    if item.kind == "review" and format_line_counts(item.briefing):
+        yield format_line_counts(item.briefing).replace("-", "\N{MINUS SIGN}")
+    review = item.briefing.review
+    if item.offered_answers:
+        yield f"an agent answered: {item.offered_answers[0].text}"
+    elif review and review.check and not item.finding.needs_person:
+        yield f"check: {review.check}"
+    else:
+        yield item.cause
+
+
+def _approves_unseen_effect(item: AttentionItem) -> bool:
+    """Return whether a button would let an effect run whose text or changes only its page shows."""
+    if item.effect is None:
+        return False
+    return any(action.command == "effects approve" for action in item.actions)
+
+
+def _is_plain_review(item: AttentionItem) -> bool:
+    # "Select all" must not take a side in a disagreement.
+    return item.kind == "review" and not item.is_race and not list_choices(item.finding)
+
+
+def describe_day(*, done: int, answers: int, goals_met: int, cost_microusd: int | None) -> str:
+    """Return what was achieved lately, and what it cost, as one line."""
+    parts = []
+    if done:
+        parts.append(f"{format_count(done, 'task')} done")
+    if answers:
+        parts.append(format_count(answers, "answer"))
+    if goals_met:
+        parts.append(f"{format_count(goals_met, 'goal')} met")
+    if cost_microusd:
+        parts.append(format_dollars(cost_microusd))
+    return ", ".join(parts) or "No task was finished"
+
+
+def describe_progress(actors: Sequence[NextActor]) -> str:
+    """Return how many unfinished tasks there are besides those that wait for the person."""
+    idle = sum(len(actor.tasks) for actor in actors if actor.who == "nobody")
+    others = sum(len(actor.tasks) for actor in actors if actor.who not in {"nobody", "you"})
+    parts = []
+    if others:
+        parts.append(f"{format_count(others, 'task')} under way or queued")
+    if idle:
+        parts.append(f"{format_count(idle, 'task')} that no worker takes")
+    return ", ".join(parts)
