@@ -14,7 +14,6 @@ from waggle.agents.records.runs import Run, list_runs
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_size
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.view.snapshot import ViewSnapshot
@@ -30,7 +29,7 @@ from waggle.core.winners import leaderboard
 from waggle.core.winners.task_answers import build_task_answers, list_untrusted_devices
 from waggle.interfaces import system
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.results import lookup, show
+from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 from waggle.interfaces.commands.states.stage_reader import read_stage, read_stages
 from waggle.interfaces.commands.tasks.listing import task_show
@@ -39,17 +38,17 @@ from waggle.interfaces.web.answer_count import read_answer_count
 from waggle.interfaces.web.briefing_cards import build_briefing_cards, list_opinions
 from waggle.interfaces.web.diff_view import SideBySide
 from waggle.interfaces.web.race_headline import fails_other_tests
-from waggle.interfaces.web.race_page import read_headline
+from waggle.interfaces.web.race_page import find_item, read_headline
 from waggle.interfaces.web.result_matrix import Column, CommandOutcomes
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.standing_cards import find_goal_page
+from waggle.interfaces.web.task_attempts import list_attempts
 from waggle.isolation.sandbox.network.hosts import filter_valid_entries
 from waggle.isolation.worktree import undo_log
 from waggle.isolation.worktree.commits import to_display_path
 from waggle.isolation.worktree.diff import measure_change
 from waggle.testrunner.runs import case_store
 from waggle.testrunner.suites import baselines
-from waggle.workqueue.attention.items import AttentionItem
 from waggle.workqueue.decisions.review_diffs import list_review_diffs
 from waggle.workqueue.decisions.selection import resolve_candidate_revision
 
@@ -58,8 +57,6 @@ LINES_BYTES_MAX = 200_000
 """Larger candidates show their size in bytes instead of lines."""
 HIDDEN_TEST_PREFIX = "kept-back test "
 """The prefix that marks the command of a hidden test in the log."""
-OUTPUT_LINES_MAX = 40
-"""How many of an agent's last output lines are shown."""
 TITLES_MAX = 1500
 """The maximum number of matrix cells with tooltips. Further rows are drawn without them."""
 
@@ -92,6 +89,8 @@ class CandidateRow(Struct, frozen=True, kw_only=True):
     verdict: Verdict | None = None
     approved: bool = False
     fails_other_tests: bool = False
+    is_out: bool = False
+    """Whether it is rejected or out of date, so that its verdict no longer speaks for it."""
 
 
 class PassCount(Struct, frozen=True):
@@ -115,7 +114,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
     """Build a task's page: a comparison of its candidates, or its details if it has none."""
     task = context.resolve_task(request.path["task"])
     outcome = leaderboard.rank_candidates(context.space, task.id)
-    agent_question = _find_item(request, task, "question")
+    agent_question = find_item(request, task, "question")
     names_hidden = request.get_query_param("names") == "no"
     if task.body.wants_answer and names_hidden:
         return _build_blind_answers_page(context, task)
@@ -163,7 +162,7 @@ def build_task_page(context: Context, request: PageRequest) -> PageView:
             "compared": diff,
             "anchor_id": request.get_query_param("at"),
             "anchor": _parse_comment_anchor(request, diff),
-            "question": None if names_hidden else _find_item(request, task, "tie-break"),
+            "question": None if names_hidden else find_item(request, task, "tie-break"),
             "agent_question": None if names_hidden else agent_question,
             "stage": None if names_hidden else read_stage(context.space, task.id),
             "diffs": {
@@ -218,7 +217,7 @@ def _build_candidate_rows(
                 ),
                 commit=files,
                 base=first.base,
-                text=None if files else _decode_candidate_text(first),
+                text=None if files else decode_candidate_text(first),
                 lines=size_labels[n],
                 visible=visible,
                 hidden=hidden,
@@ -237,6 +236,7 @@ def _build_candidate_rows(
                 verdict=first.verdict,
                 approved=first.is_chosen_by_operator,
                 fails_other_tests=any(fails_other_tests(place.candidate) for place in group),
+                is_out=first.rejected is not None or first.is_outdated,
             )
         )
     return rows
@@ -250,7 +250,7 @@ def _find_candidate_commit(context: Context, candidate: BallotCandidate) -> str 
         return candidate.commit
 
 
-def _decode_candidate_text(candidate: BallotCandidate) -> str:
+def decode_candidate_text(candidate: BallotCandidate) -> str:
     """Return a candidate's text, or the names of its files."""
     content = msgspec.json.decode(candidate.content)
     return content if isinstance(content, str) else "\n".join(content or ())
@@ -259,6 +259,8 @@ def _decode_candidate_text(candidate: BallotCandidate) -> str:
 def _iter_candidate_warnings(candidate: BallotCandidate, run: Run | None) -> Iterator[str]:
     if candidate.rejected is not None:
         yield "rejected"
+    if candidate.is_outdated:
+        yield "out of date"
     if candidate.checks.cheated_test:
         yield "hard-codes test answers"
     extended = candidate.verdict.extended_tests if candidate.verdict else ()
@@ -436,14 +438,7 @@ def _anonymize_row(row: CandidateRow, n: int) -> CandidateRow:
     )
 
 
-# --- questions and applied changes ---------------------------------------------------------------
-
-
-def _find_item(request: PageRequest, task: Task, kind: str) -> AttentionItem | None:
-    return next(
-        (item for item in request.attention.items if (item.kind, item.task) == (kind, task.id)),
-        None,
-    )
+# --- applied changes -----------------------------------------------------------------------------
 
 
 def _find_applied_author(context: Context, task: Task) -> str | None:
@@ -534,16 +529,6 @@ def _parse_comment_anchor(
 # --- tasks with answers, or without any candidates -----------------------------------------------
 
 
-class FailedAttempt(Struct, frozen=True, kw_only=True):
-    """An agent run that produced no candidate, with the end of its output."""
-
-    agent: str
-    status: str
-    duration_ms: int
-    note: str
-    output: str
-
-
 def _build_blind_answers_page(context: Context, task: Task) -> PageView:
     return PageView(
         template="blind_answers.html",
@@ -556,16 +541,7 @@ def _build_blind_answers_page(context: Context, task: Task) -> PageView:
 def _build_details_page(
     context: Context, request: PageRequest, task: Task, outcome: Outcome
 ) -> PageView:
-    attempts = [
-        FailedAttempt(
-            agent=item["agent"],
-            status=item["status"],
-            duration_ms=item["duration_ms"],
-            note=show.format_run_note(item),
-            output=read_last_lines(item["log"], OUTPUT_LINES_MAX) if item["log"] else "",
-        )
-        for item in show.show(context, task.id).runs
-    ]
+    attempts = list_attempts(context, task)
     details = task_show(context, task.id)
     dependencies = list_tasks_by_id(
         context.space.refresh_view(), [item.id for item in details.needs]
@@ -586,7 +562,7 @@ def _build_details_page(
             "titles": {item.id: item.body.title for item in dependencies},
             "stages": read_stages(context.space, dependencies),
             "attempts": attempts,
-            "agent_question": _find_item(request, task, "question"),
+            "agent_question": find_item(request, task, "question"),
             "has_runs": bool(attempts),
         },
     )

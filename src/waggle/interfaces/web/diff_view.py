@@ -157,6 +157,13 @@ class ComparedFile(Struct, frozen=True, kw_only=True):
         return bool(left and right and (left.path, left.blob) == (right.path, right.blob))
 
     @property
+    def is_cut(self) -> bool:
+        """Whether some of what changes in the file is not shown."""
+        if self.skip_reason or self.omitted > 0 or (self.lines and not self.hunks):
+            return True
+        return any(row.left.more or row.right.more for hunk in self.hunks for row in hunk)
+
+    @property
     def lines(self) -> int:
         """The total number of changed lines on both sides."""
         return sum(side.added + side.removed for side in (self.left, self.right) if side)

@@ -28,6 +28,7 @@ from waggle.interfaces.commands.named_output import format_result
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.table_lookup import require_table
+from waggle.interfaces.web.confirmations import Submission, describe_result
 from waggle.interfaces.web.item_forms import (
     FORM_COMMANDS,
     ITEM_COMMANDS,
@@ -36,6 +37,7 @@ from waggle.interfaces.web.item_forms import (
     require_offered_action,
 )
 from waggle.interfaces.web.shown import bind_to_shown, digest_row, require_shown_row
+from waggle.workqueue.scheduling.status_cache import is_worker_running
 
 if TYPE_CHECKING:
     from waggle.core.events import Event
@@ -64,7 +66,9 @@ class FormAction(Struct, kw_only=True):
     progress: str = ""
     """The latest progress message."""
     output: tuple[str, ...] = ()
-    """The command's output, as the CLI prints it."""
+    """What happened, and then any warnings."""
+    is_partial: bool = False
+    """Whether the command ran, but would exit with another status than 0."""
     next_step: str = ""
     """The hint to show if it failed."""
     error_code: str = ""
@@ -148,14 +152,20 @@ class ActionRunner:
 
         def run_command(context: Context) -> Sequence[str]:
             context.ask_secret = self._create_passphrase_prompt(context, passphrase)
+            item = None
             if has_item:
-                require_offered_action(context, name, fields)
+                item, _ = require_offered_action(context, name, fields)
             bind_to_shown(context, name, fields)
             result = context.execute(operation, _inline_schema(request))
-            rows = tuple(format_result(context, operation, result))
             if passphrase:
                 self._failed_attempts = 0
-            return rows
+            self._actions[key].is_partial = operation.status(result) != 0
+            submission = Submission(
+                item=item,
+                has_worker=is_worker_running(context.space.store_dir),
+                terminal_lines=tuple(format_result(context, operation, result)),
+            )
+            return describe_result(name, result, submission)
 
         work = run_row_command if table and name == "approve" and not has_item else run_command
         action = self.start_action(key, name, work, writes=operation.writes)

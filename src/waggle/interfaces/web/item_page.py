@@ -1,47 +1,212 @@
-"""The page of one item that needs a person, to which its notification links."""
+"""The page of one item that needs a person, to which its notification links.
+
+It shows what is being decided. The buttons come from the item's actions; see item_forms.py.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
 
+from msgspec import Struct
+
+from waggle.base.errors import WaggleError
 from waggle.base.shared_types import ReviewDiff
-from waggle.interfaces.commands.context import Context
+from waggle.core.state.tasks import Task, list_tasks_by_id
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.candidates import list_latest_by_replica
+from waggle.core.votes.finding_text import list_choices
+from waggle.core.winners import leaderboard
+from waggle.core.winners.task_answers import build_task_answers
+from waggle.interfaces.commands.results import lookup
+from waggle.interfaces.commands.tasks.listing import task_show
+from waggle.interfaces.web import diff_view, effect_preview
+from waggle.interfaces.web.compare_page import decode_candidate_text
+from waggle.interfaces.web.diff_view import SideBySide
+from waggle.interfaces.web.effect_preview import EffectPreview
 from waggle.interfaces.web.site import PageRequest, PageView
+from waggle.interfaces.web.task_attempts import list_attempts
+from waggle.testrunner.changes.path_classifier import is_test_path
+from waggle.testrunner.runs import case_store
 from waggle.workqueue.attention.items import AttentionItem, sort_for_inbox
 from waggle.workqueue.decisions.review_diffs import read_review_diff
+from waggle.workqueue.decisions.selection import resolve_candidate_revision
 
-DIFFS_MAX = 50
-"""A page shows the test diffs of this many candidates in review."""
+if TYPE_CHECKING:
+    from waggle.interfaces.commands.context import Context
+    from waggle.workqueue.attention.facts import AttentionFacts
+
+CHANGES_MAX = 4
+"""A page shows the diffs of this many tied candidates."""
+UNTRUSTED_CANDIDATES_MAX = 20
+_LATEST = 2**63 - 1
+_CHANGE_KINDS = frozenset({"review", "winner", "objection", "tie"})
+
+
+class ShownChange(Struct, frozen=True, kw_only=True):
+    """A candidate that a button on the page would take."""
+
+    candidate: BallotCandidate
+    diff: SideBySide | None = None
+    """None if the candidate is a text, or if its files cannot be read."""
+    text: str = ""
+    error: str = ""
+    test_paths: frozenset[str] = frozenset()
+    test_diff: ReviewDiff | None = None
+    """The changes to test files, if `diff` leaves some of them out."""
+
+
+class LastFailure(Struct, frozen=True):
+    """The newest candidate of a failed task."""
+
+    candidate: BallotCandidate
+    assertions: Mapping[str, str]
+    """The message of each failing test, which is "" if another device ran it."""
 
 
 def build_item_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of an item, or one that says that it no longer waits."""
     items = sort_for_inbox(request.attention.items)
-    found = [item for item in items if item.id == request.path["item"]]
-    return PageView(
-        template="item.html",
-        title=found[0].label if found else "No longer waiting",
-        nav="overview",
-        status=200 if found else 404,
-        values={
-            "entry": found[0] if found else None,
-            "position": items.index(found[0]) + 1 if found else 0,
-            "count": len(items),
-        },
-    )
-
-
-def is_queued_review(item: AttentionItem) -> bool:
-    """Return whether `item` is a change that enters the merge queue once it is approved."""
-    return item.kind == "review" and not item.is_race
-
-
-def read_review_diffs(context: Context, items: Sequence[AttentionItem]) -> dict[str, ReviewDiff]:
-    """Return how the changes in review among `items` alter tests, by candidate."""
-    reviews = list(filter(is_queued_review, items))[:DIFFS_MAX]
-    return {
-        item.subject: read_review_diff(
-            context.space, context.repository, item.subject, item.verdict
+    item = next((item for item in items if item.id == request.path["item"]), None)
+    if item is None:
+        return PageView(
+            template="item_gone.html",
+            title="No longer waiting",
+            nav="overview",
+            status=404,
+            values={"items": items},
         )
-        for item in reviews
+    subject = _find_subject(item, items)
+    tasks = list_tasks_by_id(context.space.refresh_view(), [subject.task or ""])
+    task = tasks[0] if tasks else None
+    values = {
+        "entry": item,
+        "subject": subject,
+        "items": items,
+        "position": items.index(item),
+        "task": task,
+        "replica": context.space.replica,
+        "preview": _preview_effect(context, subject, request.attention.facts),
+        **_read_device_details(context, subject, request.attention.facts),
+        **(_read_task_details(context, request, subject, task) if task else {}),
     }
+    return PageView(template="item.html", title=item.title, nav="overview", values=values)
+
+
+def _find_subject(item: AttentionItem, items: Sequence[AttentionItem]) -> AttentionItem:
+    """Return the item that `item` decides. A skipped routine offers the actions of its cause."""
+    if item.kind != "routine":
+        return item
+    causes = (other for other in items if other.kind != "routine" and other.actions == item.actions)
+    return next(causes, item)
+
+
+def _read_task_details(
+    context: Context, request: PageRequest, item: AttentionItem, task: Task
+) -> dict[str, object]:
+    if item.effect or item.goal:
+        return {}
+    if item.kind == "task conflict":
+        return {"conflicts": task_show(context, task.id).conflicts}
+    details: dict[str, object] = {}
+    if task.body.wants_answer:
+        details["answers"] = build_task_answers(context.space, task)
+    elif item.kind in _CHANGE_KINDS:
+        candidates = _list_offered_candidates(context, item, task)
+        shown = candidates[:CHANGES_MAX]
+        details["changes"] = [_read_change(context, request, other) for other in shown]
+        details["more_changes"] = len(candidates) - len(shown)
+    elif item.kind == "failed":
+        details["failure"] = _read_last_failure(context, task)
+    if item.kind in {"failed", "stopped"}:
+        details["attempts"] = list_attempts(context, task)
+    return details
+
+
+def _read_device_details(
+    context: Context, item: AttentionItem, facts: AttentionFacts
+) -> dict[str, object]:
+    if item.to_land:
+        queued = (result for queue in facts.queues for result in queue.results)
+        return {"to_land": [result for result in queued if result.result in item.to_land]}
+    if item.kind == "file conflict":
+        removals = [removal for removal in facts.files.removed if removal.path == item.subject]
+        return {"removals": removals}
+    if item.kind == "untrusted":
+        db = context.space.refresh_view()
+        made = list_latest_by_replica(db, [item.subject], UNTRUSTED_CANDIDATES_MAX, _LATEST)
+        return {"worked_on": list_tasks_by_id(db, {candidate.task for candidate in made})}
+    for entry in facts.quarantined:
+        if item.kind == "secret" and entry.id == item.subject:
+            # The template never gets the entry, so it cannot print the secret.
+            return {"findings": entry.draft.findings}
+    return {}
+
+
+def _preview_effect(
+    context: Context, item: AttentionItem, facts: AttentionFacts
+) -> EffectPreview | None:
+    if item.effect:
+        return effect_preview.preview_task_effect(context, item.effect)
+    if item.kind == "in doubt":
+        return EffectPreview(attempt=effect_preview.find_last_attempt(context.space, item.subject))
+    for request in facts.requests:
+        if request.id == item.subject:
+            return effect_preview.preview_request(context, request)
+    return None
+
+
+def _list_offered_candidates(
+    context: Context, item: AttentionItem, task: Task
+) -> list[BallotCandidate]:
+    """Return the candidates between which `item` asks to decide."""
+    ids = [item.candidate, *list_choices(item.finding)]
+    if item.finding.kind == "outdated_test":
+        ids += item.finding.candidates[:1]
+    if item.kind == "tie" and not item.finding.needs_person:
+        outcome = leaderboard.rank_candidates(context.space, task.id)
+        ids += [candidate.id for candidate in outcome.equals]
+    return [lookup.load_candidate(context, name, task.id) for name in dict.fromkeys(ids) if name]
+
+
+def _read_change(context: Context, request: PageRequest, candidate: BallotCandidate) -> ShownChange:
+    """Return the diff of `candidate`, or the part of one file that `request` asks for."""
+    file = None
+    if request.get_query_param("of") == candidate.id:
+        file = request.get_query_int("file", 0, 10**6)
+    try:
+        leaderboard.require_candidate_files(context.space, candidate)
+        commit = resolve_candidate_revision(context.space, candidate)
+        if commit is None:
+            return ShownChange(candidate=candidate, text=decode_candidate_text(candidate))
+        diff = diff_view.build_side_by_side(
+            context.repository.common_dir,
+            candidate.base,
+            (commit, None),
+            file=file,
+            part=request.get_query_int("part", 0, 10**6),
+        )
+    except WaggleError as error:
+        return ShownChange(candidate=candidate, error=f"{error.message}. {error.next_step}")
+    edited = candidate.verdict.edited_tests if candidate.verdict else ()
+    tests = [file for file in diff.files if file.path in edited or is_test_path(file.path)]
+    test_diff = None
+    # A large file must not push a weakened assertion out of sight.
+    if diff.part is None and any(file.is_cut for file in tests):
+        space, repository = context.space, context.repository
+        test_diff = read_review_diff(space, repository, candidate.id, candidate.verdict)
+    test_paths = frozenset(file.path for file in tests)
+    return ShownChange(candidate=candidate, diff=diff, test_paths=test_paths, test_diff=test_diff)
+
+
+def _read_last_failure(context: Context, task: Task) -> LastFailure | None:
+    places = leaderboard.rank_candidates(context.space, task.id).places
+    if not places:
+        return None
+    candidate = max((place.candidate for place in places), key=lambda candidate: candidate.at)
+    messages: dict[str, str] = {}
+    for outcomes in case_store.load_outcomes(context.space, candidate.id):
+        messages |= outcomes.messages
+    verdict = candidate.verdict
+    tests = (*verdict.failing_tests, *verdict.broken_tests) if verdict else tuple(messages)
+    return LastFailure(candidate, {test: messages.get(test, "") for test in tests})

@@ -23,6 +23,7 @@ from waggle.interfaces.web import diff_view, timeline_chart
 from waggle.interfaces.web.race_headline import Headline, build_headline
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.testrunner.suites import baselines
+from waggle.workqueue.attention.items import AttentionItem
 
 PAGE_BYTES = 64 * 1024
 
@@ -49,6 +50,7 @@ def build_race_page(context: Context, request: PageRequest) -> PageView:
             "resumable": not running
             and race_status.was_race_interrupted(context.space, task.id)
             and any(run.is_pending for run in local_runs),
+            "stopped_item": find_item(request, task, "stopped"),
             "stoppable": race_status.is_race_running(context.space, task.id),
             "timeline": timeline,
             "live_values": values,
@@ -64,6 +66,14 @@ def build_race_page(context: Context, request: PageRequest) -> PageView:
             "has_estimates": any(name.endswith("-later") and path for name, path in values.items()),
             "tick_count": timeline_chart.TICK_COUNT,
         },
+    )
+
+
+def find_item(request: PageRequest, task: Task, kind: str) -> AttentionItem | None:
+    """Return the item of `kind` that `task` has, if any."""
+    return next(
+        (item for item in request.attention.items if (item.kind, item.task) == (kind, task.id)),
+        None,
     )
 
 

@@ -172,6 +172,8 @@ def describe_lane_state(lane: AgentTimeline) -> str:
 
 
 def _format_test_result(lane: AgentTimeline) -> str:
+    if lane.passed is not None and lane.passed == lane.tests and lane.is_good is False:
+        return "fail"  # a full count would read as a pass
     if lane.passed is not None:
         return f"{lane.passed}/{lane.tests}"
     return "" if lane.is_good is None else "pass" if lane.is_good else "fail"

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.effects import EffectReport, list_reports
+from waggle.core.state.effects import RecordedReport, list_reports
 from waggle.core.votes.candidates import get_origin
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
@@ -21,7 +21,8 @@ def describe_deployments(space: LocalSpace, candidate: str) -> Iterator[str]:
     change = CandidateChange(candidate, origin.base, origin.commit)
     merge_cache = MergeCache(space.repository)
     described: set[str] = set()
-    for start, is_done in reversed(_list_started_effects(space)):
+    for report, is_done in reversed(list_started_effects(space)):
+        start = report.body
         if start.commit is None or start.offer in described:
             continue
         is_certain = is_done
@@ -39,11 +40,11 @@ def describe_deployments(space: LocalSpace, candidate: str) -> Iterator[str]:
         )
 
 
-def _list_started_effects(space: LocalSpace) -> list[tuple[EffectReport, bool]]:
+def list_started_effects(space: LocalSpace) -> list[tuple[RecordedReport, bool]]:
     """Return the last start of each task's effect, and whether it is known to have succeeded."""
     db = space.refresh_view()
     devices = space.read_snapshot().deciders
-    reports = [report.body for report in list_reports(db) if report.replica in devices]
-    starts = {report.task: report for report in reports if report.starts}
-    done = {report.task for report in reports if report.state == "done"}
+    reports = [report for report in list_reports(db) if report.replica in devices]
+    starts = {report.body.task: report for report in reports if report.body.starts}
+    done = {report.body.task for report in reports if report.body.state == "done"}
     return [(start, task in done) for task, start in starts.items()]

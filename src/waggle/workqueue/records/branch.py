@@ -257,6 +257,12 @@ class TreeTestResult(Struct, frozen=True):
     skipped_tests: SkippedTests | None = None
 
 
+def list_tests_digests(view: ViewSnapshot, tree: str) -> list[str]:
+    """Return the digests of the test commands with which any device has tested `tree`."""
+    rows = view.db.execute("SELECT DISTINCT tests FROM tree_check WHERE tree = ?", (tree,))
+    return [digest for (digest,) in rows]
+
+
 def list_tree_test_results(
     view: ViewSnapshot,
     tests_digest: str,
