@@ -41,9 +41,11 @@ def test_questions_and_reviews_are_reported_once_and_the_end_every_time(
     assert (review["event"], review["task"]) == ("review", editing)
     assert queue_project.waggle("approve", review["candidate"]).status == 0
     assert first_end == second_end
+    project = queue_project.repo_root.name
     assert first_end == {
         "event": "finished",
-        "message": "the worker finished: 1 needs input, 1 review",
+        "message": f"[{project}] the worker finished: 1 needs input, 1 review",
+        "project": project,
         "exit": 0,
         "tasks": {"needs_input": 1, "review": 1},
     }
@@ -63,13 +65,16 @@ def test_an_expired_login_is_reported_with_its_cause_while_the_worker_runs(
     (notification,) = read_notifications(path)
     assert (notification["kind"], notification["blocks"]) == ("agent", 1)
     assert "Invalid API key" in notification["message"]
+    assert "Log in" in notification["message"]
     assert "log in" in notification["action"]
     status = queue_project.json("status")
     assert [item["id"] for item in status["attention"]] == [notification["item"]]
     assert [(actor["who"], actor["tasks"]) for actor in status["next_actors"]] == [("you", [task])]
     worker.process.kill()
     worker.process.wait()
-    assert [actor["who"] for actor in queue_project.json("status")["next_actors"]] == ["nobody"]
+    status = queue_project.json("status")
+    assert [actor["who"] for actor in status["next_actors"]] == ["nobody"]
+    assert "no worker" in [item["kind"] for item in status["attention"]]
 
 
 def test_a_vote_that_the_workers_judge_takes_is_not_reported(queue_project: QueueProject) -> None:
@@ -115,6 +120,7 @@ def test_a_running_worker_serves_metrics_and_reports_being_stopped(
     worker.process.terminate()
     outcome = worker.finish()
     assert outcome.status == 130, outcome
+    assert queue_project.json("status")["attention"] == []
     if "not delivered" not in outcome.out:  # a stopped worker waits only briefly for the command
         (end,) = read_notifications(path)
         assert (end["event"], end["exit"], end["error"]) == ("finished", 130, "interrupted")

@@ -58,7 +58,8 @@ def build_notify_option(team):
 
 def read_notices(team, event):
     notices = map(json.loads, (team.marks / "notices").read_text().splitlines())
-    return [notice["message"] for notice in notices if notice["event"] == event]
+    selected = [notice for notice in notices if notice["event"] == event]
+    return [notice["message"].removeprefix(f"[{notice['project']}] ") for notice in selected]
 
 
 def test_an_agent_that_rewrites_the_goals_test_needs_a_second_round(team):
@@ -166,7 +167,8 @@ def test_a_worker_runs_a_due_period_and_names_the_invalid_schedule_once(team, mo
     assert (ran.status, ran.result["started"]) == (10, 1)
     assert [period["state"] for period in brief["periods"]] == ["done", "missed"]
     assert brief["next"].endswith("07:00 JST")
-    assert read_notices(team, "routine") == [broken["problem"]]
+    (notice,) = read_notices(team, "routine")
+    assert notice.startswith(broken["problem"].rstrip("."))
 
 
 def test_up_adds_a_period_that_became_due_while_it_was_down(team, monkeypatch):

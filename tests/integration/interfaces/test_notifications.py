@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import threading
+
 import pytest
 from tests.support.attention import open_context, send_notifications
 from tests.support.queue.project_life import ProjectLife
 
 from waggle.core.log.journal.web_url import save_public_url
 from waggle.core.state.pauses import WorkPause
+from waggle.interfaces.commands.attention import outbox
 from waggle.interfaces.commands.attention.outbox import Outbox
 from waggle.workqueue.attention.notifications import (
     REMINDER_MS,
@@ -15,6 +18,7 @@ from waggle.workqueue.attention.notifications import (
     SEPARATE_MAX,
     SETTLE_MS,
 )
+from waggle.workqueue.attention.sightings import GONE_MS
 
 
 class NotifyingWorker:
@@ -54,7 +58,8 @@ def test_an_item_is_sent_once_also_after_a_restart_and_links_to_its_page(life):
     add_review(life)
     (sent,) = NotifyingWorker(life).run_for(3 * REMINDER_MS)
     assert (sent.event, sent.url) == ("review", f"https://desk.example.net/item/{sent.item}")
-    assert f"`waggle approve {sent.candidate[:8]}`" in sent.message
+    assert f"`waggle approve {sent.candidate[:8]}`" in sent.action
+    assert "`" not in sent.message
     assert send_notifications(life.space) == []
 
 
@@ -84,6 +89,33 @@ def test_an_item_that_vanishes_immediately_is_not_sent(life):
     assert worker.run_for(1) == []
     life.edit(task, state="dropped")
     assert worker.run_for(REMINDER_MS) == []
+
+
+@pytest.mark.parametrize(("gone_ms", "count"), [(GONE_MS, 1), (GONE_MS // 2, 0)])
+def test_an_item_without_a_time_of_its_own_is_sent_again_after_it_was_gone(life, gone_ms, count):
+    needed = life.add()
+    life.add(depends=(needed,))
+    life.edit(needed, state="dropped")
+    assert [sent.kind for sent in send_notifications(life.space)] == ["dependency"]
+    life.edit(needed, state="open")
+    assert send_notifications(life.space) == []
+    life.world.clock.advance_ms(gone_ms)
+    assert send_notifications(life.space) == []
+    life.edit(needed, state="dropped")
+    assert len(send_notifications(life.space)) == count
+    assert send_notifications(life.space) == []
+
+
+def test_an_idle_worker_sends_what_arises_without_a_new_entry(life, monkeypatch):
+    monkeypatch.setattr(outbox, "IDLE_LOOK_S", 0.01)
+    monkeypatch.setattr(outbox, "IDLE_CPU_SHARE_MAX", 1)
+    monkeypatch.setattr(outbox, "CPU_SHARE_MAX", 1)
+    looks = threading.Semaphore(0)
+    monkeypatch.setattr(Outbox, "send_due", lambda *_args, **_options: looks.release())
+    with outbox.run_outbox(open_context(life.space), bool) as thread:
+        thread.check()
+        assert all(looks.acquire(timeout=30) for _ in range(3))
+        thread.finish()
 
 
 def test_many_items_are_one_message_apart_from_the_reviews_of_the_workers_own_agents(life):

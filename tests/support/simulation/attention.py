@@ -75,7 +75,7 @@ def check_notifications(world: World) -> None:
     oracle = world.oracle
     with world.use("a") as space:
         notified = _list_notified_items(space)  # it reads the ledger, which can add an item
-        items = {item.id for item in space.status().attention}
+        items = {item.id for item in space.status().attention if not item.is_own_decision}
         text = f"{sorted(items)} are listed, but {sorted(notified)} were notified"
         oracle.require("notified", sorted(items) == sorted(notified), text)
         oracle.require("notified-once", not _list_notified_items(space), "after a restart")
@@ -90,7 +90,8 @@ def check_notifications(world: World) -> None:
 def _list_notified_items(space: Space) -> list[str]:
     with space.stored() as local:
         sent = send_notifications(local)
-    return [part.item for message in sent for part in message.items or [message] if part.item]
+    parts = [part for message in sent for part in message.items or [message]]
+    return [part.item for part in parts if part.item and not part.is_reminder]
 
 
 def check_actions(world: World) -> None:

@@ -33,6 +33,11 @@ class Repository:
         self.work_tree = work_tree
 
     @property
+    def name(self) -> str:
+        """What people call the project: the name of its directory."""
+        return os.path.basename(self.work_tree or self.git_dir)
+
+    @property
     def store_dir(self) -> str:
         """The directory for waggle's own files, shared by all worktrees."""
         return os.path.join(self.common_dir, STORE_DIR)

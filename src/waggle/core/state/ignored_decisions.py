@@ -6,13 +6,16 @@ from collections.abc import Collection, Iterable, Sequence
 
 from msgspec import Struct
 
+from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.text import format_count, shorten_id
 from waggle.core.log.format.device_labels import format_device
+from waggle.base.utils.ids import DEFAULT_SPACE
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view import trust
 from waggle.core.log.view.delegation import read_delegations
 from waggle.core.log.view.statement_log import IgnoredDecision, list_ignored_statements
+from waggle.core.state.replicas import is_distrusted
 from waggle.core.state.task_lists import add_twins
 from waggle.core.votes import rulings
 from waggle.core.votes.rulings import SignedRuling
@@ -25,10 +28,8 @@ class IgnoredOperator(Struct, frozen=True):
     """An operator with ignored decisions."""
 
     device: str
-    cause: str
-    """Names the newest of those decisions."""
-    action: str
-    """How to make them count."""
+    reason: Reason
+    """Names the newest of those decisions, and how to make them count."""
     latest_ms: int
 
 
@@ -40,7 +41,7 @@ def describe_ignored_decisions(
     `subjects` limits this to some tasks or requests. The view of `space` must be up to date.
     """
     operators = _group_by_operator(space, _list_ignored_decisions(space, subjects))
-    sentences = [f"{item.cause}; {item.action}" for item in operators[:OPERATORS_SHOWN_MAX]]
+    sentences = [format_reason(item.reason) for item in operators[:OPERATORS_SHOWN_MAX]]
     if omitted := len(operators) - len(sentences):
         sentences.append(f"the decisions of {format_count(omitted, 'more operator')} are ignored")
     return tuple(sentences)
@@ -54,6 +55,16 @@ def list_passed_on_operators(space: LocalSpace) -> list[IgnoredOperator]:
         return []
     decisions = _list_ignored_decisions(space, None)
     return _group_by_operator(space, [item for item in decisions if item.operator in keys])
+
+
+def build_own_device_action(device: str) -> UserAction:
+    """Return the action that trusts `device` and its operator, as one of the user's own."""
+    return UserAction(
+        label=f"If {device[:12]} is yours, trust it",
+        command="members trust",
+        operands=(device[:12],),
+        options=(("operator", ""), ("reason", "mine")),
+    )
 
 
 def _list_ignored_decisions(
@@ -85,15 +96,10 @@ def _group_by_operator(
     space: LocalSpace, decisions: Iterable[IgnoredDecision]
 ) -> list[IgnoredOperator]:
     # Nobody must be advised to trust a device again that was distrusted on purpose.
-    wanted = [item for item in decisions if not _is_distrusted(space, item.replica)]
+    wanted = [item for item in decisions if not is_distrusted(space, item.replica)]
     newest_first = sorted(wanted, key=lambda item: (item.made, item.summary), reverse=True)
     groups = group_by(newest_first, lambda item: item.operator).values()
     return [_describe_operator(space, group) for group in groups]
-
-
-def _is_distrusted(space: LocalSpace, replica: str) -> bool:
-    decision = trust.load_device_decisions(space.view.db).effective.get(replica)
-    return decision is not None and decision.limit < trust.UNLIMITED_SEQ
 
 
 def _describe_operator(space: LocalSpace, decisions: Sequence[IgnoredDecision]) -> IgnoredOperator:
@@ -105,8 +111,21 @@ def _describe_operator(space: LocalSpace, decisions: Sequence[IgnoredDecision]) 
         f"an operator on device {format_device(latest.replica)} {summaries}, which is ignored "
         "because this device has not trusted that operator"
     )
+    reason = Reason(cause, (_build_trust_action(space, latest),))
+    return IgnoredOperator(latest.replica, reason, latest.made)
+
+
+def _build_trust_action(space: LocalSpace, decision: IgnoredDecision) -> UserAction:
     # The command trusts the first key that has signed in that log, and no other.
-    remedy = f"run `{trust.format_trust_command(latest.replica, space.name)}`"
-    if trust.get_device_operator_key(space.view.db, latest.replica) != latest.operator:
-        remedy = f'add "{latest.operator}" to `operators` in .git/waggle/config.toml'
-    return IgnoredOperator(latest.replica, cause, f"if that is you, {remedy}", latest.made)
+    if trust.get_device_operator_key(space.view.db, decision.replica) != decision.operator:
+        step = f'add "{decision.operator}" to `operators` in .git/waggle/config.toml'
+        return UserAction(label=f"If that is you, {step}")
+    options = [("operator", "")]
+    if space.name != DEFAULT_SPACE:  # trust holds only within a space
+        options.append(("space", space.name))
+    return UserAction(
+        label="If that is you, trust it",
+        command="members trust",
+        operands=(decision.replica,),
+        options=tuple(options),
+    )

@@ -101,6 +101,12 @@ def list_replicas(space: LocalSpace) -> list[Replica]:
     return replicas
 
 
+def is_distrusted(space: LocalSpace, replica: str) -> bool:
+    """Return whether the operator has ended the log of `replica`, at its start or later."""
+    decision = trust.load_device_decisions(space.view.db).effective.get(replica)
+    return decision is not None and decision.limit < trust.UNLIMITED_SEQ
+
+
 def _find_hold_reason(scan: LogScan, accepted_count: int, *, is_listed: bool) -> HoldReason | None:
     """Return why only `accepted_count` entries of a log are accepted, or None if all are."""
     if accepted_count >= scan.head.seq:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.errors import ErrorCode, WaggleError
 from waggle.base.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
 from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
@@ -19,52 +20,57 @@ from waggle.core.state.replicas import Replica, list_replicas
 class StartBlock(Struct, frozen=True):
     """Why no agent and no effect starts."""
 
-    reason: str
-    """The cause, and what ends it."""
+    cause: str
+    actions: tuple[UserAction, ...] = ()
     is_pause: bool = False
     """Whether the operator asked for it. Otherwise this device lacks some entries."""
     since_ms: int = 0
     """When the pause began."""
+    by: str = ""
+    """Who has paused the work, as `replica/agent`."""
+
+    @property
+    def reason(self) -> str:
+        """The cause, and what ends it, as one text."""
+        return format_reason(Reason(self.cause, self.actions))
 
 
 def find_start_block(space: LocalSpace) -> StartBlock | None:
     """Return why no agent and no effect may start in `space` now, or None if they may."""
-    if reason := explain_held_entries(space):
-        return StartBlock(reason)
+    if block := _find_unknown_entries(space) or _find_held_entries(space):
+        return block
     # This comes last, because held entries may have been applied meanwhile.
     pause = find_active_pause(space.refresh_view())
     if pause is None:
         return None
-    reason = sanitize_line(pause.reason) or "no reason given"
-    text = f"work is paused: {reason}; `waggle resume` ends the pause"
-    return StartBlock(text, is_pause=True, since_ms=pause.made)
+    cause = f"work is paused: {sanitize_line(pause.reason) or 'no reason given'}"
+    resume = UserAction(label="Resume", command="resume", outcome="ends the pause")
+    return StartBlock(cause, (resume,), is_pause=True, since_ms=pause.made, by=pause.by)
 
 
-def explain_held_entries(space: LocalSpace) -> str:
-    """Return which entries of a trusted device are not applied and what ends that, or ""."""
-    if reason := explain_unknown_entries(space):
-        return reason
+def _find_held_entries(space: LocalSpace) -> StartBlock | None:
+    """Return which entries of a trusted device are not applied, if there are any."""
     db = space.refresh_view()
     held_back = [item for item in count_unaccepted_entries(db) if has_authority(space, item)]
     if not held_back:
-        return ""
+        return None
     # Any of their entries could be a pause, a rejection or a new dependency.
     for replica in list_replicas(space):
-        if replica.replica in held_back and (reason := _explain_held_log(replica)):
-            return reason
-    return ""
+        if replica.replica in held_back and (block := _explain_held_log(replica)):
+            return block
+    return None
 
 
-def explain_unknown_entries(space: LocalSpace) -> str:
-    """Return which entry of a trusted device must be understood and is not, or ""."""
+def _find_unknown_entries(space: LocalSpace) -> StartBlock | None:
+    """Return which entry of a trusted device must be understood and is not, if there is one."""
     for replica, kind in read_critical_kinds(space.refresh_view()).items():
         if has_authority(space, replica):
-            return (
+            cause = (
                 f"device {format_device(replica)} wrote an entry of the kind {kind}, which must be "
-                "understood. This version of waggle cannot read it, so nothing starts or lands. "
-                "Upgrade waggle on this device"
+                "understood. This version of waggle cannot read it, so nothing starts or lands"
             )
-    return ""
+            return StartBlock(cause, (UserAction(label="Upgrade waggle on this device"),))
+    return None
 
 
 def require_usable_log(space: LocalSpace, refusal: str, code: ErrorCode = "not_allowed") -> None:
@@ -72,8 +78,8 @@ def require_usable_log(space: LocalSpace, refusal: str, code: ErrorCode = "not_a
 
     Waiting ends neither condition. `refusal` says what did not happen.
     """
-    if reason := explain_unknown_entries(space):
-        raise WaggleError(code, f"{refusal}: {reason}", "Then repeat the command.")
+    if block := _find_unknown_entries(space):
+        raise WaggleError(code, f"{refusal}: {block.reason}", "Then repeat the command.")
     if error := space.find_write_refusal():
         raise WaggleError(code, f"{refusal}: {error.message}", error.next_step)
 
@@ -89,24 +95,41 @@ def has_authority(space: LocalSpace, replica: str) -> bool:
     return (is_trusted or is_listed) and not is_enrolled(view.db, replica)
 
 
-def _explain_held_log(replica: Replica) -> str:
-    """Return why entries of `replica` are not applied, or "" if the operator distrusts them."""
-    device = shorten_id(replica.replica)
+def list_fork_actions(device: str, last_entry: str) -> tuple[UserAction, ...]:
+    """Return the ways to resolve the fork of `device`. `last_entry` ends its longest history."""
+    keep = UserAction(
+        label="Keep the longest history",
+        command="members admit",
+        operands=(shorten_id(device), shorten_id(last_entry)),
+        options=(("reason", "fork"),),
+        outcome=f"keeps the longest history, which ends with entry {shorten_id(last_entry)}",
+    )
+    show = UserAction(label="Verify", command="verify", outcome="shows the fork", is_reading=True)
+    return keep, show
+
+
+def _explain_held_log(replica: Replica) -> StartBlock | None:
+    """Return why entries of `replica` are not applied, or None if the operator distrusts them."""
     label = format_device(replica.replica)
     if replica.held_back == "distrusted":
-        return ""
+        return None
     if replica.future:
         due = format_epoch_ms(timestamp_to_millis(replica.at) - DRIFT_MS_MAX)
-        admit = f"waggle members admit {device} {shorten_id(replica.last)} --reason clock"
-        return (
+        cause = (
             f"entries of device {label} are ahead of this device's clock and are not applied "
-            f"before {due}, so nothing starts or lands. Correct the clock that is wrong; "
-            f"`{admit}` applies them now"
+            f"before {due}, so nothing starts or lands"
         )
+        admit = UserAction(
+            label="Apply them now",
+            command="members admit",
+            operands=(shorten_id(replica.replica), shorten_id(replica.last)),
+            options=(("reason", "clock"),),
+            outcome="applies them now",
+        )
+        return StartBlock(cause, (admit, UserAction(label="Correct the clock that is wrong")))
     if replica.forked == "open":
-        admit = f"waggle members admit {device} {shorten_id(replica.last)} --reason fork"
-        return (
-            f"device {label} wrote two histories and neither is applied, so nothing starts or "
-            f"lands. `waggle verify` shows the fork; `{admit}` keeps the longest history"
+        cause = (
+            f"device {label} wrote two histories and neither is applied, so nothing starts or lands"
         )
-    return ""
+        return StartBlock(cause, list_fork_actions(replica.replica, replica.last))
+    return None

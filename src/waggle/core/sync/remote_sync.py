@@ -11,6 +11,7 @@ from waggle.base.git.remote import Mirror, Remote, load_mirror, save_mirror
 from waggle.base.git.removed_commits import load_removed_commits
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.storage.tips import Finding
+from waggle.core.state.replicas import is_distrusted
 from waggle.core.sync.heartbeats import GitHeartbeatSync
 from waggle.core.sync.receive import ReceiveResult
 from waggle.core.sync.replication_status import RemoteStatus, read_raw_remote_statuses
@@ -98,7 +99,8 @@ class RemoteSync:
             failure_kind = error.kind
             if error.refusal:
                 next_step = error.next_step
-        elif self.rejected:
+        # Nobody expects the rest of a log that the operator has ended.
+        elif not all(is_distrusted(self._space, replica) for replica in self.rejected):
             failure_kind = "refused"
         elif not self.only_sends:  # a send receives nothing
             done_ms = now_ms

@@ -126,6 +126,8 @@ class RemoteStatus(Struct, frozen=True, kw_only=True):
     """When a sync with it last succeeded completely, or 0 if none has."""
     trouble: str | None = None
     """The kind of failure at the last attempt."""
+    failing_ms: int = 0
+    """When the first of the failures in a row happened, or 0 if the last attempt succeeded."""
     next_step: str = ""
     """What to do about it, if the host refused a push."""
     replica: str = ""
@@ -193,12 +195,15 @@ def merge_statuses(
         if status.tried_ms > now_ms - REMOTE_EXPIRY_MS
     }
     for name, status in new.items():
-        previous = saved.get(name)
-        if previous and status.trouble:
-            merged[name] = replace(status, done_ms=previous.done_ms)
-        else:
-            merged[name] = status
+        merged[name] = _add_earlier_attempts(status, saved.get(name)) if status.trouble else status
     return merged
+
+
+def _add_earlier_attempts(failure: RemoteStatus, previous: RemoteStatus | None) -> RemoteStatus:
+    if previous is None:
+        return replace(failure, failing_ms=failure.tried_ms)
+    failing_ms = previous.failing_ms or failure.tried_ms
+    return replace(failure, done_ms=previous.done_ms, failing_ms=failing_ms)
 
 
 def save_remote_statuses(store_dir: str, space: str, new: Mapping[str, RemoteStatus]) -> None:

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from waggle.core.state.effect_shapes import EffectTask
     from waggle.core.state.effects import RecordedRequest
     from waggle.core.state.facts import Fact
+    from waggle.core.state.fields import Fields
     from waggle.core.state.registers import Register
     from waggle.core.state.start_gate import StartBlock
     from waggle.core.state.task_lists import TaskDependency
@@ -71,10 +72,17 @@ class TaskConflict(Struct, frozen=True):
     """A task whose `fields` have conflicting values."""
 
     task: Task
-    fields: Sequence[str]
-    heads: Sequence[str]
-    """The entries that conflict."""
+    fields: Fields
     at_ms: int
+
+
+class InvalidLog(Struct, frozen=True):
+    """A log with a part that failed verification."""
+
+    accepted: int
+    """How many of its entries are accepted."""
+    refs: Sequence[str]
+    """The refs that keep the rejected parts for inspection."""
 
 
 class AttentionFacts(Struct, frozen=True, kw_only=True):
@@ -82,6 +90,8 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
 
     now_ms: int
     replica: str
+    user_name: str = ""
+    """The name under which the person on this device writes."""
 
     unfinished: Mapping[str, Sequence[str]] = {}
     """For each task that is not finished, the tasks that it waits for."""
@@ -134,10 +144,13 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     fact_conflicts: Sequence[Register[Fact]] = ()
     task_conflicts: Sequence[TaskConflict] = ()
     files: FileDoubts = FileDoubts()
+    file_arguments: Mapping[str, str] = {}
+    """The path of each of those files from the caller's directory."""
     agents: Sequence[AgentShape] = ()
     forks: Mapping[str, str] = {}
     """For each device whose log has an unresolved fork, the last entry of its longest history."""
-    invalid_logs: Collection[str] = ()
+    invalid_logs: Mapping[str, InvalidLog] = {}
+    """By device, unless the operator has distrusted it."""
     untrusted: dict[str, int] = {}
     """The number of passing candidates that are ignored, by the device that made them."""
     ignored_operators: Sequence[IgnoredOperator] = ()

@@ -8,8 +8,13 @@ from collections.abc import Collection, Sequence
 from msgspec import Struct
 
 from waggle.base.utils.text import sanitize_line
-from waggle.workqueue.attention.items import AttentionItem
-from waggle.workqueue.monitoring.notifier import MESSAGE_CHARS_MAX, Notification, NotificationEvent
+from waggle.workqueue.attention.items import KINDS, AttentionItem, build_item_id
+from waggle.workqueue.monitoring.notifier import (
+    MESSAGE_CHARS_MAX,
+    PROJECT_CHARS_MAX,
+    Notification,
+    NotificationEvent,
+)
 
 SETTLE_MS = 2000
 """An item must last this long, so that those which arise together are sent together."""
@@ -22,7 +27,9 @@ RETRY_DELAYS_MS = (10_000, 60_000, 300_000, 1_800_000)
 SEPARATE_MAX = 3
 """More items than this are sent as one summary."""
 _TITLE_CHARS_MAX = 120
-_ACTION_CHARS_MAX = 400
+_INSTRUCTION_CHARS_MAX = 300
+_KINDS_WITH_TIMED_IDS = frozenset({"failed", "stopped", "agent"})
+"""Earlier versions have the time in the ids of these. Sharing their subjects avoids repeats."""
 _EVENTS_BY_KIND: dict[str, NotificationEvent] = {
     "question": "question",
     "review": "review",
@@ -37,9 +44,28 @@ class NoticeHistory(Struct, frozen=True, kw_only=True):
     seen_ms: int
     """When this worker first saw the item."""
     sent_ms: int = 0
-    """When any device last sent it, or 0."""
+    """When any device last sent it since it arose, or 0."""
+    listed_ms: int = 0
+    """When any worker of this device first saw it."""
     failures: int = 0
     failed_ms: int = 0
+
+
+def build_notice_subject(item: AttentionItem) -> str:
+    """Return the subject under which the log records that `item` was sent since it arose.
+
+    It includes the time at which the item arose, so no two clocks are ever compared. An item
+    without such a time arises again when it returns after it was gone (sightings.py).
+    """
+    if item.notice_id:
+        return f"item {item.notice_id}"
+    # A worker tries a failed effect again by itself, but not one that is in doubt.
+    is_retried = item.effect is not None and item.kind != "in doubt"
+    if item.since_ms is None or KINDS[item.kind].has_moving_time or is_retried:
+        return f"item {item.id}"
+    if item.kind in _KINDS_WITH_TIMED_IDS:
+        return f"item {build_item_id(item.kind, item.subject, item.since_ms)}"
+    return f"item {item.id} {item.since_ms}"
 
 
 def compute_due_ms(
@@ -49,16 +75,21 @@ def compute_due_ms(
 
     `turn` is the number of devices that go first.
     """
-    if history.sent_ms and not item.blocks:
-        return None
-    if history.sent_ms:
-        due_ms = history.sent_ms + REMINDER_MS
+    if is_known(item, history):
+        if not item.blocks:
+            return None
+        due_ms = (history.sent_ms or history.listed_ms) + REMINDER_MS
     elif is_exiting:
         # Short runs would never get their turn if each one started to wait anew.
         due_ms = min(history.seen_ms, item.since_ms or history.seen_ms)
     else:
         due_ms = history.seen_ms + SETTLE_MS
     return max(due_ms + turn * TURN_MS, _compute_retry_ms(history))
+
+
+def is_known(item: AttentionItem, history: NoticeHistory) -> bool:
+    """Return whether the person knows of `item`, so that only a reminder is sent."""
+    return history.sent_ms > 0 or item.is_own_decision
 
 
 def compute_news_due_ms(at_ms: int, history: NoticeHistory, turn: int) -> int | None:
@@ -131,26 +162,34 @@ def _get_text(item: AttentionItem) -> str:
 
 
 def _build_message(item: AttentionItem, *, is_reminder: bool) -> str:
-    """Return one line with the title, the cause and the action. Only the cause gives way."""
-    prefix = "still waiting: " if is_reminder else ""
-    if item.routine is None:  # otherwise the summary starts with the routine's name
-        prefix += f"{sanitize_line(item.title, _TITLE_CHARS_MAX)}: "
-    room = MESSAGE_CHARS_MAX - len(prefix)
-    summary = sanitize_line(item.summary, len(item.summary))
-    if len(summary) <= room:
-        return prefix + summary
-    action = sanitize_line(item.action, _ACTION_CHARS_MAX)
-    return f"{prefix}{sanitize_line(summary, room - len(action) - 2)}; {action}"
+    """Return one line for a phone: what it is about, why, and what to do if no button does it."""
+    heading = _build_heading(item)
+    if is_reminder:
+        heading = f"still waiting: {heading}"
+    instruction = ""
+    if item.actions and not item.actions[0].command:
+        instruction = f". {sanitize_line(item.actions[0].label, _INSTRUCTION_CHARS_MAX)}"
+    room = MESSAGE_CHARS_MAX - PROJECT_CHARS_MAX - len(f"[] {heading}{instruction}")
+    cause = item.cause.rstrip(". ") if instruction else item.cause
+    return f"{heading}{sanitize_line(cause, room)}{instruction}"
+
+
+def _build_heading(item: AttentionItem) -> str:
+    title = sanitize_line(item.title, _TITLE_CHARS_MAX)
+    if item.routine and item.task:
+        return f"routine {item.routine} has failed: {title}: "
+    if item.routine:  # the cause starts with the routine's name
+        return ""
+    if item.task:  # its title does not say what has become of it
+        return f"{item.label}: {title}: "
+    return f"{title}: "
 
 
 def build_summary(notifications: Sequence[Notification], public_url: str | None) -> Notification:
     """Return one notification that stands for all `notifications`, the most urgent first."""
     counts = Counter(notification.kind for notification in notifications)
     kinds = ", ".join(f"{count} {kind}" for kind, count in counts.items())
-    message = (
-        f"{len(notifications)} items need you ({kinds}); `waggle status` lists them. "
-        f"The first: {notifications[0].message}"
-    )
+    message = f"{len(notifications)} items need you ({kinds}). {notifications[0].message}"
     return Notification(
         event="summary",
         message=sanitize_line(message, MESSAGE_CHARS_MAX),

@@ -39,10 +39,8 @@ def list_worker_states(facts: AttentionFacts) -> list[WorkerState]:
     An idle worker on another device writes nothing, so it is not known.
     """
     states = [_build_local_state(record, facts.replica) for record in facts.worker_records]
-    for claim in facts.worker_claims:
-        if state := _find_remote_state(claim, facts):
-            states.append(state)
-    return states
+    remote = [_find_remote_state(claim, facts) for claim in facts.worker_claims]
+    return [*states, *filter(None, remote)]
 
 
 def _build_local_state(record: WorkerRecord, replica: str) -> WorkerState:

@@ -8,6 +8,7 @@ from contextlib import suppress
 import msgspec
 from msgspec import Struct
 
+from waggle.base.actions import Reason
 from waggle.base.utils.parsing import decode_json
 from waggle.core.log.journal.wakeup import read_watcher_notes
 
@@ -24,6 +25,8 @@ class WorkerPlans(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Whether it starts no agent until somebody acts."""
     obstacle: str = ""
     """What keeps it from tasks that are ready, unless the log shows that to every device."""
+    obstacle_reason: Reason | None = None
+    """The same as data. An older version gives only the text."""
     obstacle_ms: int = 0
     """Since when it has had an obstacle."""
     resume_ms: int = 0

@@ -62,11 +62,10 @@ def keep_worker_record(store_dir: str, name: str, now_ms: Callable[[], int]) -> 
 
 def read_worker_records(store_dir: str) -> list[WorkerRecord]:
     """Return the record of each worker that runs or has run in this clone."""
-    records = []
-    for file in sorted(list_dir_if_present(os.path.join(store_dir, RECORDS_DIR))):
-        if file.endswith(_SUFFIX) and (record := _observe(store_dir, file.removesuffix(_SUFFIX))):
-            records.append(record)
-    return records
+    files = sorted(list_dir_if_present(os.path.join(store_dir, RECORDS_DIR)))
+    names = [file.removesuffix(_SUFFIX) for file in files if file.endswith(_SUFFIX)]
+    records = [_observe(store_dir, name) for name in names]
+    return [record for record in records if record]
 
 
 def _observe(store_dir: str, name: str) -> WorkerRecord | None:

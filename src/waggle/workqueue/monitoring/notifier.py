@@ -9,6 +9,7 @@ from typing import Literal
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.secretscan.local_values import SECRET_CHARS_MIN
 from waggle.base.utils.process import Job, start_daemon_thread
@@ -20,6 +21,7 @@ from waggle.isolation.sandbox.forge_tokens import remove_tokens
 NOTIFY_TIMEOUT_S = 30.0
 """How long one run of the command may take."""
 MESSAGE_CHARS_MAX = 1000
+PROJECT_CHARS_MAX = 60
 _SECRET_VARIABLES = (PASSWORD_VARIABLE, "WAGGLE_OPERATOR_KEY")
 """The variables that hold or locate waggle's secrets, apart from invitations and forge tokens."""
 NotificationEvent = Literal[
@@ -33,6 +35,8 @@ class Notification(Struct, frozen=True, kw_only=True, omit_defaults=True):
     event: NotificationEvent
     message: str
     """A summary on one line."""
+    project: str | None = None
+    """The name of the repository's directory. The notifier adds it, here and to `message`."""
     task: str | None = None
     title: str | None = None
     candidate: str | None = None
@@ -72,7 +76,9 @@ class Notifier:
         environ: Mapping[str, str],
         warn: Callable[[str], None],
         timeout_s: float = NOTIFY_TIMEOUT_S,
+        project: str = "",
     ) -> None:
+        self._project = sanitize_line(project, PROJECT_CHARS_MAX)
         self._command, self._cwd, self._warn, self._timeout_s = command, cwd, warn, timeout_s
         self._environ = _remove_secrets(environ)
         self._queue = queue.SimpleQueue[Notification | None]()
@@ -90,6 +96,8 @@ class Notifier:
 
     def deliver(self, notification: Notification) -> bool:
         """Run the command for `notification`, and return whether it succeeded."""
+        if self._project:
+            notification = _add_project(notification, self._project)
         job = Job(self._cwd, self._environ | _build_variables(notification), self._timeout_s)
         with self._lock:
             if self._is_abandoned:
@@ -135,6 +143,16 @@ class Notifier:
         last_line = sanitize_line(result.stderr.strip().rpartition("\n")[2])
         detail = f": {last_line}" if last_line else ""
         return f"exited with {result.status}{detail}" if result.status else ""
+
+
+def _add_project(notification: Notification, project: str) -> Notification:
+    """Return `notification` with the name of `project`, since one phone can serve several."""
+    return replace(
+        notification,
+        project=project,
+        message=sanitize_line(f"[{project}] {notification.message}", MESSAGE_CHARS_MAX),
+        items=tuple(_add_project(part, project) for part in notification.items),
+    )
 
 
 def _remove_secrets(environ: Mapping[str, str]) -> dict[str, str]:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from msgspec.structs import replace
 
 from waggle.agents.command_lines import resolve_agent_spec
+from waggle.base.actions import format_reason
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.worker_notes import TASK_PREFIX_CHARS, WorkerPlans
 from waggle.workqueue.scheduling.budget import is_uncounted
@@ -75,16 +76,17 @@ def _build_plans(
     """Return a worker's plans for `snapshot`, given those for the `previous` one."""
     ready = [task for task, item in snapshot.tasks.items() if item.state == "ready"]
     ignored = [task for task in ready if not conditions.may_take_task(snapshot.queue.tasks[task])]
-    blocked = conditions.explain_start_blocked(snapshot)
-    obstacle = ""
+    blocked = conditions.find_obstacle(snapshot)
+    obstacle = None
     if ready and not find_start_block(conditions.space):
-        obstacle = blocked or conditions.explain_untrusted_tasks(snapshot)
+        obstacle = blocked or conditions.find_untrusted_tasks(snapshot)
     held = _list_held_tasks(snapshot)
     advanced = starter.filter_advancing_tasks(snapshot, held)
     return WorkerPlans(
         lands=conditions.options.land,
         is_blocked=bool(blocked),
-        obstacle=obstacle,
+        obstacle=format_reason(obstacle) if obstacle else "",
+        obstacle_reason=obstacle,
         obstacle_ms=(previous.obstacle_ms or conditions.now_ms()) if obstacle else 0,
         resume_ms=conditions.find_resume_ms(snapshot.queue),
         ignored=tuple(task[:TASK_PREFIX_CHARS] for task in ignored),

@@ -11,9 +11,11 @@ from waggle.agents import command_lines
 from waggle.agents.records.charges import read_budget_day
 from waggle.agents.records.runs import list_race_tasks
 from waggle.agents.runs.submission import NOTE_CHARS_MAX
+from waggle.base.actions import Reason, TextInput, UserAction, format_reason
 from waggle.base.utils.text import format_count, format_local_time, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.assignees import find_start_obstacle
+from waggle.core.state.ignored_decisions import build_own_device_action
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.model import QueuedTask, QueueState
 from waggle.workqueue.scheduling import budget
@@ -48,32 +50,42 @@ class StartConditions(Struct, frozen=True):
     started_ms: int = 0
     """When the worker was started."""
 
-    def explain_start_blocked(self, snapshot: Snapshot) -> str:
-        """Return why the worker's agents may not start now, or "" if they may."""
-        return self.explain_halt(snapshot) or self.explain_spent_budget()
+    def find_obstacle(self, snapshot: Snapshot) -> Reason | None:
+        """Return why the worker's agents may not start now, or None if they may."""
+        return self._find_halt(snapshot) or self._find_spent_budget()
 
     def explain_halt(self, snapshot: Snapshot) -> str:
         """Return why not even work that costs nothing may start on a task, or "" if it may."""
+        return _format_obstacle(self._find_halt(snapshot))
+
+    def _find_halt(self, snapshot: Snapshot) -> Reason | None:
         space = self.space
         if self.policy_error:
-            return self.policy_error
+            return Reason(self.policy_error)
         if block := find_start_block(space):
-            return block.reason
+            return Reason(block.cause, block.actions)
         if shutil.disk_usage(space.store_dir).free < DISK_BYTES_MIN:
-            return "this disk has less than 1 GB free"
-        return self.explain_target_failure(snapshot)
+            return Reason("this disk has less than 1 GB free")
+        return self.find_target_failure(snapshot)
 
-    def explain_target_failure(self, snapshot: Snapshot) -> str:
-        """Return why the target's own failure stops the worker, or "" if it does not."""
+    def find_target_failure(self, snapshot: Snapshot) -> Reason | None:
+        """Return why the target's own failure stops the worker, or None if it does not."""
         tasks = (snapshot.tasks[task] for task in self.taken if task in snapshot.tasks)
         count, name = sum(task.shares_target_failure for task in tasks), snapshot.target.name
         if count < SHARED_FAILURES_MAX:
-            return ""
-        return (
+            return None
+        cause = (
             f"{count} tasks have failed only because {name} fails its own tests, so no more agents "
-            f"start; fix {name}, or add a task that does with `waggle task add TITLE --priority 1` "
-            "and run `waggle work` again"
+            "start"
         )
+        add_fix = UserAction(
+            label="Add a task that fixes it",
+            command="task add",
+            options=(("priority", "1"),),
+            text=TextInput(caption="The task's title", placeholder="TITLE"),
+            outcome="adds a task that does, once you start the worker again",
+        )
+        return Reason(cause, (UserAction(label=f"Fix {name}"), add_fix))
 
     def may_take_task(self, task: QueuedTask) -> bool:
         """Return whether `task` is for this worker, and its own budget lets an agent start."""
@@ -101,10 +113,11 @@ class StartConditions(Struct, frozen=True):
 
     def explain_skipped_tasks(self, snapshot: Snapshot) -> str:
         """Return why this worker leaves ready tasks that the user may expect it to take, or ""."""
-        return self.explain_untrusted_tasks(snapshot) or self._explain_skipped_changes(snapshot)
+        untrusted = _format_obstacle(self.find_untrusted_tasks(snapshot))
+        return untrusted or self._explain_skipped_changes(snapshot)
 
-    def explain_untrusted_tasks(self, snapshot: Snapshot) -> str:
-        """Return which ready tasks are refused for their origin and how to allow them, or ""."""
+    def find_untrusted_tasks(self, snapshot: Snapshot) -> Reason | None:
+        """Return which ready tasks are refused for their origin, and how to allow them."""
         ready = (item.task for item in snapshot.tasks.values() if item.state == "ready")
         untrusted = [
             task
@@ -112,16 +125,16 @@ class StartConditions(Struct, frozen=True):
             if not task.is_trusted and {*self.options.labels} <= {*task.labels}
         ]
         if not untrusted:
-            return ""
+            return None
         subject = f"{len(untrusted)} tasks come" if len(untrusted) > 1 else "a task comes"
         devices = list(dict.fromkeys(task.untrusted_device[:12] for task in untrusted))
         origin = format_count(len(devices), "untrusted device")
-        return (
-            f"{subject} from {origin if len(devices) > 1 else 'an untrusted device'}; if "
-            f"{devices[0]} is yours, run `waggle members trust {devices[0]} --operator --reason "
-            "mine` here, or start this worker in a fresh clone with WAGGLE_INVITE set to the "
-            "output of `waggle members invite` there"
+        cause = f"{subject} from {origin if len(devices) > 1 else 'an untrusted device'}"
+        invite = UserAction(
+            label="Or start this worker in a fresh clone, with WAGGLE_INVITE set to the output of "
+            "`waggle members invite` there"
         )
+        return Reason(cause, (build_own_device_action(devices[0]), invite))
 
     def _explain_skipped_changes(self, snapshot: Snapshot) -> str:
         if self.options.has_coding_agent or not self.options.agents:
@@ -171,7 +184,7 @@ class StartConditions(Struct, frozen=True):
             return self.explain_skipped_tasks(snapshot) or None
         if self.is_budget_spent():
             return None
-        return self.explain_start_blocked(snapshot) or None
+        return _format_obstacle(self.find_obstacle(snapshot)) or None
 
     # --- budgets ---------------------------------------------------------------------------------
 
@@ -189,15 +202,20 @@ class StartConditions(Struct, frozen=True):
 
     def explain_spent_budget(self) -> str:
         """Return until when the daily budget is used up, or "" if it is not."""
+        return _format_obstacle(self._find_spent_budget())
+
+    def _find_spent_budget(self) -> Reason | None:
         if not self.is_budget_spent():
-            return ""
+            return None
         text = "the budget is used up"
         if self.options.budget_microusd:  # a budget of zero does not come back
             day = read_budget_day(self.space.read_snapshot(), self.now_ms())
             text += f" until {format_local_time(day.window.end_ms)}"
         if any(map(budget.is_free, self.options.agents)):
             text += ", so only free agents start"
-        return f"{text}; see `waggle cost` for details"
+        show = UserAction(label="Costs", command="cost", outcome="has the details", is_reading=True)
+        restart = UserAction(label="To go on sooner, start the worker again with another budget")
+        return Reason(text, (restart, show))
 
     def is_task_budget_spent(self, task: QueuedTask) -> bool:
         """Return whether the cost of `task` has reached the budget for one task."""
@@ -268,6 +286,10 @@ class StartConditions(Struct, frozen=True):
         )
         commands = {agent: command_lines.abbreviate_home(agent) for agent in self.options.agents}
         return {agent: logged[command] for agent, command in commands.items() if command in logged}
+
+
+def _format_obstacle(reason: Reason | None) -> str:
+    return format_reason(reason) if reason else ""
 
 
 def _filter_suitable_agents(task: QueuedTask, agents: Collection[str]) -> list[str]:

@@ -199,7 +199,7 @@ class Worker:
         self.running.raise_fatal_error(is_exiting=True)
         self._raise_if_forge_tasks_were_refused(snapshot)
         conditions = self.conditions
-        has_refused = not self._starter.started or conditions.explain_target_failure(snapshot)
+        has_refused = not self._starter.started or conditions.find_target_failure(snapshot)
         return WorkerSummary(
             snapshot=snapshot,
             started=self._starter.started,
@@ -454,7 +454,7 @@ class Worker:
         if has_finished and not self.options.land:
             return True  # the next worker or `land` tests the branch
         may_start = not (
-            has_finished or self._policy_error or self.conditions.explain_target_failure(snapshot)
+            has_finished or self._policy_error or self.conditions.find_target_failure(snapshot)
         )
         if may_start and self._starter.has_pending_task(snapshot):
             return False

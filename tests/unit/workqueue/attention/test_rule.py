@@ -8,12 +8,14 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from waggle.agents.runs.paused_agents import ClientBackoff
+from waggle.base.actions import Reason, UserAction
 from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.state.start_gate import StartBlock
+from waggle.core.state.task_actions import build_drop_action
 from waggle.core.sync.replication_status import RemoteStatus
 from waggle.workqueue.attention import notifications
 from waggle.workqueue.attention.facts import Activity, AttentionFacts
-from waggle.workqueue.attention.items import build_item, build_item_from_reason
+from waggle.workqueue.attention.items import build_item, build_item_id
 from waggle.workqueue.attention.next_actors import list_next_actors
 from waggle.workqueue.attention.notifications import NoticeHistory
 from waggle.workqueue.attention.queue_notices import QueueNotice
@@ -32,9 +34,9 @@ QUEUE = QueueSummary(
     seen="", onto="main", to_land=0, tested=True, stuck="", counts={}, failed=[], for_you=[],
     resting=[], cost_microusd=None,
 )  # fmt: skip
-PAUSE = StartBlock("work is paused; `waggle resume` ends the pause", is_pause=True, since_ms=5)
+PAUSE = StartBlock("work is paused", is_pause=True, since_ms=5)
 VOTE = QueueNotice(task=A, title="Which?", why="a tie; `waggle approve 1` accepts one", answer=B)
-ITEM = build_item("failed", A, "A task", "it broke", "`waggle show aaaaaaaa`")
+ITEM = build_item("failed", A, "A task", Reason("it broke", (build_drop_action(A),)))
 
 
 def with_worker(facts, **plans):
@@ -120,22 +122,45 @@ def test_what_only_a_worker_knows_is_listed_also_while_it_exits():
     assert (item.routine, item.summary) == ("brief", "it is too long")
 
 
-def test_a_failure_keeps_its_id_until_the_task_fails_again():
+def find_notice_subject(facts):
+    (item,) = list_attention_items(facts)
+    return notifications.build_notice_subject(item)
+
+
+def test_a_failure_has_one_notice_on_all_devices_until_the_task_fails_again():
     queue = replace(QUEUE, failed=[WaitingTask(task=A, title="", why="3 attempts")])
     facts = replace(FACTS, queue=queue, activity={A: Activity(7, THERE)})
     (item,) = list_attention_items(facts)
     assert (item.since_ms, item.blocks, item.device) == (7, 1, THERE)
-    assert list_attention_items(replace(facts, replica=THERE, now_ms=0))[0].id == item.id
-    assert list_attention_items(replace(facts, activity={A: Activity(8, THERE)}))[0].id != item.id
+    subject = find_notice_subject(facts)
+    assert find_notice_subject(replace(facts, replica=THERE, now_ms=0)) == subject
+    for at_ms in (8, 6):  # the second device's clock may be behind
+        assert find_notice_subject(replace(facts, activity={A: Activity(at_ms, HERE)})) != subject
 
 
-def test_a_hold_is_identified_by_its_action_and_keeps_its_text():
-    first, second = (
-        build_item_from_reason("on hold", A, "", f"error {number}: no. `waggle x` helps", "")
-        for number in (1, 2)
-    )
-    assert (first.cause, first.action) == ("error 1: no", "`waggle x` helps")
-    assert (first.id, first.summary) == (second.id, "error 1: no. `waggle x` helps")
+def test_a_review_is_no_news_when_another_attempt_of_its_task_ends():
+    queue = replace(QUEUE, for_you=[WaitingTask(task=A, title="", why="asked for", result=B)])
+    before, after = (replace(FACTS, queue=queue, activity={A: Activity(at, HERE)}) for at in (7, 8))
+    assert find_notice_subject(before) == find_notice_subject(after)
+
+
+def test_a_spent_budget_is_no_news_after_a_restart():
+    before, after = (with_worker(FACTS, obstacle="spent", obstacle_ms=at) for at in (7, 8))
+    assert find_notice_subject(before) == find_notice_subject(after)
+
+
+def test_notices_keep_the_subjects_that_version_0_27_has_recorded():
+    review = build_item("review", B, "", Reason("asked for"))
+    assert notifications.build_notice_subject(review) == f"item {build_item_id('review', B, '')}"
+    failure = replace(ITEM, since_ms=7)
+    assert notifications.build_notice_subject(failure) == f"item {build_item_id('failed', A, 7)}"
+
+
+@pytest.mark.parametrize(("blocks", "due_ms"), [(0, None), (1, 50 + notifications.REMINDER_MS)])
+def test_a_persons_own_decision_gets_only_reminders(blocks, due_ms):
+    item = replace(ITEM, blocks=blocks, is_own_decision=True)
+    history = NoticeHistory(seen_ms=100, listed_ms=50)
+    assert notifications.compute_due_ms(item, history, 0, is_exiting=True) == due_ms
 
 
 @pytest.mark.parametrize(
@@ -207,8 +232,11 @@ def test_devices_take_turns_and_the_origin_of_an_item_goes_first(senders, origin
     assert turns.get(origin, 0) == 0
 
 
-def test_a_long_cause_gives_way_to_the_action():
-    item = build_item("failed", A, "t" * 5000, "c\n" * 5000, "`waggle show aaaaaaaa`")
+def test_a_message_has_no_command_and_a_long_cause_gives_way_to_an_instruction():
+    notification = notifications.build_notification(replace(ITEM, task=A), None)
+    assert notification.message == "Failed: A task: it broke"
+    assert "`waggle task edit" in notification.action
+    item = build_item("agent", A, "t" * 5000, Reason("c\n" * 5000, (UserAction(label="Log in"),)))
     message = notifications.build_notification(item, None).message
     assert len(message) <= MESSAGE_CHARS_MAX
-    assert message.endswith("; `waggle show aaaaaaaa`")
+    assert message.endswith(". Log in")

@@ -272,7 +272,12 @@ def is_race_agent(environ: Mapping[str, str]) -> bool:
 
 def get_default_agent_name(environ: Mapping[str, str]) -> str:
     """Return the name to act under when none is given."""
-    for name in ("WAGGLE_AGENT", "USER", "USERNAME", "LOGNAME"):
+    return environ.get("WAGGLE_AGENT") or get_user_name(environ)
+
+
+def get_user_name(environ: Mapping[str, str]) -> str:
+    """Return the name under which the person acts."""
+    for name in ("USER", "USERNAME", "LOGNAME"):
         if environ.get(name):
             return environ[name]
     try:

@@ -6,17 +6,20 @@ which is better than losing it.
 
 from __future__ import annotations
 
+import os
 import sqlite3
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 
+import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.process import start_daemon_thread
 from waggle.base.utils.repeats import limit_repeats
 from waggle.base.utils.sqlite import hold_lock
@@ -29,9 +32,10 @@ from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.interfaces.commands.attention.reader import Attention, read_attention
 from waggle.interfaces.commands.context import Context
 from waggle.workqueue.attention import notifications
+from waggle.workqueue.attention.facts import AttentionFacts
 from waggle.workqueue.attention.items import AttentionItem
 from waggle.workqueue.attention.notifications import NoticeHistory
-from waggle.workqueue.attention.task_items import WORKER_REACTION_MS
+from waggle.workqueue.attention.sightings import Sighting, add_listed, mark_missing
 from waggle.workqueue.monitoring.goal_news import iter_met_goals
 from waggle.workqueue.monitoring.notifier import NOTIFY_TIMEOUT_S, Notification
 from waggle.workqueue.records.notices import NoticeSent, read_notice_times
@@ -41,6 +45,11 @@ SENDER_SUBJECT = "sender"
 SENDER_AGE_MS_MAX = 2 * notifications.REMINDER_MS
 CPU_SHARE_MAX = 0.05
 """How much of a busy worker's time may go into reading the list."""
+IDLE_LOOK_S = 25.0
+"""How often the list is read without news, since a failure or the time can add an item too."""
+IDLE_CPU_SHARE_MAX = 0.005
+"""How much of an idle worker's time may go into that."""
+_SIGHTINGS_DIR = "sightings"
 _AUTHOR = Agent(name=f"{WORKER_NAME_PREFIX}notices")
 _LOCK = "notices"
 
@@ -63,14 +72,14 @@ class Outbox:
         self._checked_doubts: set[str] = set()
 
     def send_due(self, context: Context, *, is_exiting: bool = False) -> int | None:
-        """Send what is due, and return when more will be, unless only news can cause that."""
+        """Send what is due, and return when more will be, unless only a change can cause that."""
         space = context.space
         self._confirm_doubts(space)
         # Another worker in this clone must not send the same meanwhile.
         with hold_lock(space.store_dir, _LOCK, wait_ms=int(NOTIFY_TIMEOUT_S * 1000)):
             with space.hold_snapshot():
                 attention = read_attention(context)
-                pending = self._list_pending(space, attention.items, is_exiting=is_exiting)
+                pending = self._list_pending(space, attention, is_exiting=is_exiting)
             now_ms = context.runtime.now_ms()
             due = _select_due(pending, now_ms)
             for batch in self._group_into_batches(due):
@@ -78,8 +87,7 @@ class Outbox:
             _announce_sender(space)
         if due:
             return now_ms  # the next look finds the times of reminders and retries
-        times = [*(item.due_ms for item in pending), *_iter_reaction_deadlines(attention)]
-        return min(times, default=None)
+        return min((item.due_ms for item in pending), default=None)
 
     def _confirm_doubts(self, space: LocalSpace) -> None:
         """Ask the ledger about new doubts, since someone may have resolved them there."""
@@ -89,27 +97,27 @@ class Outbox:
             reread_ledger(space)
 
     def _list_pending(
-        self, space: LocalSpace, items: Sequence[AttentionItem], *, is_exiting: bool
+        self, space: LocalSpace, attention: Attention, *, is_exiting: bool
     ) -> list[_Pending]:
         public_url, senders = read_public_url(space.store_dir), _list_senders(space)
-        if space.is_enrolled:  # it cannot record what it sends, so it keeps to its own work
-            items = [item for item in items if item.device == space.replica]
+        items = _map_items_by_subject(space, attention.items)
+        # Items that share a notice come and go, and their rule says when that notice is news.
+        watched = {subject for subject, item in items.items() if not item.notice_id}
+        sightings = self._update_sightings(space, watched, attention.facts)
         histories, pending = {}, []
-        for item in items:
-            subject = f"item {item.notice_id or item.id}"
-            if subject in histories:
-                continue
-            history = histories[subject] = self._read_history(space, subject)
+        for subject, item in items.items():
+            sighting = sightings.get(subject, Sighting())
+            history = histories[subject] = self._read_history(space, subject, sighting)
             turn = notifications.count_devices_before(space.replica, item.device, senders)
             due_ms = notifications.compute_due_ms(item, history, turn, is_exiting=is_exiting)
             if due_ms is not None:
-                is_reminder = history.sent_ms > 0
+                is_reminder = notifications.is_known(item, history)
                 message = notifications.build_notification(
                     item, public_url, is_reminder=is_reminder
                 )
                 pending.append(_Pending(subject, message, due_ms))
         for goal in () if space.is_enrolled else iter_met_goals(space):
-            history = histories[goal.subject] = self._read_history(space, goal.subject)
+            history = histories[goal.subject] = self._read_history(space, goal.subject, Sighting())
             turn = notifications.count_devices_before(space.replica, goal.device, senders)
             due_ms = notifications.compute_news_due_ms(goal.at_ms, history, turn)
             if due_ms is not None:
@@ -119,10 +127,35 @@ class Outbox:
         self._histories = sent | histories
         return pending
 
-    def _read_history(self, space: LocalSpace, subject: str) -> NoticeHistory:
-        history = self._histories.get(subject) or NoticeHistory(seen_ms=space.runtime.now_ms())
-        logged_ms = read_notice_times(space.read_snapshot(), subject).values()
-        return replace(history, sent_ms=max([history.sent_ms, *logged_ms]))
+    def _update_sightings(
+        self, space: LocalSpace, listed: Collection[str], facts: AttentionFacts
+    ) -> Mapping[str, Sighting]:
+        """Record for this and later workers which subjects are `listed`, and which are gone."""
+        path = os.path.join(space.store_dir, _SIGHTINGS_DIR, f"{space.name}.json")
+        saved = read_cache_file(path, dict[str, Sighting]) or {}
+        sightings = add_listed(saved, listed, facts.now_ms)
+        # An exiting worker has withdrawn its plans, but their obstacles are still there.
+        if facts.plans or not facts.has_worker:
+            read_sent_ms = partial(self._read_sent_ms, space)
+            sightings = mark_missing(sightings, listed, facts.now_ms, read_sent_ms)
+        if sightings != saved:
+            write_cache_file(path, msgspec.json.encode(sightings))
+        return sightings
+
+    def _read_sent_ms(self, space: LocalSpace, subject: str) -> int:
+        """Return when any device last notified about `subject`, or 0."""
+        own_ms = self._histories[subject].sent_ms if subject in self._histories else 0
+        return max([own_ms, *read_notice_times(space.read_snapshot(), subject).values()])
+
+    def _read_history(self, space: LocalSpace, subject: str, sighting: Sighting) -> NoticeHistory:
+        new = NoticeHistory(seen_ms=space.runtime.now_ms())
+        history = self._histories.get(subject, new)
+        sent_ms = self._read_sent_ms(space, subject)
+        if sent_ms <= sighting.outdated_ms:  # it has arisen again since
+            sent_ms = 0
+            if history.sent_ms:
+                history = new
+        return replace(history, sent_ms=sent_ms, listed_ms=sighting.listed_ms or history.seen_ms)
 
     def _group_into_batches(self, due: Sequence[_Pending]) -> list[list[_Pending]]:
         separate = [[item] for item in due if self._is_sent_separately(item.notification)]
@@ -165,13 +198,16 @@ def _select_due(pending: Sequence[_Pending], now_ms: int) -> list[_Pending]:
     return [item for item in pending if item.due_ms <= horizon_ms]
 
 
-def _iter_reaction_deadlines(attention: Attention) -> Iterator[int]:
-    """Yield when a held question becomes an item unless a worker has taken it up by then."""
-    facts = attention.facts
-    for notice in facts.notices:
-        activity = facts.activity.get(notice.task)
-        if activity and activity.at_ms + WORKER_REACTION_MS > facts.now_ms:
-            yield activity.at_ms + WORKER_REACTION_MS
+def _map_items_by_subject(
+    space: LocalSpace, items: Sequence[AttentionItem]
+) -> dict[str, AttentionItem]:
+    """Return the first of `items` for each notice that this device may send."""
+    by_subject: dict[str, AttentionItem] = {}
+    for item in items:
+        # An invited worker cannot record what it sends, so it keeps to its own work.
+        if not space.is_enrolled or item.device == space.replica:
+            by_subject.setdefault(notifications.build_notice_subject(item), item)
+    return by_subject
 
 
 def _list_senders(space: LocalSpace) -> list[str]:
@@ -243,8 +279,11 @@ class OutboxThread:
                     break
                 started_s = time.thread_time()
                 due_ms = self._send_due(context, is_exiting=False)
-                self._is_ending.wait((time.thread_time() - started_s) / CPU_SHARE_MAX)
-                wait_s = None if due_ms is None else (due_ms - outer.runtime.now_ms()) / 1000
+                used_s = time.thread_time() - started_s
+                self._is_ending.wait(used_s / CPU_SHARE_MAX)
+                wait_s = max(IDLE_LOOK_S, used_s / IDLE_CPU_SHARE_MAX) - used_s / CPU_SHARE_MAX
+                if due_ms is not None:
+                    wait_s = min(wait_s, (due_ms - outer.runtime.now_ms()) / 1000)
             if self._sends_last:
                 self._send_due(context, is_exiting=True)
 

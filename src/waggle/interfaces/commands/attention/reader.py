@@ -15,8 +15,10 @@ from waggle.agents.records import runs
 from waggle.base.errors import WaggleError
 from waggle.base.git.private_refs import get_private_ref_patterns, select_private_refs
 from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.core.ledger.effect_doubts import list_doubts
+from waggle.core.log.journal.identity import get_user_name
 from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
 from waggle.core.membership.agent_status import list_agents
@@ -26,7 +28,7 @@ from waggle.core.state.effects import RecordedRequest, iter_unexpired_requests, 
 from waggle.core.state.facts import FACTS
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.ignored_decisions import list_passed_on_operators
-from waggle.core.state.replicas import list_replicas
+from waggle.core.state.replicas import Replica, is_distrusted, list_replicas
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.sync.last_sync import is_removed_remote, read_last_sync_ms
@@ -37,7 +39,10 @@ from waggle.interfaces.commands.attention.forge_reader import read_forge_items
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output.queue_summary import summarize_queue
 from waggle.interfaces.commands.output.untrusted_candidates import count_untrusted_candidates
-from waggle.interfaces.commands.shared_files.doubt_reader import find_doubts_or_warn
+from waggle.interfaces.commands.shared_files.doubt_reader import (
+    find_doubts_or_warn,
+    get_relative_path,
+)
 from waggle.interfaces.commands.states.effect_status import list_effect_tasks
 from waggle.interfaces.commands.states.question_state import read_question_states
 from waggle.interfaces.commands.states.queue_state import (
@@ -49,6 +54,7 @@ from waggle.interfaces.commands.states.stage_reader import map_unfinished_tasks
 from waggle.workqueue.attention.facts import (
     Activity,
     AttentionFacts,
+    InvalidLog,
     StuckTask,
     TaskConflict,
 )
@@ -110,9 +116,12 @@ def _read_device_facts(context: Context) -> AttentionFacts:
     remotes = _load_current_remotes(space)
     refused = select_private_refs(refs, "refused", space.name)
     quarantined_count = len(select_private_refs(refs, "held", space.name))
+    replicas = list_replicas(space)
+    files = find_doubts_or_warn(context)
     return AttentionFacts(
         now_ms=context.runtime.now_ms(),
         replica=space.replica,
+        user_name=get_user_name(context.environ),
         has_worker=is_worker_running(space.store_dir),
         workers=read_worker_notes(space.store_dir),
         worker_records=read_worker_records(space.store_dir),
@@ -121,10 +130,11 @@ def _read_device_facts(context: Context) -> AttentionFacts:
         block=find_start_block(space),
         fact_conflicts=FACTS.list_conflicts(space.refresh_view()),
         task_conflicts=list(_iter_task_conflicts(space)),
-        files=find_doubts_or_warn(context),
+        files=files,
+        file_arguments={item.path: get_relative_path(context, item.path) for item in files.removed},
         agents=list_agents(context.space),
-        forks={item.replica: item.last for item in list_replicas(space) if item.forked == "open"},
-        invalid_logs={name.split(",")[2] for name in refused},
+        forks={item.replica: item.last for item in replicas if item.forked == "open"},
+        invalid_logs=_map_invalid_logs(space, refused, replicas),
         untrusted=count_untrusted_candidates(space),
         ignored_operators=list_passed_on_operators(space),
         quarantined=_list_quarantined(space) if quarantined_count else (),
@@ -141,6 +151,18 @@ def _list_refs_set_aside(space: LocalSpace) -> dict[str, str]:
     for kind in ("held", "unpushed", "refused"):
         patterns += get_private_ref_patterns(kind, space.name)
     return space.objects.refs.list_refs(*patterns)
+
+
+def _map_invalid_logs(
+    space: LocalSpace, refused_refs: Iterable[str], replicas: Iterable[Replica]
+) -> dict[str, InvalidLog]:
+    accepted = {item.replica: item.admitted for item in replicas}
+    refs_by_device = group_by(refused_refs, lambda name: name.split(",")[2])
+    return {
+        device: InvalidLog(accepted.get(device, 0), refs)
+        for device, refs in refs_by_device.items()
+        if not is_distrusted(space, device)
+    }
 
 
 def _load_current_remotes(space: LocalSpace) -> dict[str, RemoteStatus]:
@@ -168,7 +190,7 @@ def _iter_task_conflicts(space: LocalSpace) -> Iterator[TaskConflict]:
         if (is_own or is_step) and conflicts.keys() == {"state"}:
             continue
         at_ms = timestamp_to_millis(max((head.at for head in heads), default=task.at))
-        yield TaskConflict(task, list(conflicts), sorted(head.id for head in heads), at_ms)
+        yield TaskConflict(task, conflicts, at_ms)
 
 
 # --- unfinished tasks ----------------------------------------------------------------------------

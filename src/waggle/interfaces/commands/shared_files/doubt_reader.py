@@ -84,8 +84,13 @@ def format_path_argument(context: Context, path: str) -> str:
     """Return the shared file `path` as an argument for a command in the caller's directory."""
     import shlex
 
-    root = os.path.realpath(context.repository.work_tree or "")
-    relative = os.path.relpath(os.path.join(root, path), os.path.realpath(context.cwd))
+    relative = get_relative_path(context, path)
     if relative.startswith("-"):
         relative = f"./{relative}"
     return shlex.quote(relative)
+
+
+def get_relative_path(context: Context, path: str) -> str:
+    """Return the path of the shared file `path` from the caller's directory."""
+    root = os.path.realpath(context.repository.work_tree or "")
+    return os.path.relpath(os.path.join(root, path), os.path.realpath(context.cwd))
