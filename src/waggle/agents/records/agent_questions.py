@@ -8,11 +8,12 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta, Struct
 
-from waggle.base.utils.text import shorten_id
+from waggle.base.actions import format_command_line
 from waggle.core.log.format.entry import Body, Entry, Id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables
 from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.task_actions import build_accept_action
 from waggle.core.state.tasks import read_task_fields
 
 QUESTION_CHARS_MAX = 8000
@@ -136,8 +137,7 @@ class AgentQuestion(Struct, frozen=True):
 
 def format_accept_command(task: str, result: str | None) -> str:
     """Return the command that completes `task` with `result`, or without any."""
-    command = f"waggle task done {shorten_id(task)}"
-    return f"{command} --result {shorten_id(result)}" if result else command
+    return format_command_line(build_accept_action(task, result))
 
 
 def list_questions(view: ViewSnapshot, task: str | None = None) -> list[AgentQuestion]:

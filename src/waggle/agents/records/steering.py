@@ -204,3 +204,17 @@ def is_run_stopped(view: ViewSnapshot, run: Run, replica: str) -> bool:
 def list_steered_tasks(db: sqlite3.Connection) -> list[str]:
     """Return the tasks that have a message or a stop from any device."""
     return [task for (task,) in db.execute("SELECT DISTINCT task FROM steering")]
+
+
+def find_last_steering_time(db: sqlite3.Connection, task: str) -> int:
+    """Return the timestamp of the last message or stop for `task` from any device, or 0."""
+    (at,) = db.execute("SELECT max(at) FROM steering WHERE task = ?", (task,)).fetchone()
+    return int(at or 0)
+
+
+def read_stop_writers(view: ViewSnapshot) -> dict[str, tuple[str, int]]:
+    """Return the writer and the timestamp of the last stop of each task that is still stopped."""
+    query = "SELECT task, replica, writer, at FROM steering WHERE text IS NULL ORDER BY at, id"
+    rows = view.db.execute(query).fetchall()
+    last = {task: (writer, at) for task, replica, writer, at in rows if view.trusts(replica)}
+    return {task: stop for task, stop in last.items() if list_stops(view, task)}

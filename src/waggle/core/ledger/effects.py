@@ -13,13 +13,14 @@ The state `done` is final. An outcome applies only to its own attempt.
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Sequence
 
 import msgspec
 
+from waggle.base.actions import format_command_line
 from waggle.base.utils.parsing import prepare_type
 from waggle.core.state.effects import EffectOutcome, LoggedAttempt, State
+from waggle.core.state.task_actions import list_doubt_actions
 
 EXIT_NOTHING_HAPPENED = 75
 """The exit status by which a command reports that it had no effect (EX_TEMPFAIL in sysexits.h)."""
@@ -60,7 +61,8 @@ class Effect(EffectOutcome, frozen=True, kw_only=True, omit_defaults=True):
 
 def format_resolve_commands(key: str, not_done_options: str = "") -> str:
     """Return the commands that resolve an effect as done or not done, for use in a hint."""
-    return f"`waggle effects resolve {shlex.quote(key)} --done`, or `--not-done{not_done_options}`"
+    happened, _ = list_doubt_actions(key)
+    return f"`{format_command_line(happened)}`, or `--not-done{not_done_options}`"
 
 
 def classify_exit_status(exit_status: int) -> State:

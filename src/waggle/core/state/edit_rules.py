@@ -45,20 +45,6 @@ def select_superseded_writes(
     return tuple(superseded)[:SUPERSEDED_MAX]
 
 
-def format_rewire_hint(task: str) -> str:
-    """Return the ways out for an effect that has lost a dependency. It must not run without one."""
-    edit = f"waggle task edit {shorten_id(task)}"
-    return (
-        f"`{edit} --depends TASK` changes what it needs, and `{edit} --state dropped` gives it up"
-    )
-
-
-def format_depends_command(task: str, depends: Iterable[str]) -> str:
-    """Return the command that gives `task` exactly the dependencies `depends`."""
-    options = " ".join(f"--depends {shorten_id(other)}" for other in depends)
-    return f"waggle task edit {shorten_id(task)} --supersedes all {options or '--no-depends'}"
-
-
 def require_task_text(title: str, prompt: str) -> None:
     """Raise `invalid` if an agent would get only white space as its task."""
     if not (prompt or title).strip():
@@ -67,9 +53,3 @@ def require_task_text(title: str, prompt: str) -> None:
             "the text that agents would get for this task is blank; nothing was changed",
             "Describe the work in the prompt, or in the title of a task that has no prompt.",
         )
-
-
-def format_failure_hint(task: str) -> str:
-    """Return the commands that explain why `task` failed and that queue it again."""
-    name = shorten_id(task)
-    return f"see why with `waggle show {name}`; retry with `waggle task edit {name} --note TEXT`"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from waggle.base.actions import UserAction
 from waggle.base.utils.model import Model
 from waggle.core.state.effects import TaskEffectState
 
@@ -45,3 +46,11 @@ class EffectTask(Model, frozen=True, kw_only=True):
     """`since`, in milliseconds since the epoch."""
     needs: tuple[str, ...] = ()
     """The tasks that it depends on, directly or not, while it is waiting."""
+    cause: str = ""
+    """`why` without the commands. It is empty if the effect only needs an ordinary approval."""
+    actions: tuple[UserAction, ...] = ()
+    """What a person can do about it, if it waits for one."""
+    obstacle: str = ""
+    """What that person has to remove, such as `stopped`, if its device has reported that."""
+    arose_ms: int = 0
+    """Since when it has waited for them. Unlike `since_ms`, a retry does not move it."""

@@ -135,8 +135,8 @@ class EffectReport(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     KIND: ClassVar[str] = "effect.report"
     UNINVITED_ACTION: ClassVar[str] = "offer effects"
-    TEXTS: ClassVar[tuple[str, ...]] = ("reason",)
-    REFS: ClassVar[tuple[str, ...]] = ("task", "request")
+    TEXTS: ClassVar[tuple[str, ...]] = ("reason", "cause")
+    REFS: ClassVar[tuple[str, ...]] = ("task", "request", "other")
     task: Id
     offer: Name
     state: TaskEffectState
@@ -146,6 +146,14 @@ class EffectReport(Body, frozen=True, kw_only=True, omit_defaults=True):
     commit: Oid | None = None
     starts: bool = False
     """Whether the device is about to run the effect on `commit`."""
+    obstacle: ShortText = ""
+    """What a person has to remove, such as `stopped`. Each reader derives the remedies from it."""
+    other: Id | None = None
+    """The other task that `obstacle` concerns."""
+    cause: Annotated[str, Meta(max_length=MESSAGE_CHARS_MAX)] = ""
+    """With `obstacle`, the `reason` without its remedies."""
+    edited_ms: Count = 0
+    """For a hold with an `obstacle`, the time of the last known entry that could have removed it."""
 
 
 class RecordedReport(Struct, frozen=True):
@@ -191,7 +199,7 @@ class EffectFold:
     """The fold of effect requests, approvals and outcomes."""
 
     name = "effects"
-    version = 8
+    version = 9
     kinds: tuple[type[Body], ...] = (
         EffectRequest,
         EffectApproval,

@@ -14,15 +14,25 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.base.actions import Reason, TextChoice, TextInput, UserAction, format_reason
 from waggle.base.utils.clock import SAMPLES_MAX, timestamp_to_millis
 from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.text import shorten_id
+from waggle.core.state.task_actions import (
+    build_approve_action,
+    build_note_action,
+    build_own_answer_action,
+    build_reject_action,
+)
 from waggle.core.votes.answer_rule import QuestionAction, RuleProposal, Terms, propose_next_step
 from waggle.core.votes.answer_tally import Tally
 from waggle.core.votes.ballot import Ballot, BallotCandidate
 from waggle.core.votes.candidate_entries import ANSWER_FILE as ANSWER_FILE  # noqa: PLC0414 - it moved
 from waggle.core.votes.candidate_entries import is_answer_content
 from waggle.core.votes.wordings import adopt_conclusions
+
+VOTE_CHOICES_MAX = 3
+"""How many answers get a button for a vote."""
 
 
 class AnswerEvidence(Struct, frozen=True, kw_only=True):
@@ -57,12 +67,12 @@ class AnswerDecision(Struct, frozen=True):
     answers: tuple[BallotCandidate, ...] = ()
     """The answers that can win: trusted, current and not rejected."""
     chosen: BallotCandidate | None = None
-    hold: str = ""
-    """Why the task stays open until a person or its voters act, with the next step."""
-    late_hold: str = ""
+    hold_reason: Reason | None = None
+    """Why the task stays open until a person or its voters act."""
+    late_hold_reason: Reason | None = None
     """What will hold it if the attempts that it lacks do not come."""
-    conflict: str = ""
-    """How devices have acted on different answers, with the next step."""
+    conflict_reason: Reason | None = None
+    """How devices have acted on different answers."""
     in_review: BallotCandidate | None = None
     """The answer that would be chosen if the task needed no approval."""
     task: str = ""
@@ -94,6 +104,21 @@ class AnswerDecision(Struct, frozen=True):
     """Why such a step is no longer asked, unless it only waits for one of those answers."""
     lacks_prompt: bool = False
     """Whether its long prompt has not arrived, without which its answers cannot be read."""
+
+    @property
+    def hold(self) -> str:
+        """`hold_reason` with its next steps as one text, or ""."""
+        return format_reason(self.hold_reason) if self.hold_reason else ""
+
+    @property
+    def late_hold(self) -> str:
+        """`late_hold_reason` with its next steps as one text, or ""."""
+        return format_reason(self.late_hold_reason) if self.late_hold_reason else ""
+
+    @property
+    def conflict(self) -> str:
+        """`conflict_reason` with its next steps as one text, or ""."""
+        return format_reason(self.conflict_reason) if self.conflict_reason else ""
 
     def propose(self, *, is_sampling_over: bool = False) -> RuleProposal:
         """Return what the question needs next. Once it `has_choice`, that is at most a person."""
@@ -156,7 +181,7 @@ def decide_answer(evidence: AnswerEvidence) -> AnswerDecision:
     if not choices:
         return _add_hold(undecided)
     if hold := _explain_held_choice(evidence, choices):
-        held = replace(undecided, hold=hold, has_choice=True)
+        held = replace(undecided, hold_reason=hold, has_choice=True)
         if evidence.needs_approval:
             return replace(held, in_review=choices[0])
         return held
@@ -168,7 +193,7 @@ def decide_answer(evidence: AnswerEvidence) -> AnswerDecision:
         has_choice=True,
         reason=evidence.reasons.get(chosen.id, ""),
         chosen_at=evidence.chosen_at.get(chosen.id, 0),
-        conflict=_find_conflict(evidence, chosen, choices),
+        conflict_reason=_find_conflict(evidence, chosen, choices),
         overruled=tuple(choice.id for choice in choices if choice.result != chosen.result),
     )
 
@@ -197,72 +222,114 @@ def _add_hold(decision: AnswerDecision) -> AnswerDecision:
         return decision
     proposal = decision.propose(is_sampling_over=True)
     if proposal.action not in {QuestionAction.ASK_JUDGE, QuestionAction.ASK_PERSON}:
-        return replace(decision, hold="")
-    steps = []
-    race = f"waggle race --resume --task {shorten_id(decision.task)}"
-    if decision.terms.margin and tally.viable:
-        steps.append("`waggle vote ANSWER --up` adds an approval")
-    if proposal.action is QuestionAction.ASK_JUDGE:
-        steps.append(f"`{race} --judge CMD` has a judge vote")
-    elif decision.terms.lead and len(tally.authors) < SAMPLES_MAX:
-        attempts = min(len(tally.authors) + decision.terms.attempts, SAMPLES_MAX)
-        steps.append(f"`{race} --attempts {attempts} --agent CMD` takes more samples")
+        return replace(decision, hold_reason=None)
+    hold = Reason(proposal.reason, _list_hold_actions(decision, proposal.action))
+    if tally.unasked_judges and decision.propose().action is QuestionAction.SAMPLE:
+        return replace(decision, late_hold_reason=hold)  # the judge is not due yet
+    return replace(decision, hold_reason=hold)
+
+
+def _list_hold_actions(decision: AnswerDecision, needed: QuestionAction) -> tuple[UserAction, ...]:
+    """Return how a person can decide a question that needs a judge or a person."""
+    tally = decision.tally
+    actions = []
     if options := tally.viable or tally.conclusions:
         # The ranking may show another as leading, so say whose answer this is.
         answer = options[0].first
-        approve = f"waggle approve {shorten_id(answer.id)}"
-        author = get_writer_name(answer.author)  # unlike its display name, equal on all devices
-        steps.append(f"`{approve}` accepts {author}'s answer anyway")
-    steps.append("editing the task asks again")
-    if len(steps) > 1:
-        steps[-1] = f"and {steps[-1]}"
-    hold = f"{proposal.reason}; {', '.join(steps)}"
-    if tally.unasked_judges and decision.propose().action is QuestionAction.SAMPLE:
-        return replace(decision, late_hold=hold)  # the judge is not due yet
-    return replace(decision, hold=hold)
+        name = _name_answer(answer)
+        actions.append(build_approve_action(answer.id, f"Accept {name}", f"accepts {name} anyway"))
+    else:
+        actions.append(build_own_answer_action(decision.task))
+    if decision.terms.margin and tally.viable:
+        actions.append(
+            _build_vote_action([item.first for item in tally.viable], "adds an approval")
+        )
+    if needed is QuestionAction.ASK_JUDGE:
+        actions.append(
+            _build_resume_action(decision.task, "Ask a judge", "judge", "has a judge vote")
+        )
+    elif decision.terms.lead and len(tally.authors) < SAMPLES_MAX:
+        attempts = min(len(tally.authors) + decision.terms.attempts, SAMPLES_MAX)
+        sample = _build_resume_action(
+            decision.task, "Take more samples", "agent", "takes more samples"
+        )
+        actions.append(replace(sample, options=(*sample.options, ("attempts", str(attempts)))))
+    return (*actions, build_note_action(decision.task, "Ask again with a note", "asks again"))
 
 
-def _explain_held_choice(evidence: AnswerEvidence, choices: Sequence[BallotCandidate]) -> str:
-    approve = f"`waggle approve {shorten_id(choices[0].id)}`"
+def _name_answer(answer: BallotCandidate) -> str:
+    # Unlike its display name, the author's name is equal on all devices.
+    return f"{get_writer_name(answer.author)}'s answer"
+
+
+def _build_vote_action(answers: Sequence[BallotCandidate], outcome: str) -> UserAction:
+    choices = tuple(
+        TextChoice(value=shorten_id(answer.id), label=f"Vote for {_name_answer(answer)}")
+        for answer in answers[:VOTE_CHOICES_MAX]
+    )
+    answer_id = TextInput(caption="Answer", placeholder="ANSWER", choices=choices)
+    options = (("up", ""),)
+    return UserAction(
+        label="Vote", command="vote", options=options, text=answer_id, outcome=outcome
+    )
+
+
+def _build_resume_action(task: str, label: str, option: str, outcome: str) -> UserAction:
+    """Return the action that resumes the race of `task` with the client that `option` names."""
+    return UserAction(
+        label=label,
+        command="race",
+        options=(("resume", ""), ("task", shorten_id(task))),
+        text=TextInput(caption="Which client, such as claude?", option=option, placeholder="CMD"),
+        outcome=outcome,
+    )
+
+
+def _explain_held_choice(
+    evidence: AnswerEvidence, choices: Sequence[BallotCandidate]
+) -> Reason | None:
+    first = choices[0].id
     if evidence.needs_approval:
-        return f"its answer needs your approval: {approve}"
-    if evidence.electorate and choices[0].id not in evidence.elected:
-        return f"it waits for its named voters to `waggle vote`; {approve} decides without them"
+        approve = build_approve_action(first, outcome="accepts it")
+        return Reason("its answer needs your approval", (approve, build_reject_action(first)))
+    if evidence.electorate and first not in evidence.elected:
+        approve = build_approve_action(first, "Decide without them", "decides without them")
+        vote = _build_vote_action(choices, "counts if you are one of them")
+        return Reason("it waits for its named voters", (approve, vote))
     is_relied_on = any(choice.id in evidence.relied_on_by for choice in choices)
     elected_texts = {choice.result for choice in choices if choice.id in evidence.elected}
     if len(elected_texts) > 1 and not is_relied_on:
-        return f"its named voters approved different answers; {approve} chooses the earliest"
-    return ""
+        approve = build_approve_action(first, "Choose the earliest", "chooses the earliest")
+        return Reason("its named voters approved different answers", (approve,))
+    return None
 
 
 def _find_conflict(
     evidence: AnswerEvidence, chosen: BallotCandidate, choices: Sequence[BallotCandidate]
-) -> str:
-    """Return how one of the other `choices` may have been acted on instead of `chosen`, or ""."""
+) -> Reason | None:
+    """Return how one of the other `choices` may have been acted on instead of `chosen`, if so."""
     differing = [choice for choice in choices if choice.result != chosen.result]
     relied_on = [choice for choice in differing if choice.id in evidence.relied_on_by]
     if relied_on or choices[0] in differing:
-        return _describe_conflict(evidence, chosen, (relied_on or choices)[0])
-    # A caller of `decide` goes on with its answer, and the log does not show what it does.
-    if differing and evidence.reasons:
-        name = shorten_id(chosen.id)
-        return (
-            f"conflicting choices: answer {name} stands because it was chosen first, although "
-            f"another device chose {shorten_id(differing[0].id)}. `waggle approve {name}` "
-            "confirms it"
-        )
-    return ""
+        because = _describe_reliance(evidence, chosen, (relied_on or choices)[0])
+    elif differing and evidence.reasons:
+        # A caller of `decide` goes on with its answer, and the log does not show what it does.
+        other = shorten_id(differing[0].id)
+        because = f"it was chosen first, although another device chose {other}"
+    else:
+        return None
+    name = shorten_id(chosen.id)
+    confirm = build_approve_action(chosen.id, f"Confirm answer {name}", "confirms it")
+    return Reason(f"conflicting choices: answer {name} stands because {because}", (confirm,))
 
 
-def _describe_conflict(
+def _describe_reliance(
     evidence: AnswerEvidence, chosen: BallotCandidate, rival: BallotCandidate
 ) -> str:
-    name = shorten_id(chosen.id)
     text = (
-        f"conflicting choices: answer {name} stands because task "
-        f"{shorten_id(evidence.relied_on_by[chosen.id])} relied on it, although "
+        f"task {shorten_id(evidence.relied_on_by[chosen.id])} relied on it, although "
         f"{shorten_id(rival.id)} was chosen too"
     )
     if other := evidence.relied_on_by.get(rival.id):
         text += f" and task {shorten_id(other)} relied on that"
-    return f"{text}. `waggle approve {name}` confirms it"
+    return text

@@ -5,10 +5,16 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from hashlib import blake2b
 
+from waggle.base.actions import Reason
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.answers import EffectUse, list_effect_uses
+from waggle.core.state.task_actions import (
+    build_approve_action,
+    build_own_answer_action,
+    list_dispute_actions,
+)
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.ballot import Ballot, BallotCandidate
@@ -134,21 +140,21 @@ def _agrees(task: Task, answer: BallotCandidate, chosen: BallotCandidate) -> boo
     return has_same_text or is_same_answer(task, answer, chosen)
 
 
-def describe_dispute(
+def explain_dispute(
     view: ViewSnapshot,
     task: Task,
     answers: Sequence[BallotCandidate],
     decision: AnswerDecision,
     past: Sequence[PastDecision],
     premises_lapsed_ms: int,
-) -> str:
-    """Say why `decision` may be against the will of a person and what ends that, or return "".
+) -> Reason | None:
+    """Return why `decision` may be against the will of a person, if it may.
 
     `premises_lapsed_ms` is the latest `lapsed_ms` of the answers before it.
     """
     chosen = decision.chosen
     if chosen is None:
-        return ""
+        return None
     name = shorten_id(chosen.id)
     if preferred := find_lapsed_correction(task, answers, chosen, past):
         cause = (
@@ -164,15 +170,13 @@ def describe_dispute(
             "or overruled one and decided a step that followed"
         )
     else:
-        return ""
+        return None
     consequence = "so no effect starts on it"
     agreeing = (answer.id for answer in answers if _agrees(task, answer, chosen))
     if uses := list_effect_uses(view, agreeing):
         consequence = f"and the effect {format_effects(uses)} has already started with it"
-    return (
-        f"{cause}, {consequence}; `waggle show {shorten_id(task.id)}` lists the answers, and "
-        "`waggle approve ANSWER` decides"
-    )
+    keep = build_approve_action(chosen.id, f"Keep answer {name}", "keeps the chosen one")
+    return Reason(f"{cause}, {consequence}", (keep, *list_dispute_actions(task.id)))
 
 
 def _describe_decision(decision: PastDecision) -> str:
@@ -182,16 +186,25 @@ def _describe_decision(decision: PastDecision) -> str:
     return f"{verb} {shorten_id(decision.candidate)}"
 
 
-def describe_overruled_uses(decision: AnswerDecision, uses: Sequence[EffectUse]) -> str:
-    """Say that `uses` have acted on an answer that `decision` no longer has, and what to do."""
+def explain_overruled_uses(decision: AnswerDecision, uses: Sequence[EffectUse]) -> Reason:
+    """Return that `uses` have acted on an answer that `decision` no longer has."""
     names = format_effects(uses)
     text = (
         f"the effect {names} has already started with answer {shorten_id(uses[0].answer)}, which "
         "is no longer chosen. waggle neither undoes nor repeats an effect, so put it right yourself"
     )
-    if decision.chosen:
-        return f"{text}; `waggle approve {shorten_id(decision.chosen.id)}` then ends this notice"
-    return f"{text}; `waggle approve {shorten_id(decision.task)} --text ANSWER` gives the answer"
+    if decision.chosen is None:
+        return Reason(text, (build_own_answer_action(decision.task),))
+    label = "I have put it right"
+    return Reason(text, (build_approve_action(decision.chosen.id, label, "then ends this notice"),))
+
+
+def join_conflicts(conflicts: Sequence[Reason]) -> Reason | None:
+    """Return `conflicts` as one reason, or None if there are none."""
+    if not conflicts:
+        return None
+    cause = ". Also, ".join(conflict.cause for conflict in conflicts)
+    return Reason(cause, tuple(action for conflict in conflicts for action in conflict.actions))
 
 
 def format_effects(uses: Iterable[EffectUse]) -> str:

@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.task_actions import TaskNotice
 from waggle.core.state.tasks import Task, read_question_states, read_task_fields
 from waggle.core.winners.chosen_answers import AnswerReader
 
@@ -50,5 +51,5 @@ class QuestionState(Struct, frozen=True, kw_only=True):
     is_done: bool = False
     is_replaced: bool = False
     lacks_prompt: bool = False
-    notice: str = ""
+    notice: TaskNotice | None = None
     """Why it is on hold, or how its answers conflict if it is done."""

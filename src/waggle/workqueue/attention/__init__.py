@@ -3,6 +3,7 @@
 items               what an item is, and its kinds
 facts               what the rules go by
 race_reader         observes the facts about races
+task_reader         observes which tasks are stopped or have lost a dependency
 queue_notices       tasks on hold, and devices with an older version
 summary_shapes      the summary of a queue
 unreviewed_changes  the changes in it that no reviewer has seen

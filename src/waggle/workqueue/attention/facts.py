@@ -66,6 +66,14 @@ class StuckTask(Struct, frozen=True):
 
     task: Task
     gone: Sequence[TaskDependency]
+    since_ms: int = 0
+
+
+class TaskStop(Struct, frozen=True):
+    """The last stop of a task that is stopped."""
+
+    at_ms: int
+    is_by_user: bool
 
 
 class TaskConflict(Struct, frozen=True):
@@ -128,6 +136,7 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     other_queues: Sequence[QueueSummary] = ()
     notices: tuple[QueueNotice, ...] = ()
     stuck_tasks: Sequence[StuckTask] = ()
+    stops: Mapping[str, TaskStop] = {}
     race_questions: Sequence[WaitingTask] = ()
     races: Sequence[OpenRace] = ()
     interrupted_races: Mapping[str, str] = {}

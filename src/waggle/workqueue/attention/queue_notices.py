@@ -7,7 +7,8 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from waggle.base.utils.clock import make_timestamp
+from waggle.base.actions import Reason, UserAction, format_reason
+from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
@@ -17,9 +18,9 @@ from waggle.base.utils.text import (
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.cycles import find_cycles
-from waggle.core.state.edit_rules import format_depends_command
 from waggle.core.state.effect_tasks import list_current_reports
 from waggle.core.state.retirement import get_retired_replicas
+from waggle.core.state.task_actions import TaskNotice, build_depends_action
 from waggle.core.state.task_lists import list_open_assigned_tasks
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes.answer_choice import AnswerDecision
@@ -46,22 +47,44 @@ class QueueNotice(Model, frozen=True, kw_only=True):
     """The tasks that wait for each other, starting with this one, if that is the reason."""
     answer: str | None = None
     """For a question on hold, the answer that awaits approval or else its first one."""
+    cause: str = ""
+    """`why` without the commands."""
+    actions: tuple[UserAction, ...] = ()
+    """What a person can do about it. There are none if only a text is known."""
+    since_ms: int = 0
+    """When it arose, if the log has a better time than the task's last activity."""
+    candidate: str | None = None
+    """The change that the first action decides on."""
+    is_own_decision: bool = False
+    """Whether a person has brought it about."""
 
 
-def build_notices(space: LocalSpace, reasons: Mapping[str, str]) -> tuple[QueueNotice, ...]:
-    """Return a notice for each dependency cycle, and each task in `reasons` that is wanted."""
+def build_notices(space: LocalSpace, by_task: Mapping[str, TaskNotice]) -> tuple[QueueNotice, ...]:
+    """Return a notice for each dependency cycle, and each task in `by_task` that is wanted."""
     db = space.refresh_view()
     reader = AnswerReader(space)
     cycles = tuple(_build_cycle_notice(db, cycle) for cycle in find_cycles(db))
     return cycles + tuple(
-        _build_notice(task, reasons[task.id], reader.read_decision(task))
-        for task in list_tasks_by_id(db, reasons)
+        _add_answer(_build_notice(task, by_task[task.id]), reader.read_decision(task))
+        for task in list_tasks_by_id(db, by_task)
         if task.visible and task.state != "dropped"
     )
 
 
-def _build_notice(task: Task, why: str, decision: AnswerDecision) -> QueueNotice:
-    notice = QueueNotice(task=task.id, title=task.body.title, why=why)
+def _build_notice(task: Task, notice: TaskNotice) -> QueueNotice:
+    return QueueNotice(
+        task=task.id,
+        title=task.body.title,
+        why=format_reason(notice.reason),
+        cause=notice.reason.cause,
+        actions=notice.reason.actions,
+        since_ms=notice.since_ms,
+        candidate=notice.candidate or None,
+        is_own_decision=notice.is_own_decision,
+    )
+
+
+def _add_answer(notice: QueueNotice, decision: AnswerDecision) -> QueueNotice:
     if decision.chosen or decision.conflict:
         return replace(notice, done=True)
     if decision.answers:
@@ -77,28 +100,32 @@ def _build_cycle_notice(db: sqlite3.Connection, cycle: Sequence[str]) -> QueueNo
     chain = [*ordered, ordered[0]]
     (task,) = list_tasks_by_id(db, chain[:1])
     remaining = [other for other in task.body.depends if other != chain[1]]
-    why = (
-        f"dependency cycle: {' → '.join(map(shorten_id, chain))}, so none of these tasks can "
-        f"start. `{format_depends_command(task.id, remaining)}` lets it start without "
-        f"{shorten_id(chain[1])}"
-    )
-    return QueueNotice(task=task.id, title=task.body.title, why=why, cycle=ordered)
+    names = [*map(shorten_id, chain)]
+    cause = f"dependency cycle: {' → '.join(names)}, so none of these tasks can start"
+    label, outcome = f"Start without {names[1]}", f"lets it start without {names[1]}"
+    reason = Reason(cause, (build_depends_action(task.id, remaining, label, outcome),))
+    notice = TaskNotice(reason, since_ms=timestamp_to_millis(max(written_at)))
+    return replace(_build_notice(task, notice), cycle=ordered)
 
 
 def list_queue_notices(
     space: LocalSpace, queued: Mapping[str, CachedTask], questions: Mapping[str, QuestionState]
 ) -> tuple[QueueNotice, ...]:
     """Return the notices of the `queued` tasks, and of the `questions`, which need no queue."""
-    reasons = {task: item.notice for task, item in queued.items() if item.notice}
+    notices = {
+        task: item.notice_parts or TaskNotice(Reason(item.notice))
+        for task, item in queued.items()
+        if item.notice
+    }
     for task, question in questions.items():
         if question.notice:
-            reasons[task] = question.notice
+            notices[task] = question.notice
         elif question.is_done or question.is_replaced:
-            reasons.pop(task, None)
-    return build_notices(space, _explain_unreported_effects(space) | reasons)
+            notices.pop(task, None)
+    return build_notices(space, _explain_unreported_effects(space) | notices)
 
 
-def _explain_unreported_effects(space: LocalSpace) -> dict[str, str]:
+def _explain_unreported_effects(space: LocalSpace) -> dict[str, TaskNotice]:
     """Return why this device will hold the effects that no worker has reported on yet, by task."""
     db = space.refresh_view()
     assigned = list_open_assigned_tasks(db)
@@ -107,18 +134,20 @@ def _explain_unreported_effects(space: LocalSpace) -> dict[str, str]:
     # These are slow to load, and `status` rarely needs them.
     from waggle.core.ledger.requests import list_offered_names
     from waggle.workqueue.effects import dependency_holds
+    from waggle.workqueue.effects.obstacle_reader import read_reason
 
     offered = list_offered_names(space)
     reported = {report.body.task for report in list_current_reports(space.read_snapshot())}
-    reasons = {}
+    notices = {}
     for task in assigned:
         if task.body.assignee not in offered or task.id in reported:
             continue
         if dependency_holds.build_dependency_link(space, task):
             continue  # a task has arrived, which the next worker will record
-        if reason := dependency_holds.explain_unclear_dependencies(space, task):
-            reasons[task.id] = reason
-    return reasons
+        if hold := dependency_holds.explain_unclear_dependencies(space, task):
+            reason = read_reason(space, task, hold.reason, hold.obstacle, hold.other)
+            notices[task.id] = TaskNotice(reason)
+    return notices
 
 
 def list_older_devices(space: LocalSpace) -> tuple[str, ...]:

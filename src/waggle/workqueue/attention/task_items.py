@@ -7,19 +7,26 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from waggle.base.actions import Reason, TextChoice, TextInput, UserAction
+from waggle.base.actions import Reason, TextChoice, TextInput, UserAction, format_command_line
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.base.utils.text import format_epoch_ms, format_truncated_list, shorten_id
-from waggle.core.log.format.device_labels import format_device, label_writer
-from waggle.core.state.edit_rules import format_depends_command, format_rewire_hint
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.task_actions import (
+    SUPERSEDE_ALL,
+    build_accept_action,
     build_approve_action,
+    build_choose_action,
     build_continue_action,
+    build_depends_action,
     build_drop_action,
+    build_edit_action,
     build_reject_action,
-    build_retry_action,
+    build_remark_action,
+    build_rewire_action,
     build_show_action,
+    list_doubt_actions,
+    list_failure_actions,
 )
 from waggle.core.votes.finding_text import list_choice_actions, list_choices
 from waggle.workqueue.attention.facts import AttentionFacts, OpenRace, StuckTask
@@ -27,9 +34,10 @@ from waggle.workqueue.attention.items import (
     AttentionItem,
     AttentionKind,
     build_item,
-    build_item_from_reason,
+    build_item_id,
 )
-from waggle.workqueue.goals.goal_status import describe_next_step, describe_stage
+from waggle.workqueue.effects.obstacles import list_request_actions
+from waggle.workqueue.goals.goal_status import describe_stage, list_goal_actions
 
 if TYPE_CHECKING:
     from waggle.core.state.effect_shapes import EffectTask
@@ -59,7 +67,7 @@ def iter_task_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         yield from _iter_queue_items(queue, facts)
     for notice in facts.notices:
         if not is_left_to_worker(notice, facts):
-            yield _build_notice_item(notice)
+            yield _build_notice_item(notice, facts)
     yield from _iter_interrupted_races(facts)
     for race in facts.races:
         yield from _iter_race_items(race, facts)
@@ -90,8 +98,27 @@ def _get_ms(facts: AttentionFacts, task: str) -> int:
     return activity.at_ms if activity else 0
 
 
-def _format_drop_step(task: str) -> str:
-    return f"`waggle task edit {shorten_id(task)} --state dropped` gives it up"
+def _add_stop(item: AttentionItem, facts: AttentionFacts) -> AttentionItem:
+    """Return `item` as the consequence of its task's stop, if the task is stopped."""
+    stop = facts.stops.get(item.task or "")
+    if stop is None:
+        return item
+    return replace(item, since_ms=stop.at_ms, is_own_decision=stop.is_by_user)
+
+
+def _identify_by_remedy(item: AttentionItem) -> AttentionItem:
+    """Return `item` with an id that tells the holds of one task apart.
+
+    Its cause cannot do that, because it can quote an error that differs at each try.
+    """
+    command = next((format_command_line(action) for action in item.actions if action.command), "")
+    return replace(item, id=build_item_id(item.kind, item.subject, command))
+
+
+def add_landing_changes(item: AttentionItem, queue: QueueSummary) -> AttentionItem:
+    """Return `item` with the changes that landing `queue` would include."""
+    candidates = tuple(task.result for task in queue.results if task.result)
+    return replace(item, to_land=candidates, has_revert=queue.to_land > len(candidates))
 
 
 # --- the queue -----------------------------------------------------------------------------------
@@ -99,17 +126,13 @@ def _format_drop_step(task: str) -> str:
 
 def _iter_queue_items(queue: QueueSummary, facts: AttentionFacts) -> Iterator[AttentionItem]:
     for task in queue.failed:
-        actions = (
-            build_retry_action(task.task),
-            build_drop_action(task.task),
-            build_show_action(task.task, "See why"),
-        )
-        item = build_item("failed", task.task, task.title, Reason(task.why, actions))
+        reason = Reason(task.why, list_failure_actions(task.task))
+        item = build_item("failed", task.task, task.title, reason)
         yield _add_details(item, task)
     for task in queue.stopped:
         remedies = (build_continue_action(task.task), build_drop_action(task.task))
         item = build_item("stopped", task.task, task.title, Reason("it was stopped", remedies))
-        yield _add_details(item, task)
+        yield _add_stop(_add_details(item, task), facts)
     yield from map(_build_question_item, queue.questions)
     for task in queue.for_you:
         # A comparison that is about to start may leave nothing to review.
@@ -131,15 +154,7 @@ def _add_details(item: AttentionItem, task: WaitingTask) -> AttentionItem:
 
 def _build_question_item(task: WaitingTask) -> AttentionItem:
     name = shorten_id(task.task)
-    actions = [
-        UserAction(
-            label="Accept the answer",
-            command="task done",
-            operands=(name,),
-            options=(("result", shorten_id(offered.result)),),
-        )
-        for offered in task.offered_answers
-    ]
+    actions = [build_accept_action(task.task, offered.result) for offered in task.offered_answers]
     reply = UserAction(
         label="Reply",
         command="answer",
@@ -159,6 +174,8 @@ def _build_review_item(task: WaitingTask, candidate: str) -> AttentionItem:
         approvals = list_choice_actions(task.finding, queued=True)
     actions = (
         *approvals,
+        # A message to the task is left to a worker. One to the candidate would run its agent here.
+        _build_change_request(task.task),
         build_reject_action(candidate),
         build_show_action(candidate, "See the change"),
     )
@@ -166,30 +183,53 @@ def _build_review_item(task: WaitingTask, candidate: str) -> AttentionItem:
     return replace(item, summary=f"needs review: {item.summary}")
 
 
-def _build_notice_item(notice: QueueNotice) -> AttentionItem:
+def _build_change_request(subject: str) -> UserAction:
+    return build_remark_action(subject, "Ask for changes", "What should the agent change?")
+
+
+def _build_notice_item(notice: QueueNotice, facts: AttentionFacts) -> AttentionItem:
     kind: AttentionKind = "on hold"
     if notice.done:
         kind = "answer conflict"
     elif notice.answer:
         kind = "answer"
-    drop = _format_drop_step(notice.task)
-    item = build_item_from_reason(kind, notice.task, notice.title, notice.why, drop)
-    return replace(item, task=notice.task, candidate=notice.answer)
+    reason = Reason(notice.cause, notice.actions)
+    if not notice.actions:
+        reason = Reason(notice.why, (build_drop_action(notice.task),))
+    item = replace(
+        _identify_by_remedy(build_item(kind, notice.task, notice.title, reason)),
+        task=notice.task,
+        candidate=notice.answer or notice.candidate,
+        is_own_decision=notice.is_own_decision,
+    )
+    if notice.since_ms > _get_ms(facts, notice.task):
+        item = replace(item, since_ms=notice.since_ms)
+    if reason.actions[0].command == "land":  # which lands the whole branch, so it has to be shown
+        for queue in facts.queues:
+            if any(result.task == notice.task for result in queue.results):
+                return add_landing_changes(item, queue)
+    return item
 
 
 def _build_stuck_item(stuck: StuckTask) -> AttentionItem:
     task, first = stuck.task, stuck.gone[0]
-    state = "unknown on this device" if first.state == "unknown" else first.state
-    gone = sorted(dependency.id for dependency in stuck.gone)
+    name = shorten_id(first.id)
+    gone = {dependency.id for dependency in stuck.gone}
     remaining = [other for other in task.body.depends if other not in gone]
-    action = f"`{format_depends_command(task.id, remaining)}` lets it start without that"
     if task.body.assignee:  # it may be an effect
-        action = format_rewire_hint(task.id)
-    cause = f"needs {shorten_id(first.id)}, {state}"
-    item = build_item(
-        "dependency", task.id, task.body.title, Reason(cause, (UserAction(label=action),))
-    )
-    return replace(item, task=task.id)
+        actions = [build_rewire_action(task.id)]
+    else:
+        outcome = "lets it start without that"
+        actions = [build_depends_action(task.id, remaining, "Start without it", outcome)]
+    if first.state == "dropped":
+        options = (SUPERSEDE_ALL, ("state", "open"))
+        actions.append(
+            build_edit_action(first.id, f"Reopen {name}", *options, outcome="reopens that")
+        )
+    state = "unknown on this device" if first.state == "unknown" else first.state
+    reason = Reason(f"needs {name}, {state}", (*actions, build_drop_action(task.id)))
+    item = build_item("dependency", task.id, task.body.title, reason)
+    return replace(item, task=task.id, since_ms=stuck.since_ms or None)
 
 
 def _iter_goal_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
@@ -197,14 +237,15 @@ def _iter_goal_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         task: why for note in facts.workers for task, why in note.plans.goal_problems.items()
     }
     for goal in facts.goals:
-        if goal.state in {"stopped", "paused"}:
-            yield _build_goal_item(goal)
+        if goal.state == "stopped":
+            yield replace(_build_goal_item(goal), since_ms=goal.stopped_ms or None)
+        elif goal.state == "paused":
+            yield _add_stop(_build_goal_item(goal), facts)
         elif goal.state == "working" and goal.task in problems:
             cause = f"the worker cannot advance this goal: {problems[goal.task]}"
-            action = f"remove that cause and restart the worker; {_format_drop_step(goal.task)}"
-            item = build_item(
-                "goal", goal.task, goal.title, Reason(cause, (UserAction(label=action),))
-            )
+            restart = UserAction(label="Remove that cause and restart the worker")
+            reason = Reason(cause, (restart, build_drop_action(goal.task)))
+            item = build_item("goal", goal.task, goal.title, reason)
             yield replace(item, task=goal.task, device=facts.replica)
 
 
@@ -214,9 +255,7 @@ def _build_goal_item(goal: GoalStatus) -> AttentionItem:
         cause += f": {goal.reason}"
     if goal.missing:
         cause += f". Still missing: {'; '.join(goal.missing)}"
-    item = build_item(
-        "goal", goal.task, goal.title, Reason(cause, (UserAction(label=describe_next_step(goal)),))
-    )
+    item = build_item("goal", goal.task, goal.title, Reason(cause, list_goal_actions(goal)))
     return replace(item, task=goal.task, goal=goal)
 
 
@@ -226,44 +265,36 @@ def _build_goal_item(goal: GoalStatus) -> AttentionItem:
 def _iter_effect_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for effect in facts.effects:
         if effect.state in _KINDS_BY_EFFECT_STATE:
-            yield _build_effect_item(effect)
+            yield _build_effect_item(effect, facts)
     for request in facts.requests:
         yield _build_request_item(request, facts.replica)
     yield from _iter_doubt_items(facts)
 
 
-def _build_effect_item(effect: EffectTask) -> AttentionItem:
+def _build_effect_item(effect: EffectTask, facts: AttentionFacts) -> AttentionItem:
     kind = _KINDS_BY_EFFECT_STATE[effect.state]
-    name = f"effect {effect.offer}"
-    if kind == "effect" and effect.request:
-        reason = Reason(f"{name} needs approval", _list_request_actions(effect.request))
-        item = build_item(kind, effect.request, effect.title, reason)
-    else:
-        action = f"remove that cause, and it is tried again; {_format_drop_step(effect.task)}"
-        subject = effect.key if kind == "in doubt" else effect.task
-        item = build_item_from_reason(kind, subject, effect.title, f"{name}: {effect.why}", action)
-        if item.action != action:
-            item = _add_worker_step(item, effect)
-    return replace(
-        item, task=effect.task, device=effect.device, since_ms=effect.since_ms, effect=effect
+    heading, subject = f"effect {effect.offer}", effect.task
+    since_ms = effect.arose_ms or effect.since_ms
+    if kind == "effect":
+        heading += " needs approval"
+        subject = effect.request or effect.task
+    elif kind == "in doubt":
+        subject = effect.key
+        # It continues the item that the attempt has had since it ended.
+        ends_ms = [doubt.at_ms for doubt in facts.doubts if doubt.key == effect.key]
+        since_ms = max([since_ms, *ends_ms])
+    cause = f"{heading}: {effect.cause}" if effect.cause else heading
+    item = replace(
+        build_item(kind, subject, effect.title, Reason(cause, effect.actions)),
+        task=effect.task,
+        device=effect.device,
+        since_ms=since_ms,
+        effect=effect,
+        is_own_decision=effect.state == "refused",
     )
-
-
-def _add_worker_step(item: AttentionItem, effect: EffectTask) -> AttentionItem:
-    """Say so if `item` stays listed after its action, until the device of `effect` reports."""
-    device = format_device(effect.device)
-    if effect.state == "failed":
-        # The advice is that device's own, and may concern its copy of the ledger.
-        step = f"do that on device {device}, whose worker then tries it again"
-    elif effect.state == "on hold" and not effect.request:
-        step = f"a worker on device {device} then checks it again"
-    else:
-        return item
-    return replace(
-        item,
-        action=f"{item.action.rstrip('.')}; {step}",
-        summary=f"{item.summary.rstrip('.')}; {step}",
-    )
+    if effect.obstacle == "stopped":
+        item = _add_stop(item, facts)
+    return _identify_by_remedy(item) if kind == "on hold" else item
 
 
 def _build_request_item(request: RecordedRequest, replica: str) -> AttentionItem:
@@ -272,26 +303,9 @@ def _build_request_item(request: RecordedRequest, replica: str) -> AttentionItem
         f"{label_writer(request.by, replica)} requests {command_line}, "
         f"valid until {format_epoch_ms(request.until_ms)}"
     )
-    reason = Reason(cause, _list_request_actions(request.id))
+    reason = Reason(cause, list_request_actions(request.id))
     item = build_item("effect", request.id, request.body.effect, reason)
     return replace(item, since_ms=request.requested_ms, device=get_writer_replica(request.by))
-
-
-def _list_request_actions(request: str) -> tuple[UserAction, ...]:
-    approve = UserAction(
-        label="Approve", command="effects approve", operands=(shorten_id(request),)
-    )
-    deny = replace(approve, label="Deny", options=(("refuse", ""),))
-    return replace(approve, outcome="lets it run"), deny
-
-
-def _list_doubt_actions(key: str) -> tuple[UserAction, ...]:
-    note = TextInput(caption="How did you check?", option="reason", is_optional=True)
-    resolve = UserAction(label="It happened", command="effects resolve", operands=(key,), text=note)
-    return (
-        replace(resolve, options=(("done", ""),)),
-        replace(resolve, label="It did not happen", options=(("not-done", ""),)),
-    )
 
 
 def _iter_doubt_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
@@ -302,7 +316,7 @@ def _iter_doubt_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         cause = "the outcome of this effect is unknown"
         if doubt.message:
             cause += f" ({doubt.message})"
-        reason = Reason(f"{cause}, so check whether it happened", _list_doubt_actions(doubt.key))
+        reason = Reason(f"{cause}, so check whether it happened", list_doubt_actions(doubt.key))
         item = build_item("in doubt", doubt.key, doubt.key, reason)
         yield replace(item, since_ms=doubt.at_ms or None, device=doubt.runner)
 
@@ -320,7 +334,7 @@ def _iter_interrupted_races(facts: AttentionFacts) -> Iterator[AttentionItem]:
         )
         reason = Reason("its race ended early", (resume, build_drop_action(task)))
         item = build_item("stopped", task, title, reason)
-        yield replace(item, task=task, is_race=True)
+        yield _add_stop(replace(item, task=task, is_race=True), facts)
 
 
 def _iter_race_items(race: OpenRace, facts: AttentionFacts) -> Iterator[AttentionItem]:
@@ -341,15 +355,17 @@ def _build_lost_race_item(race: OpenRace) -> AttentionItem | None:
     best = outcome.places[0].candidate
     verdict = best.verdict if best.rejected is None else None
     if verdict and verdict.awaits_review:
-        actions = (
-            _build_apply_action(best.id),
-            build_reject_action(best.id),
-            build_show_action(best.id, "See the change"),
-        )
-        item = build_item("review", best.id, race.title, Reason(verdict.reason, actions))
+        actions = [_build_apply_action(best.id)]
+        if race.is_raced:  # otherwise waggle has not started its agent, and cannot do so again
+            actions.append(_build_change_request(best.id))
+        actions += [build_reject_action(best.id), build_show_action(best.id, "See the change")]
+        item = build_item("review", best.id, race.title, Reason(verdict.reason, tuple(actions)))
         return replace(item, candidate=best.id, verdict=verdict)
-    remedies = (build_drop_action(outcome.task), build_show_action(outcome.task, "See why"))
-    return build_item("failed", outcome.task, race.title, Reason(outcome.said, remedies))
+    remedies = [build_drop_action(outcome.task), build_show_action(outcome.task, "See why")]
+    if race.is_raced and best.rejected is None:
+        caption = "What should the agent do differently?"
+        remedies.append(build_remark_action(best.id, "Retry with a note", caption))
+    return build_item("failed", outcome.task, race.title, Reason(outcome.said, tuple(remedies)))
 
 
 def _build_apply_action(candidate: str) -> UserAction:
@@ -389,7 +405,7 @@ def _build_tie_item(race: OpenRace, leader: str) -> AttentionItem:
                 _build_apply_action(leader), label="Apply the first", outcome="takes the first"
             ),
             UserAction(label="Break the tie", command="question", operands=(name,)),
-            UserAction(label="Compare them", command="choose", operands=(name,), is_reading=True),
+            build_choose_action(task),
         )
     return build_item("tie", task, race.title, Reason(race.outcome.said, actions))
 

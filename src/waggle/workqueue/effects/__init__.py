@@ -8,6 +8,8 @@ dependency_holds  holds an effect whose imports left it unclear what it depends 
 routine_holds     holds the effect of a routine's period that is no longer wanted
 doubtful_replies  the replies because of which even an unattended effect needs approval
 unreviewed_prose  warns before an approval that a dependency only left notes
+obstacles         what a person can do about an effect that does not run (pure)
+obstacle_reader   when an obstacle arose, and whether it may have been removed since
 later_progress    what an effect waits for, if this device knows more than its last report
 deployments       which effects have run with a change, for `waggle reject`
 presence          whether a commit still contains a change

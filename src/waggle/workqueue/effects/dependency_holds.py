@@ -11,7 +11,6 @@ import sqlite3
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.edit_rules import format_depends_command
 from waggle.core.state.effect_tasks import (
     build_effect_key,
     list_all_dependencies,
@@ -19,6 +18,7 @@ from waggle.core.state.effect_tasks import (
 from waggle.core.state.task_entries import DEPENDS_MAX, SUPERSEDED_MAX, TaskEdit
 from waggle.core.state.task_lists import list_tasks_with_file_id
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_dependency_gaps, read_task_fields
+from waggle.workqueue.effects.rule import EffectDecision, hold_effect
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
 from waggle.workqueue.integration.line_copies import has_same_prerequisites, list_other_copies
 
@@ -26,38 +26,36 @@ _NAMES_SHOWN_MAX = 3
 _NAME_CHARS_MAX = 40
 
 
-def explain_unclear_dependencies(space: LocalSpace, task: Task) -> str:
-    """Return why the dependencies of `task` may be incomplete and how to settle that, or ""."""
+def explain_unclear_dependencies(space: LocalSpace, task: Task) -> EffectDecision | None:
+    """Return why the dependencies of `task` may be incomplete, if they may."""
     db = space.refresh_view()
     if rival := _find_rival_copy(space, task):
         return _explain_rival_copy(db, task, rival)
     return _explain_lost_dependencies(db, task) or _explain_unknown_dependencies(space, task)
 
 
-def _explain_lost_dependencies(db: sqlite3.Connection, task: Task) -> str:
+def _explain_lost_dependencies(db: sqlite3.Connection, task: Task) -> EffectDecision | None:
     for other in (task, *list_tasks_by_id(db, list_all_dependencies(db, [task]))):
         if lost := read_dependency_gaps(db, other.id).lost:
-            command = format_depends_command(other.id, other.body.depends)
-            return (
+            cause = (
                 f"two devices' imports differ: task {shorten_id(other.id)} depended on "
-                f"{_format_names(lost)}, and the later import dropped that. Import the current "
-                f"file, or confirm the change with `{command}`"
+                f"{_format_names(lost)}, and the later import dropped that"
             )
-    return ""
+            return hold_effect("lost_depends", cause, other.id)
+    return None
 
 
-def _explain_unknown_dependencies(space: LocalSpace, task: Task) -> str:
+def _explain_unknown_dependencies(space: LocalSpace, task: Task) -> EffectDecision | None:
     db = space.refresh_view()
     unknown = read_dependency_gaps(db, task.id).unknown
     if not unknown:
-        return ""
-    command = format_depends_command(task.id, task.body.depends)
+        return None
     reason = f"it depends on {_format_names(unknown)}, which its file did not contain"
     for name in unknown[:_NAMES_SHOWN_MAX]:
         for earlier in _list_named_tasks(space, name)[-1:]:
             if _was_closed_first(db, earlier, task):
                 reason += f" (task {shorten_id(earlier.id)} had that name, but was closed earlier)"
-    return f"{reason}. Import that task or correct the line, or release the effect with `{command}`"
+    return hold_effect("unknown_depends", reason, task.id)
 
 
 def build_dependency_link(space: LocalSpace, task: Task) -> TaskEdit | None:
@@ -123,18 +121,14 @@ def _find_rival_copy(space: LocalSpace, task: Task) -> Task | None:
     return None
 
 
-def _explain_rival_copy(db: sqlite3.Connection, task: Task, rival: Task) -> str:
-    own_id, rival_id = shorten_id(task.id), shorten_id(rival.id)
+def _explain_rival_copy(db: sqlite3.Connection, task: Task, rival: Task) -> EffectDecision:
     difference = (
         f"two devices imported its line differently: it needs {_describe_needs(db, task)}, and "
-        f"task {rival_id} needs {_describe_needs(db, rival)}"
+        f"task {shorten_id(rival.id)} needs {_describe_needs(db, rival)}"
     )
     if rival.state == "done":
-        return (
-            f"{difference}. That task is done, so `waggle task remove {own_id} --supersedes all` "
-            f"ends this. `waggle task remove {rival_id} --supersedes all` lets the effect run again"
-        )
-    return f"{difference}. `waggle task remove {rival_id} --supersedes all` keeps only this one"
+        return hold_effect("done_copy", f"{difference}. That task is done", rival.id)
+    return hold_effect("rival_copy", difference, rival.id)
 
 
 def _describe_needs(db: sqlite3.Connection, task: Task) -> str:

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from waggle.base.utils.text import shorten_id
 from waggle.core.ledger import requests
 from waggle.core.ledger.effects import Effect
 from waggle.core.ledger.once import compute_command_digest
@@ -37,6 +35,7 @@ from waggle.workqueue.effects.answers import (
 )
 from waggle.workqueue.effects.dependency_holds import explain_unclear_dependencies
 from waggle.workqueue.effects.doubtful_replies import describe_warnings, list_doubtful_replies
+from waggle.workqueue.effects.obstacles import Obstacle
 from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
 from waggle.workqueue.effects.routine_holds import find_routine_hold
 from waggle.workqueue.effects.rule import (
@@ -45,8 +44,10 @@ from waggle.workqueue.effects.rule import (
     Dependency,
     DependencyState,
     EffectAnswer,
+    EffectDecision,
     EffectFacts,
     GoalGuard,
+    hold_effect,
 )
 from waggle.workqueue.integration.goal_chains import Goal, list_goals
 from waggle.workqueue.integration.goal_outcomes import list_needed_work, list_unmet_questions
@@ -56,41 +57,38 @@ from waggle.workqueue.records.forge import list_pulls
 from waggle.workqueue.routines.lapses import LapseReader
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
-_CONFIRMING_OPTIONS: dict[Field, str] = {
-    "depends": "`--depends TASK` or `--no-depends`",
-    "review": "`--review` or `--no-review`",
-    "state": "`--state open`",
+_OBSTACLE_BY_FIELD: dict[Field, Obstacle] = {
+    "depends": "unsettled_depends",
+    "review": "unsettled_review",
+    "state": "unsettled_state",
 }
-"""The fields besides the assignee that decide whether an effect runs, and how to write them."""
+"""The fields besides the assignee that decide whether an effect runs."""
 
 
-def explain_invalid_order(space: LocalSpace, task: Task) -> str:
-    """Return why `task` may not cause an effect and how to allow it, or "" if it may."""
+def explain_invalid_order(space: LocalSpace, task: Task) -> EffectDecision | None:
+    """Return why `task` may not cause an effect, or None if it may."""
     view = space.read_snapshot()
-    db = view.db
-    registers = read_task_fields(db, task.id)
-    edit = f"waggle task edit {shorten_id(task.id)} --supersedes all"
-    order = f"`{edit} --assignee {shlex.quote(task.body.assignee)}` orders it"
-    if is_foreign_write(registers["assignee"].latest_head, task, view.may_decide):
-        return f"it was assigned by {FOREIGN_WRITER}. {order}"
-    if not effect_tasks.is_ordered(db, task):
-        return f"it was assigned by an agent or with an older version of waggle. {order}"
-    if registers["assignee"].has_conflict:
-        return f"it has conflicting assignees. {order}"
-    restoring = fields.find_edits_surviving_removal(db, task.id, registers)
-    if restoring and all(is_foreign_write(write, task, view.may_decide) for write in restoring):
-        return f"it was removed, and then restored by {FOREIGN_WRITER}. {order}"
-    return _explain_unsettled_field(task, registers, view)
-
-
-def _explain_unsettled_field(task: Task, registers: fields.Fields, view: ViewSnapshot) -> str:
-    edit = f"waggle task edit {shorten_id(task.id)} --supersedes all"
-    for name, options in _CONFIRMING_OPTIONS.items():
-        advice = f"`{edit}` with {options} settles that"
+    registers = read_task_fields(view.db, task.id)
+    if cause := _explain_missing_order(task, registers, view):
+        return hold_effect("unordered", cause)
+    for name, obstacle in _OBSTACLE_BY_FIELD.items():
         if is_foreign_write(registers[name].latest_head, task, view.may_decide):
-            return f"its field `{name}` was set by {FOREIGN_WRITER}. {advice}"
+            return hold_effect(obstacle, f"its field `{name}` was set by {FOREIGN_WRITER}", task.id)
         if registers[name].has_conflict:
-            return f"its field `{name}` has conflicting values. {advice}"
+            return hold_effect(obstacle, f"its field `{name}` has conflicting values", task.id)
+    return None
+
+
+def _explain_missing_order(task: Task, registers: fields.Fields, view: ViewSnapshot) -> str:
+    if is_foreign_write(registers["assignee"].latest_head, task, view.may_decide):
+        return f"it was assigned by {FOREIGN_WRITER}"
+    if not effect_tasks.is_ordered(view.db, task):
+        return "it was assigned by an agent or with an older version of waggle"
+    if registers["assignee"].has_conflict:
+        return "it has conflicting assignees"
+    restoring = fields.find_edits_surviving_removal(view.db, task.id, registers)
+    if restoring and all(is_foreign_write(write, task, view.may_decide) for write in restoring):
+        return f"it was removed, and then restored by {FOREIGN_WRITER}"
     return ""
 
 
@@ -278,7 +276,7 @@ class FactReader:
         if task.dropped:
             return "gone"
         is_absent = any(queue.candidates[item].task == task_id for item in queue.absent)
-        if is_absent and task.needs_person:
+        if is_absent and task.notice:
             return "removed"
         if is_absent or task.is_for_other_target:
             return "unlanded"

@@ -5,12 +5,14 @@ This is only shown. The device that offers the effect decides from the target an
 
 from __future__ import annotations
 
+from waggle.base.actions import format_reason
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import RecordedReport
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes.candidates import list_landable
+from waggle.workqueue.effects.obstacle_reader import read_reason
 from waggle.workqueue.effects.rule import Dependency, explain_unmet_dependency
 from waggle.workqueue.integration.goal_outcomes import list_needed_work, list_unmet_questions
 from waggle.workqueue.integration.task_targets import find_task_target
@@ -28,8 +30,9 @@ def explain_wait_after(space: LocalSpace, task: Task, report: RecordedReport) ->
     dependencies += [Dependency(question, "goal_unmet") for question in unmet]
     unlanded = (item.task for item in dependencies if item.state == "unlanded")
     onto = find_task_target(space, next(unlanded, task.id)) or "its target"
-    if decision := explain_unmet_dependency(task.id, dependencies, onto):
-        return decision.reason
+    if decision := explain_unmet_dependency(dependencies, onto):
+        reason = read_reason(space, task, decision.reason, decision.obstacle, decision.other)
+        return format_reason(reason)
     device = format_device(report.replica)
     return f"what it needs is done, and device {device} has not reported since"
 

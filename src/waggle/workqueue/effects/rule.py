@@ -6,70 +6,55 @@ from collections.abc import Sequence
 from typing import Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from waggle.base.actions import Reason, format_actions, format_reason
 from waggle.base.utils.text import format_truncated_list, shorten_id
-from waggle.core.ledger.effects import Effect, format_resolve_commands
-from waggle.core.state.edit_rules import format_rewire_hint
+from waggle.core.ledger.effects import Effect
 from waggle.core.state.effects import TaskEffectState
 from waggle.core.state.start_gate import StartBlock
+from waggle.core.state.task_actions import build_drop_action
+from waggle.workqueue.effects.obstacles import Obstacle, list_request_actions
 
 DependencyState = Literal[
     "met", "unfinished", "gone", "unlanded", "removed", "reverted", "foreign_state",
     "foreign_depends", "outdated", "answer_changed", "answer_missing", "answer_empty",
     "answer_disputed", "goal_unmet",
 ]  # fmt: skip
-_DEPENDENCY_RULES: dict[DependencyState, tuple[TaskEffectState, str]] = {
-    "gone": ("on hold", "task {other}, which it needs, was dropped, removed or replaced. {rewire}"),
-    "removed": ("on hold", "the change of task {other} landed, but {onto} lacks it. {rewire}"),
+_DEPENDENCY_RULES: dict[DependencyState, tuple[Obstacle, str]] = {
+    "gone": ("dependency_gone", "task {other}, which it needs, was dropped, removed or replaced"),
+    "removed": ("dependency_gone", "the change of task {other} landed, but {onto} lacks it"),
     "reverted": (
-        "on hold",
-        "the change of task {other} was reverted on {onto}; it runs if that is restored. {rewire}",
+        "dependency_gone",
+        "the change of task {other} was reverted on {onto}; it runs if that is restored",
     ),
-    "foreign_state": (
-        "on hold",
-        (
-            "task {other} was completed by {foreign}. `waggle task done {other} --supersedes all` "
-            "confirms that"
-        ),
-    ),
+    "foreign_state": ("foreign_state", "task {other} was completed by {foreign}"),
     "foreign_depends": (
-        "on hold",
-        (
-            "the dependencies of task {other} were set by {foreign}. `waggle task edit {other} "
-            "--supersedes all` with `--depends TASK` or `--no-depends` confirms them"
-        ),
+        "unsettled_depends",
+        "the dependencies of task {other} were set by {foreign}",
     ),
     "outdated": (
-        "on hold",
-        (
-            "the change of task {other} was made for an answer that is no longer chosen. "
-            "`waggle reject {other} --reason outdated` has it made again. {rewire}"
-        ),
+        "outdated",
+        "the change of task {other} was made for an answer that is no longer chosen",
     ),
-    "answer_disputed": (
-        "on hold",
-        (
-            "the answer to task {other} is disputed. `waggle show {other}` says why, and "
-            "`waggle approve ANSWER` decides"
-        ),
-    ),
-    "answer_empty": (
-        "on hold",
-        "the answer to task {other} has no text. `waggle reject {other} --reason empty` asks again",
-    ),
+    "answer_disputed": ("answer_disputed", "the answer to task {other} is disputed"),
+    "answer_empty": ("answer_empty", "the answer to task {other} has no text"),
     "answer_missing": (
-        "waiting",
+        "",
         (
             "it waits for the text of the answer to task {other}, which has not arrived. Run "
             "`waggle sync` on its author's device, and then on the one that offers the effect"
         ),
     ),
-    "answer_changed": ("waiting", "the answer to task {other} has just changed"),
-    "goal_unmet": ("waiting", "it waits until the goal {other} is met"),
-    "unfinished": ("waiting", "it waits for task {other}"),
-    "unlanded": ("waiting", "it waits for the change of task {other} to land on {onto}"),
+    "answer_changed": ("", "the answer to task {other} has just changed"),
+    "goal_unmet": ("", "it waits until the goal {other} is met"),
+    "unfinished": ("", "it waits for task {other}"),
+    "unlanded": ("", "it waits for the change of task {other} to land on {onto}"),
 }
-"""What each state of a dependency means for the effect. The first that applies is reported."""
+"""What each state of a dependency means for the effect. The first that applies is reported.
+
+With an obstacle, the effect is on hold. Without one, it only waits.
+"""
 FAILURE_CHARS_MAX = 300
 FOREIGN_WRITER = "an agent, or by an invited or untrusted device"
 
@@ -111,6 +96,11 @@ class CommitRequest(Struct, frozen=True, kw_only=True):
     due_ms: int = 0
     """When other devices have had their time to go first."""
 
+    @property
+    def unapproved_state(self) -> TaskEffectState:
+        """The state of its task, given that no approval applies."""
+        return "refused" if self.is_approved is False else "needs approval"
+
 
 class GoalGuard(Struct, frozen=True, kw_only=True):
     """A goal whose test has not been seen to pass on the effect's commit."""
@@ -128,8 +118,8 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
     onto: str
     tip: str
     """The commit of the target `onto`."""
-    order_problem: str = ""
-    """Why the task is not a valid order, and how to make it one."""
+    order_problem: EffectDecision | None = None
+    """Why the task is not a valid order."""
     record: Effect | None = None
     """What the ledger says about `key`."""
     can_resolve_doubt: bool = False
@@ -137,8 +127,8 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
     dependencies: tuple[Dependency, ...] = ()
     answers: tuple[EffectAnswer, ...] = ()
     """Their texts are there if all `dependencies` are met."""
-    dependency_problem: str = ""
-    """Why `dependencies` may be incomplete, and how to settle that."""
+    dependency_problem: EffectDecision | None = None
+    """Why `dependencies` may be incomplete."""
     goal_guards: tuple[GoalGuard, ...] = ()
     is_target_stale: bool = False
     has_pending_revert: bool = False
@@ -172,13 +162,22 @@ class EffectDecision(Struct, frozen=True):
     state: TaskEffectState
     reason: str = ""
     action: Literal["", "request", "delay", "start"] = ""
+    obstacle: Obstacle = ""
+    """What a person has to remove. `reason` is then only the cause, without the remedies."""
+    other: str = ""
+    """The other task that `obstacle` concerns."""
+
+
+def hold_effect(obstacle: Obstacle, cause: str, other: str = "") -> EffectDecision:
+    """Return the decision that an effect is on hold until a person removes `obstacle`."""
+    return EffectDecision("on hold", cause, obstacle=obstacle, other=other)
 
 
 def decide_effect(facts: EffectFacts, now_ms: int) -> EffectDecision:
     """Return whether the effect that `facts` describe starts at `now_ms`, or what it waits for."""
     record = facts.record
     if facts.order_problem:
-        return EffectDecision("on hold", facts.order_problem)
+        return facts.order_problem
     if record is not None and record.state == "done":
         return EffectDecision(
             "done", f"it has run as {facts.key}; to run it again, use `waggle task add`"
@@ -196,11 +195,8 @@ def decide_effect(facts: EffectFacts, now_ms: int) -> EffectDecision:
         return decision
     if facts.can_resolve_doubt and decision.action == "start":
         return decision
-    return EffectDecision(
-        "in doubt",
-        f"it may have happened ({_describe_end(record)}). Check whether it did, then run "
-        f"{format_resolve_commands(facts.key)}",
-    )
+    cause = f"it may have happened ({_describe_end(record)}). Check whether it did"
+    return EffectDecision("in doubt", cause, obstacle="doubt")
 
 
 def _describe_end(record: Effect) -> str:
@@ -212,25 +208,25 @@ def _describe_end(record: Effect) -> str:
 
 
 def explain_unmet_dependency(
-    task: str, dependencies: Sequence[Dependency], onto: str
+    dependencies: Sequence[Dependency], onto: str
 ) -> EffectDecision | None:
-    """Return how `dependencies` keep the effect of `task` from running on `onto`, if they do."""
-    rewire = format_rewire_hint(task)
-    for dependency_state, (state, template) in _DEPENDENCY_RULES.items():
+    """Return how `dependencies` keep an effect from running on `onto`, if they do."""
+    for state, (obstacle, template) in _DEPENDENCY_RULES.items():
         for dependency in dependencies:
-            if dependency.state == dependency_state:
-                other = shorten_id(dependency.task)
-                reason = template.format(
-                    other=other, onto=onto, rewire=rewire, foreign=FOREIGN_WRITER
-                )
-                return EffectDecision(state, reason)
+            if dependency.state != state:
+                continue
+            other = shorten_id(dependency.task)
+            cause = template.format(other=other, onto=onto, foreign=FOREIGN_WRITER)
+            if obstacle:
+                return hold_effect(obstacle, cause, dependency.task)
+            return EffectDecision("waiting", cause)
     return None
 
 
 def _check_dependencies(facts: EffectFacts) -> EffectDecision | None:
     if facts.dependency_problem:
-        return EffectDecision("on hold", facts.dependency_problem)
-    if decision := explain_unmet_dependency(facts.task, facts.dependencies, facts.onto):
+        return facts.dependency_problem
+    if decision := explain_unmet_dependency(facts.dependencies, facts.onto):
         return decision
     if facts.is_target_stale:
         return EffectDecision(
@@ -247,8 +243,7 @@ def _check_queue(facts: EffectFacts) -> EffectDecision | None:
     if facts.block is not None:
         return _explain_block(facts.block)
     if facts.is_stopped:
-        command = f"waggle remark {shorten_id(facts.task)} TEXT"
-        return EffectDecision("on hold", f"it was stopped; `{command}` continues it")
+        return hold_effect("stopped", "it was stopped")
     if facts.failure:
         return EffectDecision("failed", facts.failure)
     if facts.running_key:
@@ -266,12 +261,11 @@ def _check_goal_tests(facts: EffectFacts) -> EffectDecision | None:
                 "waiting",
                 f"it waits for `waggle work` to run the test of goal {goal} on commit {commit}",
             )
-        return EffectDecision(
-            "on hold",
+        cause = (
             f"commit {commit} fails the test of goal {goal} ({guard.failure[:FAILURE_CHARS_MAX]}). "
-            f"It runs once {facts.onto} passes that test; `waggle task edit {goal} --goal-test "
-            f"CMD` corrects the test, and `waggle task done {goal}` waives it",
+            f"It runs once {facts.onto} passes that test"
         )
+        return hold_effect("goal_test", cause, guard.question)
     return None
 
 
@@ -287,7 +281,8 @@ def _check_request(facts: EffectFacts, now_ms: int) -> EffectDecision:
     if request is None:
         return EffectDecision("waiting", action="request")
     if facts.needs_approval and (not request.is_approved or request.is_approved_unread):
-        return explain_missing_approval(request, facts.warning)
+        reason = explain_missing_approval(facts.task, request, facts.warning)
+        return EffectDecision(request.unapproved_state, format_effect_reason(reason))
     if now_ms < request.due_ms:
         return EffectDecision("waiting", "it lets other devices go first, as `after` asks", "delay")
     inputs = _describe_inputs(facts.commit, [answer.candidate for answer in facts.answers])
@@ -302,18 +297,26 @@ def _describe_inputs(commit: str, answers: Sequence[str]) -> str:
     return f"on commit {commit[:12]} with {noun} {names}"
 
 
-def explain_missing_approval(request: CommitRequest, warning: str) -> EffectDecision:
-    """Return the state of a task whose `request` is undecided, refused or approved unread."""
-    command = f"waggle effects approve {shorten_id(request.id)}"
-    advice = f"`{command}` lets it run {_describe_inputs(request.commit, request.answers)}"
-    if warning:
-        advice += f", but {warning}"
+def explain_missing_approval(task: str, request: CommitRequest, warning: str) -> Reason:
+    """Return why `task` waits, whose `request` is undecided, refused or approved unread.
+
+    The cause is empty if there is nothing to add to the state `needs approval`.
+    """
+    outcome = f"lets it run {_describe_inputs(request.commit, request.answers)}"
+    approve, deny = list_request_actions(request.id, outcome)
+    actions = (approve, deny)
+    cause = ""
     if request.is_approved_unread:
-        return EffectDecision(
-            "needs approval",
+        cause = (
             "it was approved with an older version of waggle, which does not show the text that "
-            f"it gets. On an upgraded device, {advice}",
+            "it gets, so approve it again on an upgraded device"
         )
-    if request.is_approved is None:
-        return EffectDecision("needs approval", advice)
-    return EffectDecision("refused", f"the operator refused it; {advice}")
+    elif request.is_approved is False:
+        cause = "the operator refused it"
+        actions = (build_drop_action(task), replace(approve, label="Approve after all"))
+    return Reason("; ".join(filter(None, (cause, warning))), actions)
+
+
+def format_effect_reason(reason: Reason) -> str:
+    """Return `reason`, whose cause may be empty, as the text that follows an effect's state."""
+    return format_reason(reason) if reason.cause else format_actions(reason.actions)

@@ -13,6 +13,7 @@ from functools import cache, partial
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.base.actions import format_reason
 from waggle.base.errors import WaggleError
 from waggle.base.git.transport import REMOTE_JOBS
 from waggle.base.utils.ids import get_writer_name
@@ -45,6 +46,7 @@ from waggle.workqueue.effects.facts import (
     list_needed_tasks,
 )
 from waggle.workqueue.effects.launcher import Launcher
+from waggle.workqueue.effects.obstacle_reader import read_last_edit_ms, read_reason
 from waggle.workqueue.effects.rule import EffectDecision, EffectFacts, decide_effect
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
 from waggle.workqueue.integration.task_targets import load_targets
@@ -345,14 +347,14 @@ class EffectService:
     ) -> None:
         """Tell the user and the other devices about `decision`, if it is news to them."""
         name = task.body.assignee
+        text = format_reason(
+            read_reason(self._space, task, decision.reason, decision.obstacle, decision.other)
+        )
         is_news = self._announced.get(task.id) != decision
         if is_news:
             self._announced[task.id] = decision
-            self._context.notify(task, f"{name}: {decision.state}: {decision.reason}")
-        reason = decision.reason[:MESSAGE_CHARS_MAX]
-        if self._space.scan_for_secrets(reason, place="reason"):
-            reason = "the reason looks like a secret, so only its own device has printed it"
-        report = EffectReport(task=task.id, offer=name, state=decision.state, reason=reason)
+            self._context.notify(task, f"{name}: {decision.state}: {text}")
+        report = self._build_report(task, decision, text)
         if facts is not None and facts.request is not None:
             report = replace(report, request=facts.request.id, commit=facts.request.commit)
             if facts.request.is_approved_unread:
@@ -367,6 +369,22 @@ class EffectService:
             is_news and self._is_contradicted(report)
         ):
             self._append(name, report)
+
+    def _build_report(self, task: Task, decision: EffectDecision, text: str) -> EffectReport:
+        """Return the report of `decision`, whose `text` includes the remedies."""
+        reason, cause = text[:MESSAGE_CHARS_MAX], decision.reason[:MESSAGE_CHARS_MAX]
+        if self._space.scan_for_secrets(reason, place="reason"):
+            reason = cause = "the reason looks like a secret, so only its own device has printed it"
+        offer = task.body.assignee
+        report = EffectReport(task=task.id, offer=offer, state=decision.state, reason=reason)
+        if not decision.obstacle:
+            return report
+        other = decision.other or None
+        report = replace(report, obstacle=decision.obstacle, other=other, cause=cause)
+        if decision.state != "on hold":
+            return report
+        # Readers take a hold for outdated after a later edit, which this value makes it report on.
+        return replace(report, edited_ms=read_last_edit_ms(self._space, task.id, decision.other))
 
     def _is_contradicted(self, report: EffectReport) -> bool:
         """Return whether `status` shows another report on the task than `report`."""

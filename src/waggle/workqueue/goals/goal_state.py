@@ -36,3 +36,5 @@ class GoalStatus(Model, frozen=True, kw_only=True):
     """The changed files that its test ignores, and with which it would pass."""
     output: str = ""
     """The end of what its test printed, if that has failed and the goal has stopped."""
+    stopped_ms: int = 0
+    """When it last stopped, in milliseconds since the epoch, if its state is `stopped`."""

@@ -2,9 +2,21 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
+from waggle.base.actions import TextInput, UserAction, format_actions
 from waggle.base.utils.clock import GOAL_ROUNDS_MAX
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.task_actions import (
+    SUPERSEDE_ALL,
+    build_continue_action,
+    build_done_action,
+    build_drop_action,
+    build_edit_action,
+    build_goal_test_action,
+    build_note_action,
+)
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.goals.rule import CANNOT_START, MACHINE, MARKED_DONE, UNCOUNTED_FILES
 from waggle.workqueue.records.goals import GOAL_FOLD
@@ -48,43 +60,65 @@ def describe_stage(goal: GoalStatus, *, is_waiting: bool = False) -> str:
 
 
 def describe_next_step(goal: GoalStatus) -> str:
+    """Return what a person can do about `goal`, which is not met, as one line."""
+    text = format_actions(list_goal_actions(goal))
+    return sanitize_line(text, len(text))  # it can name files that an agent has written
+
+
+def list_goal_actions(goal: GoalStatus) -> tuple[UserAction, ...]:
     """Return what a person can do about `goal`, which is not met."""
-    name = shorten_id(goal.task)
-    drop = f"`waggle task edit {name} --state dropped`"
+    drop = replace(build_drop_action(goal.task), outcome="ends it")
     if goal.state == "paused":
-        return f"`waggle remark {name} TEXT` continues it, and {drop} ends it"
+        return build_continue_action(goal.task), drop
     if goal.state == "working":
-        return f"`waggle stop {name}` pauses it, and {drop} ends it"
+        operands = (shorten_id(goal.task),)
+        pause = UserAction(label="Pause", command="stop", operands=operands, outcome="pauses it")
+        return pause, drop
     if goal.limit == "budget":
-        return f"`waggle work` continues it once the budget allows, and {drop} ends it"
-    return f"{_describe_remedy(goal)}, and {drop} ends it"
+        label = "Run a worker once the budget allows"
+        outcome = "continues it once the budget allows"
+        return UserAction(label=label, command="work", outcome=outcome), drop
+    return (*(_list_lasting_remedies(goal) or _list_limit_remedies(goal)), drop)
 
 
-def _describe_remedy(goal: GoalStatus) -> str:
-    """Return the command that removes the cause for which `goal` has stopped."""
-    import glob  # most runs of `status` need neither
-    import shlex
+def _list_lasting_remedies(goal: GoalStatus) -> list[UserAction]:
+    """Return what removes the cause for which `goal` has stopped, if no agent can."""
+    task = goal.task
+    if goal.cause == CANNOT_START:
+        files = TextInput(caption="Which files, as a glob?", option="work", placeholder="GLOB")
+        outcome = "lets agents write what is missing"
+        allow = build_edit_action(task, "Let agents write files", outcome=outcome, text=files)
+        return [build_goal_test_action(task), allow]
+    if goal.cause == MACHINE:
+        outcome = "checks it again, once a worker has what the test needs"
+        return [build_note_action(task, "Check again with a note", outcome)]
+    if goal.cause == MARKED_DONE:
+        state = ("state", "open")
+        reopen = build_edit_action(task, "Continue", SUPERSEDE_ALL, state, outcome="continues it")
+        return [reopen, _build_close_action(task)]
+    if goal.cause == UNCOUNTED_FILES:
+        import glob  # most runs of `status` do not need it
 
-    name = shorten_id(goal.task)
-    edit = f"waggle task edit {name}"
-    globs = " ".join(f"--work {shlex.quote(glob.escape(path))}" for path in goal.uncounted)
-    remedies = {
-        CANNOT_START: (
-            f"`{edit} --goal-test CMD` corrects its test, `{edit} --work GLOB` lets agents write "
-            "what is missing"
-        ),
-        MACHINE: f"once a worker has what the test needs, `{edit} --note TEXT` checks it again",
-        MARKED_DONE: f"`{edit} --state open` continues it, `waggle task done {name}` closes it",
-        UNCOUNTED_FILES: f"`{edit} {sanitize_line(globs, 2500)}` lets those changes count",
-    }
-    if goal.cause in remedies:
-        return remedies[goal.cause]
-    if goal.limit in {"rounds", "unchanged"} and goal.round < GOAL_ROUNDS_MAX:
-        rounds = max(goal.rounds_max, goal.round + 1)
-        return f"`{edit} --rounds {rounds}` allows another round"
+        globs = [("work", glob.escape(path)) for path in goal.uncounted]
+        outcome = "lets those changes count"
+        return [build_edit_action(task, "Count those changes", *globs, outcome=outcome)]
+    return []
+
+
+def _list_limit_remedies(goal: GoalStatus) -> list[UserAction]:
+    """Return what gets `goal` past the limit at which it has stopped."""
+    task = goal.task
+    ask = build_note_action(task, "Ask again with a note", "asks its question again with your hint")
     if goal.limit in {"rounds", "unchanged"}:
-        return f"`waggle task done {name}` closes it"
-    remedy = f"`{edit} --note TEXT` asks its question again with your hint"
+        if goal.round >= GOAL_ROUNDS_MAX:
+            return [_build_close_action(task)]
+        rounds = ("rounds", str(max(goal.rounds_max, goal.round + 1)))
+        extend = build_edit_action(task, "Another round", rounds, outcome="allows another round")
+        return [extend, ask]
     if goal.test:
-        remedy += f", `{edit} --goal-test CMD` takes its test from your last commit"
-    return remedy
+        return [ask, build_goal_test_action(task, "takes its test from your last commit")]
+    return [ask]
+
+
+def _build_close_action(task: str) -> UserAction:
+    return build_done_action(task, "Close the goal", "closes it")

@@ -20,6 +20,7 @@ from waggle.workqueue.integration.goal_chains import (
 from waggle.workqueue.integration.goal_outcomes import is_outdated
 from waggle.workqueue.integration.goal_runs import find_checked_run
 from waggle.workqueue.records.goals import (
+    find_first_run_time,
     find_latest_report,
     list_checks,
 )
@@ -59,6 +60,7 @@ def _read_status(space: LocalSpace, goal: Goal) -> GoalStatus | None:
         return replace(status, task=decided_on, state="paused")
     first_run = find_first_run(view, goal)
     if first_run and first_run.problem:
+        started_at = find_first_run_time(view, first_run)
         return replace(
             status,
             state="stopped",
@@ -66,6 +68,7 @@ def _read_status(space: LocalSpace, goal: Goal) -> GoalStatus | None:
             cause=CANNOT_START,
             reason=describe_run(first_run),
             output=first_run.output,
+            stopped_ms=timestamp_to_millis(started_at),
         )
     if latest is None or latest.body.state == "working" or is_outdated(space, goal, latest):
         return replace(status, reason=_explain_progress(space, question, status))
@@ -81,6 +84,7 @@ def _read_status(space: LocalSpace, goal: Goal) -> GoalStatus | None:
         cause=report.cause,
         uncounted=report.uncounted,
         output=run.output if run else "",
+        stopped_ms=timestamp_to_millis(latest.at) if report.state == "stopped" else 0,
     )
 
 

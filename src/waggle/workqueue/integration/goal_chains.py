@@ -16,12 +16,13 @@ from msgspec import UNSET, Struct
 from msgspec.structs import replace
 
 from waggle.agents.records.steering import list_stops
+from waggle.base.actions import Reason, format_reason
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.parsing import decode_json
-from waggle.base.utils.text import shorten_id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.effect_tasks import is_foreign_write
 from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping, list_field_history
+from waggle.core.state.task_actions import build_continue_action
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.integration.surplus_sets import find_surplus_sets
@@ -281,7 +282,7 @@ def was_restored(db: sqlite3.Connection, task: str, question: str) -> bool:
 
 def _explain_hold(decision: PersonDecision, question: str) -> str:
     if decision == "paused":
-        return f"its goal is paused; `waggle remark {shorten_id(question)} TEXT` continues it"
+        return format_reason(Reason("its goal is paused", (build_continue_action(question),)))
     if decision == "dropped":
         return "its goal was dropped"
     return ""

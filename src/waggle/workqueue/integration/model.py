@@ -16,8 +16,8 @@ from waggle.agents.records.query_costs import AgentOutage, FailedReview
 from waggle.agents.runs.endpoint_faults import RunResponse
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.ids import get_writer_name
-from waggle.base.utils.text import shorten_id
 from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.core.state.task_actions import TaskNotice
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.briefings import Risk
 from waggle.core.votes.findings import RankingFinding
@@ -43,35 +43,6 @@ NEWER_EXCUSES = "it needs a newer version of waggle, because failing tests could
 NEWER_REVIEW = "it needs a newer version of waggle, which knows whether the reviewer has seen it"
 """Like `NEWER_GATE`, for a candidate that is published before its review."""
 UNCOMPARED_REASON = "its candidates have not been compared yet, which `waggle work` does"
-
-
-def describe_due_review(candidate: str, failures: Sequence[FailedReview] = ()) -> str:
-    """Return that `candidate` waits for the reviewer, and the commands that end the wait."""
-    name = shorten_id(candidate)
-    state = f"the reviewer has not seen {name} yet"
-    if failures:
-        state = f"the review of {name} is still owed ({_describe_failures(failures)})"
-    return (
-        f"{state}: `waggle work` with a reviewer has it reviewed, and `waggle approve {name}` "
-        "accepts it without that"
-    )
-
-
-def describe_due_comparison(task: str, failures: Sequence[FailedReview]) -> str:
-    """Return that the candidates of `task` wait for their comparison, and what ends the wait."""
-    if not failures:
-        return UNCOMPARED_REASON
-    return (
-        f"the reviewer still owes the comparison of its candidates ({_describe_failures(failures)})"
-        f": `waggle work` with a reviewer asks again, or approve one of those in `waggle choose "
-        f"{shorten_id(task)}`"
-    )
-
-
-def _describe_failures(failures: Sequence[FailedReview]) -> str:
-    """Return the latest reason of each agent among `failures`."""
-    latest = {failure.command: failure.reason for failure in failures}
-    return "; ".join(latest.values())
 
 
 class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
@@ -125,8 +96,8 @@ class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
     is_for_other_target: bool = False
     is_withheld: bool = False
     """Whether none of its candidates may be merged."""
-    needs_person: bool = False
-    """Whether its `hold` lasts until a person acts."""
+    notice: TaskNotice | None = None
+    """Its `hold`, if that lasts until a person acts."""
 
 
 class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):

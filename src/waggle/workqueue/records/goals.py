@@ -231,6 +231,12 @@ def list_runs(
     ]
 
 
+def find_first_run_time(view: ViewSnapshot, run: GoalRun) -> int:
+    """Return the timestamp at which a test first ran under the terms of the recorded `run`."""
+    runs = _list_entries(view, GoalRun, run.question)
+    return min(at for at, _, body in runs if body.terms == run.terms)
+
+
 def count_entries(view: ViewSnapshot) -> int:
     """Return how many entries about goals are known. Any new one may release an effect."""
     if not view.has_entries(GOAL_FOLD.name):

@@ -16,6 +16,7 @@ rounds             counts the independent attempts at a task
 usage_limits       which agents are at a usage limit
 endpoint_turns     when an endpoint returns to a task on which it has failed
 review_turns       which agent is asked next for a review, and when
+owed_reviews       why a task waits for the reviewer, and how a person can end the wait
 task_states        marks tasks as done or reopens them
 task_outcomes      whether a task is done, has stopped for good, or is unfinished
 status_cache       the last snapshot, stored for commands that must be fast

@@ -92,7 +92,7 @@ def _mark_unsearched_as_unknown(status: CachedStatus, snapshot: Snapshot) -> Cac
         f"Run `waggle next{format_onto_option(snapshot.target.selector)}`, which fetches them"
     )
     unknown = {
-        task: replace(status.tasks[task], notice="", unknown=reason)
+        task: replace(status.tasks[task], notice="", notice_parts=None, unknown=reason)
         for task, doubt in snapshot.list_doubts().items()
         if not doubt.started_at
     }

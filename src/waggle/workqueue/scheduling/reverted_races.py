@@ -7,18 +7,24 @@ from collections.abc import Collection, Sequence
 import msgspec
 
 from waggle.agents.races.undecided import is_raced_candidate
+from waggle.base.actions import Reason
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.text import shorten_id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.fields import FieldWrite, is_bookkeeping
+from waggle.core.state.task_actions import (
+    TaskNotice,
+    build_choose_action,
+    build_note_action,
+    build_remove_action,
+)
 from waggle.core.state.tasks import read_latest_edits
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 
 
 def explain_reverted_races(
     view: ViewSnapshot, queue: QueueState, on_target: Collection[str]
-) -> dict[str, str]:
+) -> dict[str, TaskNotice]:
     """Return why each reverted race of `queue` waits for a person, by task.
 
     The wait ends once a person approves a candidate, or changes what the task asks for.
@@ -29,7 +35,7 @@ def explain_reverted_races(
     finished.update(task.id for task in queue.tasks.values() if task.dropped or task.done_manually)
     unfinished = [task for task in by_task if task in queue.tasks and task not in finished]
     edits = read_latest_edits(view.db, ("state", "prompt", "note"), unfinished)
-    reasons = {}
+    notices = {}
     for task in unfinished:
         candidates = by_task[task]
         holder = queue.holders.get(task)
@@ -45,8 +51,13 @@ def explain_reverted_races(
             texts = filter(None, (edits.get((task, "prompt")), edits.get((task, "note"))))
             resumed += [timestamp_to_millis(edit.at) for edit in texts if _is_by_person(view, edit)]
         if max(resumed) <= reverted_ms:
-            reasons[task] = _describe_wait(task, is_claimed=is_claimed)
-    return reasons
+            notices[task] = TaskNotice(
+                _explain_wait(task, is_claimed=is_claimed),
+                since_ms=reverted_ms,
+                # Only an operator can reject, whereas an agent can reopen a task too.
+                is_own_decision=any(item.rejected_at >= reverted_ms for item in candidates),
+            )
+    return notices
 
 
 def _get_reopening_ms(state: FieldWrite | None) -> int:
@@ -80,10 +91,11 @@ def _is_by_person(view: ViewSnapshot, edit: FieldWrite) -> bool:
     return edit.mark != "sandbox" and view.trusts(edit.by, edit.at)
 
 
-def _describe_wait(task: str, *, is_claimed: bool) -> str:
-    name = shorten_id(task)
-    steps = [f"`waggle choose {name}` lists the candidates that you can apply or approve"]
+def _explain_wait(task: str, *, is_claimed: bool) -> Reason:
+    actions = []
     if not is_claimed:
-        steps.append(f"`waggle task edit {name} --note TEXT` lets a worker try again")
-    steps.append(f"`waggle task remove {name}` dismisses this")
-    return f"it was reopened or rejected after its race, so no worker takes it. {'; '.join(steps)}"
+        actions.append(build_note_action(task, "Retry with a note", "lets a worker try again"))
+    actions.append(build_remove_action(task, "Dismiss", "dismisses this"))
+    actions.append(build_choose_action(task, "lists the candidates that you can apply or approve"))
+    cause = "it was reopened or rejected after its race, so no worker takes it"
+    return Reason(cause, tuple(actions))

@@ -12,8 +12,10 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.base.actions import format_action, format_reason
 from waggle.base.utils.grouping import group_by, group_pairs
-from waggle.base.utils.text import format_count, shorten_id
+from waggle.base.utils.text import format_count
+from waggle.core.state.task_actions import TaskNotice, build_continue_action
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.merge_order import list_prerequisites
 from waggle.workqueue.integration.model import (
@@ -21,10 +23,9 @@ from waggle.workqueue.integration.model import (
     QueuedCandidate,
     QueuedTask,
     QueueState,
-    describe_due_comparison,
-    describe_due_review,
 )
 from waggle.workqueue.scheduling import retries
+from waggle.workqueue.scheduling.owed_reviews import explain_owed_review
 from waggle.workqueue.scheduling.rounds import AttemptRound, find_open_round
 
 _BROKEN = "the tests fail with what others pushed to its pull request"
@@ -32,7 +33,6 @@ REBASE_DELAY_MS = 60_000
 """The delay of a rebase while another candidate with the same conflict is being rebased. Two
 concurrent rebases would conflict with each other.
 """
-_STOPPED_REASON = "`waggle remark {} TEXT` continues it"
 _NO_CHANGE_REASON = "its agent found nothing to change; `waggle work` or `waggle up` completes it"
 
 TEXT_CHANGED_REASON = (
@@ -69,6 +69,8 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     """Its independent attempts, until one of their results is chosen."""
     no_change_reply: str | None = None
     """The reply with which it is about to be completed, because it needs no change."""
+    owed_review: TaskNotice | None = None
+    """The review or the comparison that it waits for."""
 
     @property
     def progress(self) -> str:
@@ -123,7 +125,7 @@ def compute_task_states(
     revisable = states | {task: replace(states[task], candidate=broken[task]) for task in broken}
     states |= _compute_revision_states(queue_state, branch, revisable, attempts, now_ms)
     states |= {
-        task: replace(item, state="stopped", reason=_STOPPED_REASON.format(shorten_id(task)))
+        task: replace(item, state="stopped", reason=format_action(build_continue_action(task)))
         for task, item in states.items()
         if item.state == "ready" and queue_state.tasks[task].is_stopped
     }
@@ -300,8 +302,9 @@ def _compute_unblocked_task_state(
     holder = queue_state.holders.get(task.id)
     if holder is not None and holder.blocks_workers(now_ms):
         return ScheduledTask(task=task.id, state="running", reason=holder.writer, failures=failures)
-    if owed := _explain_owed_review(queue_state, branch, task.id):
-        return ScheduledTask(task=task.id, state="waiting", reason=owed)
+    if owed := explain_owed_review(queue_state, branch, task.id):
+        reason = format_reason(owed.reason)
+        return ScheduledTask(task=task.id, state="waiting", reason=reason, owed_review=owed)
     if replied := _compute_state_after_reply(task, attempts, relevant):
         return replace(replied, failures=failures)
     excluded = sorted(
@@ -349,16 +352,6 @@ def _compute_state_after_reply(
         reason=_NO_CHANGE_REASON,
         no_change_reply=first.no_change_reply,
     )
-
-
-def _explain_owed_review(queue_state: QueueState, branch: Branch, task: str) -> str:
-    """Return which comparison or review `task` waits for, or "" if it waits for none."""
-    if task in queue_state.uncompared:
-        failures = queue_state.list_failed_comparisons(task, queue_state.uncompared[task])
-        return describe_due_comparison(task, failures)
-    if due := branch.due_reviews.get(task):
-        return describe_due_review(due, queue_state.list_failed_reviews(due))
-    return ""
 
 
 def _fail_if_retry_is_futile(

@@ -9,8 +9,11 @@ from sys import intern
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.base.actions import Reason, UserAction, format_reason
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.task_actions import TaskNotice
 from waggle.core.state.task_lists import add_all_dependents
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.skipped_tests import SkippedTests
@@ -27,7 +30,7 @@ from waggle.workqueue.integration.landing_rules import build_checked_branches
 from waggle.workqueue.integration.loader import add_test_results
 from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, QueueState
 from waggle.workqueue.integration.target import Target
-from waggle.workqueue.integration.task_targets import format_onto_option, map_tasks_to_landings
+from waggle.workqueue.integration.task_targets import map_tasks_to_landings
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.question_cache import DerivedQueue, QuestionCache
 from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
@@ -110,21 +113,28 @@ class Snapshot(Struct, frozen=True, kw_only=True):
         """Return the tasks that wait for the comparison of their candidates, or for a review."""
         return list(dict.fromkeys((*self.review_branch.due_reviews, *self.queue.uncompared)))
 
-    def list_notices(self) -> dict[str, str]:
+    def list_notices(self) -> dict[str, TaskNotice]:
         """Return why tasks wait for a person, other than for an approval or an answer, by task."""
         tasks = self.queue.tasks.values()
-        notices = {task.id: task.hold for task in tasks if task.needs_person and not task.dropped}
+        notices = {task.id: task.notice for task in tasks if task.notice and not task.dropped}
         for task in self.list_tasks_awaiting_reviewer():
             scheduled = self.tasks[task]
             if scheduled.state == "waiting" and not scheduled.waits_for:
-                notices.setdefault(task, scheduled.reason)
-        land = f"waggle land{format_onto_option(self.target.selector)}"
+                other_hold = TaskNotice(Reason(scheduled.reason))
+                notices.setdefault(task, scheduled.owed_review or other_hold)
         for task, doubt in self.list_doubts().items():
-            notices[task] = (
-                f"no worker lands its change, which may have been on {self.target.name} before: "
-                f"{doubt.reason}. `{land}` lands it"
-            )
+            notices[task] = self._explain_doubt(doubt)
         return notices
+
+    def _explain_doubt(self, doubt: LandingDoubt) -> TaskNotice:
+        cause = (
+            f"no worker lands its change, which may have been on {self.target.name} before: "
+            f"{doubt.reason}"
+        )
+        land = UserAction(label="Land", command="land", outcome="lands it")
+        if self.target.selector:
+            land = replace(land, options=(("onto", self.target.selector),))
+        return TaskNotice(Reason(cause, (land,)), since_ms=timestamp_to_millis(doubt.started_at))
 
     def for_review_branch(self) -> Snapshot:
         """Return this snapshot with `waggle/review` in place of `waggle/next`."""
@@ -382,7 +392,8 @@ def _build_tasks(
             why=describe_deferred_retry(scheduled) if task in deferred else scheduled.reason,
             result=scheduled.candidate,
             waits_for=scheduled.waits_for,
-            notice=notices.get(task, ""),
+            notice=format_reason(notices[task].reason) if task in notices else "",
+            notice_parts=notices.get(task),
             progress=scheduled.progress,
             is_from_decision=task in decided,
             is_settled=task in settled,

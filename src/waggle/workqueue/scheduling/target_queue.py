@@ -9,11 +9,20 @@ from functools import cache, partial
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.errors import NotFoundError, WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Body
 from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.task_actions import (
+    TaskNotice,
+    build_approve_action,
+    build_drop_action,
+    build_edit_action,
+    build_remove_action,
+)
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import refs, target_discovery
@@ -27,7 +36,7 @@ from waggle.workqueue.integration.target import (
     read_other_target,
     reread_target,
 )
-from waggle.workqueue.integration.task_targets import format_onto_option, load_targets
+from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.records.branch import RECORDING_AGENT, LandingRecord
 from waggle.workqueue.records.targets import Targets
 from waggle.workqueue.scheduling import landings, lost_landings, status_cache
@@ -262,24 +271,27 @@ class TargetQueueLoader(Struct, frozen=True):
     ) -> QueuedTask:
         """Return `task` as it waits for its landed `candidate`, which `target` lacks."""
         name = shorten_id(candidate)
-        offer = f"`waggle approve {name}` approves it to land again"
+        offer = build_approve_action(candidate, "Land it again", "approves it to land again")
         if task.is_from_forge:  # a merged pull request cannot be opened again
-            offer = "Reopening its issue has it done again"
+            offer = UserAction(label="Reopen its issue to have it done again")
         is_own_branch = target.remote is None and record.replica == self.space.replica
         if record.is_local and not is_own_branch:
-            reason = f"{name} landed on a local {target.name} and has not arrived here; {offer}"
-            return _withhold(task, reason, needs_person=False)
+            cause = f"{name} landed on a local {target.name} and has not arrived here"
+            return _withhold(task, Reason(cause, (offer,)))
         if target.is_stale:
-            reason = f"{name} has landed, but {target.name} could not be fetched"
-            return _withhold(task, reason, needs_person=False)
+            cause = f"{name} has landed, but {target.name} could not be fetched"
+            return _withhold(task, Reason(cause))
         if is_unfetched:
-            reason = f"{name} has landed, but {target.name} has not been fetched since"
-            return _withhold(task, reason, needs_person=False)
-        return _withhold(
-            task,
+            cause = f"{name} has landed, but {target.name} has not been fetched since"
+            return _withhold(task, Reason(cause))
+        cause = (
             f"{name} landed, but {target.name} no longer has its commit, and its change was not "
-            f"found there. {offer}; `waggle task remove {shorten_id(task.id)}` dismisses this",
+            "found there"
         )
+        reason = Reason(cause, (offer, build_remove_action(task.id, "Dismiss", "dismisses this")))
+        # No entry says when it was lost, but it can only be lost again after another landing.
+        notice = TaskNotice(reason, since_ms=timestamp_to_millis(record.at), candidate=candidate)
+        return _leave_to_person(task, notice)
 
     def _record(self, bodies: Iterable[Body]) -> bool:
         """Append `bodies` unless this is read-only, and return whether anything was appended."""
@@ -329,9 +341,11 @@ def _place_tasks(
             reason = f"its base is {task.pinned_base[:12]}, but the queue builds on {target.name}"
         else:
             continue
-        command = f"waggle task edit {shorten_id(task.id)}{format_onto_option(target.name)}"
-        advice = f"To queue it for {target.name}, run `{command}`"
-        tasks[task.id] = _withhold(placed, f"{reason}. {advice}")
+        outcome = f"queues it for {target.name}"
+        label = f"Queue it for {target.name}"
+        place = build_edit_action(task.id, label, ("onto", target.name), outcome=outcome)
+        notice = TaskNotice(Reason(reason, (place, build_drop_action(task.id))))
+        tasks[task.id] = _leave_to_person(placed, notice)
     return tasks
 
 
@@ -339,10 +353,10 @@ def _withhold_reverted_races(
     space: LocalSpace, queue: QueueState, on_target: Collection[str]
 ) -> dict[str, QueuedTask]:
     """Return the tasks of `queue` that wait because a person has reverted their race's change."""
-    reasons = explain_reverted_races(space.read_snapshot(), queue, on_target)
+    notices = explain_reverted_races(space.read_snapshot(), queue, on_target)
     return {
-        task: _withhold(queue.tasks[task], reason)
-        for task, reason in reasons.items()
+        task: _leave_to_person(queue.tasks[task], notice)
+        for task, notice in notices.items()
         if not queue.tasks[task].is_for_other_target
     }
 
@@ -360,7 +374,10 @@ def _can_honor_base(repository: Repository, target: Target, base: str, *, is_nam
     )
 
 
-def _withhold(task: QueuedTask, reason: str, *, needs_person: bool = True) -> QueuedTask:
-    return replace(
-        task, is_withheld=True, hold=reason, needs_person=needs_person, done_manually=False
-    )
+def _withhold(task: QueuedTask, reason: Reason) -> QueuedTask:
+    hold = format_reason(reason)
+    return replace(task, is_withheld=True, hold=hold, notice=None, done_manually=False)
+
+
+def _leave_to_person(task: QueuedTask, notice: TaskNotice) -> QueuedTask:
+    return replace(_withhold(task, notice.reason), notice=notice)

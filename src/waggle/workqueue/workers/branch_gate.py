@@ -9,6 +9,7 @@ from functools import partial
 
 from msgspec import Struct
 
+from waggle.base.actions import format_reason
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.repeats import limit_repeats
@@ -188,7 +189,8 @@ class BranchTester:
             return f"the branch could not be tested: {error}"
         for task, doubt in snapshot.list_doubts().items():
             if timestamp_to_millis(doubt.started_at) <= self._settled_ms:
-                return f"task {shorten_id(task)}: {snapshot.list_notices()[task]}"
+                notice = snapshot.list_notices()[task]
+                return f"task {shorten_id(task)}: {format_reason(notice.reason)}"
         return explain_project_hold(self.space.repository, snapshot) or None
 
     async def follow_target(self, snapshot: Snapshot) -> None:

@@ -55,7 +55,6 @@ from waggle.workqueue.attention.facts import (
     Activity,
     AttentionFacts,
     InvalidLog,
-    StuckTask,
     TaskConflict,
 )
 from waggle.workqueue.attention.items import AttentionItem
@@ -63,6 +62,7 @@ from waggle.workqueue.attention.next_actors import NextActor, list_next_actors
 from waggle.workqueue.attention.queue_notices import list_older_devices, list_queue_notices
 from waggle.workqueue.attention.race_reader import list_race_questions, read_open_races
 from waggle.workqueue.attention.rule import list_attention_items
+from waggle.workqueue.attention.task_reader import iter_stuck_tasks, read_stops
 from waggle.workqueue.goals.goal_status import list_goal_statuses, list_goal_tasks
 from waggle.workqueue.integration.worker_notes import read_worker_notes
 from waggle.workqueue.integration.worker_records import read_worker_records
@@ -230,7 +230,7 @@ def _add_progress(
         running=list_running_agents(space),
         unknown=explain_unknown_states(space, queues, unfinished),
         queue_failures=queues.failures,
-        stuck_tasks=[item for item in _iter_stuck_tasks(space) if item.task.id in unfinished],
+        stuck_tasks=[item for item in iter_stuck_tasks(space) if item.task.id in unfinished],
         interrupted_races=_read_interrupted_races(space, unfinished),
     )
 
@@ -285,14 +285,6 @@ def _list_awaited_tasks(
     return tuple(task for task in tasks if task in unfinished and task not in given_up)
 
 
-def _iter_stuck_tasks(space: LocalSpace) -> Iterator[StuckTask]:
-    db = space.refresh_view()
-    for task in task_lists.list_stuck_tasks(db, -1):
-        dependencies = task_lists.list_dependencies(db, task.id)
-        if gone := [other for other in dependencies if other.state not in {"open", "done"}]:
-            yield StuckTask(task, gone)
-
-
 # --- decisions -----------------------------------------------------------------------------------
 
 
@@ -307,6 +299,7 @@ def _add_decisions(
         queue=summaries.pop("", None),
         other_queues=[summary for summary in summaries.values() if summary],
         notices=list_queue_notices(space, queues.merge_tasks(), questions),
+        stops=read_stops(space, context.environ),
         race_questions=list_race_questions(space),
         races=read_open_races(space),
         effects=list_effect_tasks(space),

@@ -10,6 +10,7 @@ import msgspec
 from waggle.agents.races.offered_answers import list_offered_answers
 from waggle.agents.races.running import format_running_details, list_running_agents
 from waggle.agents.records.runs import filter_unjudged_tasks, list_race_tasks
+from waggle.base.actions import format_actions
 from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
@@ -23,7 +24,7 @@ from waggle.base.utils.text import (
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.edit_rules import format_failure_hint
+from waggle.core.state.task_actions import list_failure_actions
 from waggle.core.state.task_stage import TaskStage, count_stages
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.briefings import Briefing
@@ -440,7 +441,7 @@ def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
     if len(unfinished) > shown:
         yield f"and {len(unfinished) - shown} more: see {_format_json_command(branch)}"
     if failed := [task.task for task, _ in unfinished if task.state == "failed"]:
-        yield format_failure_hint(failed[0])
+        yield format_actions(list_failure_actions(failed[0]))
     if branch.open_races:
         races, first = format_count(len(branch.open_races), "open race"), branch.open_races[0]
         yield f"not part of the queue: {races}: `waggle choose {shorten_id(first)}`"

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
+from waggle.base.actions import format_reason
 from waggle.base.errors import WaggleError
 from waggle.base.git.table_dirs import is_table_name
 from waggle.base.utils.model import Model
@@ -51,8 +52,8 @@ from waggle.workqueue.decisions.approvals import (
     select_candidates_to_approve,
 )
 from waggle.workqueue.decisions.rulings import build_reopen_edits, find_candidate_to_reject
-from waggle.workqueue.integration.model import describe_due_review
 from waggle.workqueue.integration.task_targets import format_onto_option
+from waggle.workqueue.scheduling.owed_reviews import explain_due_review
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -342,7 +343,7 @@ def _format_task_after_rejection(decision: Decision, instead: Mapping[str, str |
         return f"the task has no attempts left: `{edit}` allows new ones"
     leader = instead[decision.task]
     if decision.due_review:
-        return describe_due_review(decision.due_review)
+        return format_reason(explain_due_review(decision.due_review))
     if decision.state in {"ready", "running"} or (decision.state == "waiting" and not leader):
         return "`waggle work` will retry the task, and its agent will be given your reason"
     return f"{shorten_id(leader)} now ranks first" if leader else "no passing candidate is left"

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
 from waggle.core.log.format.device_labels import format_device
@@ -13,6 +15,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state import effect_tasks
 from waggle.core.state.effect_shapes import CoveredAnswer, EffectTask
 from waggle.core.state.effects import RecordedReport, TaskEffectState, iter_unexpired_requests
+from waggle.core.state.task_actions import build_drop_action
 from waggle.core.state.tasks import Task, find_task
 from waggle.interfaces.commands.states.effect_answers import format_covered_answers, read_coverage
 
@@ -22,6 +25,9 @@ class _Standing(Struct, frozen=True):
     why: str
     answers: tuple[CoveredAnswer, ...] = ()
     warning: str = ""
+    reason: Reason = Reason("")
+    """What `why` consists of, if the effect waits for a person."""
+    arose_ms: int = 0
 
 
 def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
@@ -30,7 +36,7 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
     rows = []
     for report in effect_tasks.read_standing_reports(space.read_snapshot()).values():
         task = find_task(db, report.body.task)
-        standing = _apply_later_decision(space, task, report)
+        standing = _read_standing(space, task, report)
         row = EffectTask(
             task=task.id,
             title=task.body.title,
@@ -45,6 +51,10 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
             warning=standing.warning,
             since_ms=timestamp_to_millis(report.at),
             needs=_list_needed_tasks(space, task) if standing.state == "waiting" else (),
+            cause=standing.reason.cause if standing.reason.actions else standing.why,
+            actions=standing.reason.actions,
+            obstacle=report.body.obstacle if standing.reason.actions else "",
+            arose_ms=standing.arose_ms,
         )
         rows.append(row)
     return tuple(sorted(rows, key=lambda row: row.state == "waiting"))
@@ -63,22 +73,54 @@ def _explain_later_progress(space: LocalSpace, task: Task, report: RecordedRepor
     return explain_wait_after(space, task, report)
 
 
-def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport) -> _Standing:
-    """Return what `report` says, unless its request was decided, has expired or is outdated."""
+def _read_standing(space: LocalSpace, task: Task, report: RecordedReport) -> _Standing:
+    """Return what `report` says, as far as that still holds, and what a person can do about it."""
     body = report.body
-    if body.state not in {"needs approval", "refused"} or not body.request:
+    if body.state in {"needs approval", "refused"} and body.request:
+        standing = _apply_later_decision(space, task, report)
+    elif body.state in {"needs approval", "refused", "on hold", "failed", "in doubt"}:
+        standing = _read_obstacle(space, task, report)
+    else:
         return _Standing(body.state, body.reason)
-    # These are slow to load, and `status` rarely needs them.
-    from waggle.core.ledger.requests import is_approved, is_approved_unread
-    from waggle.workqueue.effects.doubtful_replies import describe_warnings, list_doubtful_replies
-    from waggle.workqueue.effects.rule import CommitRequest, explain_missing_approval
+    from waggle.workqueue.effects.obstacle_reader import find_onset_ms  # slow to load
 
-    runner = f"`waggle work` or `waggle up` on device {format_device(report.replica)}"
+    return replace(standing, arose_ms=max(standing.arose_ms, find_onset_ms(space, report)))
+
+
+def _read_obstacle(space: LocalSpace, task: Task, report: RecordedReport) -> _Standing:
+    """Return the obstacle in `report` with its remedies, unless it may have been removed."""
+    from waggle.workqueue.effects import obstacle_reader, obstacles  # slow to load
+
+    body = report.body
+    reason = obstacle_reader.read_reason(space, task, body.cause, body.obstacle, body.other or "")
+    if not reason.actions:  # such as that of an older or a newer version
+        key, device = effect_tasks.build_effect_key(task), format_device(report.replica)
+        actions = obstacles.list_generic_remedies(body.state, task.id, key, device)
+        return _Standing(body.state, body.reason, reason=Reason(body.reason, actions))
+    if body.state == "on hold" and obstacle_reader.is_hold_outdated(space, body):
+        why = f"there was an edit after it was put on hold; {_name_runner(report)} checks it again"
+        return _Standing("waiting", why)
+    return _Standing(body.state, format_reason(reason), reason=reason)
+
+
+def _name_runner(report: RecordedReport) -> str:
+    return f"`waggle work` or `waggle up` on device {format_device(report.replica)}"
+
+
+def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport) -> _Standing:
+    """Return that the request in `report` waits, unless it was decided, expired or is outdated."""
+    # These are slow to load, and `status` rarely needs them.
+    from waggle.core.ledger.requests import get_last_decision_ms, is_approved, is_approved_unread
+    from waggle.workqueue.effects import rule
+    from waggle.workqueue.effects.doubtful_replies import describe_warnings, list_doubtful_replies
+
+    body = report.body
+    runner = _name_runner(report)
     unexpired = iter_unexpired_requests(space.refresh_view(), space.runtime.now_ms())
     recorded = next((request for request in unexpired if request.id == body.request), None)
     if recorded is None:
         return _Standing("waiting", f"its request has expired; {runner} renews it")
-    request = CommitRequest(
+    request = rule.CommitRequest(
         id=recorded.id,
         commit=body.commit or "".join(recorded.body.values[:1]).removeprefix("commit="),
         answers=recorded.body.candidates,
@@ -90,12 +132,22 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
         return _Standing("waiting", f"{coverage.problem}. {coverage.next_step}")
     if request.is_approved and not request.is_approved_unread:
         return _Standing("waiting", f"it is approved, and waits for {runner}", coverage.answers)
+    decided_ms = get_last_decision_ms(space, recorded.id)
     if coverage.problem:
-        why = f"it cannot be approved here, because {coverage.problem}. {coverage.next_step}"
-        return _Standing("refused" if request.is_approved is False else "on hold", why)
+        reason = _explain_missing_text(task, coverage.problem)
+        state: TaskEffectState = "refused" if request.is_approved is False else "on hold"
+        return _Standing(state, format_reason(reason), reason=reason, arose_ms=decided_ms)
     warning = describe_warnings(space, task, list_doubtful_replies(space, task, coverage.answers))
-    decision = explain_missing_approval(request, warning)
-    return _Standing(decision.state, decision.reason, coverage.answers, warning)
+    reason = rule.explain_missing_approval(task.id, request, warning)
+    why = rule.format_effect_reason(reason)
+    return _Standing(request.unapproved_state, why, coverage.answers, warning, reason, decided_ms)
+
+
+def _explain_missing_text(task: Task, problem: str) -> Reason:
+    send = UserAction(label="Sync its author's device")
+    fetch = UserAction(label="Sync here", command="sync", outcome="then fetches it here")
+    actions = (send, fetch, build_drop_action(task.id))
+    return Reason(f"it cannot be approved here, because {problem}", actions)
 
 
 def format_effect_tasks(rows: Iterable[EffectTask], *, is_brief: bool = True) -> Iterator[str]:

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from waggle.base.actions import Reason, UserAction
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.claims import find_working_claim
+from waggle.core.state.task_actions import TaskNotice, build_drop_action
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
@@ -44,22 +47,30 @@ def read_question_states(
 
 def _read_question_state(space: LocalSpace, task: Task, decision: AnswerDecision) -> QuestionState:
     if decision.chosen:
-        return QuestionState(is_done=True, notice=decision.conflict)
+        return QuestionState(is_done=True, notice=_find_conflict(decision))
     if decision.replacement:
         return QuestionState(is_replaced=True)
     if decision.lacks_prompt:
         return QuestionState(lacks_prompt=True)
     if is_closed_by_hand(space, task):
-        return QuestionState(is_done=True, notice=decision.conflict)
+        return QuestionState(is_done=True, notice=_find_conflict(decision))
     # An effect that has happened matters more than any hold.
-    return QuestionState(notice=decision.conflict or _find_hold(space, task, decision))
+    return QuestionState(notice=_find_conflict(decision) or _find_hold(space, task, decision))
 
 
-def _find_hold(space: LocalSpace, task: Task, decision: AnswerDecision) -> str:
-    hold = decision.hold or _find_check_error(space, decision)
-    if hold and _is_being_judged(space, task, decision):
-        return ""
-    return hold
+def _find_conflict(decision: AnswerDecision) -> TaskNotice | None:
+    if decision.conflict_reason is None:
+        return None
+    # An approval ends a conflict, so one that follows it is another.
+    chosen_ms = max(decision.approved_ms, timestamp_to_millis(decision.chosen_at))
+    return TaskNotice(decision.conflict_reason, since_ms=chosen_ms)
+
+
+def _find_hold(space: LocalSpace, task: Task, decision: AnswerDecision) -> TaskNotice | None:
+    hold = decision.hold_reason or _find_check_error(space, decision)
+    if hold is None or _is_being_judged(space, task, decision):
+        return None
+    return TaskNotice(hold)
 
 
 def has_lost_answer(space: LocalSpace, reader: AnswerReader, question: Task) -> bool:
@@ -69,12 +80,18 @@ def has_lost_answer(space: LocalSpace, reader: AnswerReader, question: Task) -> 
     return not is_closed_by_hand(space, question)
 
 
-def _find_check_error(space: LocalSpace, decision: AnswerDecision) -> str:
+def _find_check_error(space: LocalSpace, decision: AnswerDecision) -> Reason | None:
     if not decision.terms.has_check or not is_package_present("agents"):
-        return ""
+        return None
     from waggle.agents.reviews.check_errors import find_check_error  # the core works without it
 
-    return find_check_error(space, decision)
+    error = find_check_error(space, decision)
+    if not error:
+        return None
+    correct = UserAction(
+        label="Remove that cause, and the next worker or race runs the check again"
+    )
+    return Reason(error, (correct, build_drop_action(decision.task)))
 
 
 def _is_being_judged(space: LocalSpace, task: Task, decision: AnswerDecision) -> bool:

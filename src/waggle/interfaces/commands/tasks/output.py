@@ -8,6 +8,7 @@ from typing import Literal
 
 from msgspec.structs import replace
 
+from waggle.base.actions import format_actions
 from waggle.base.utils.ids import SEEN_ID_CHARS
 from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import decode_json
@@ -26,7 +27,6 @@ from waggle.core.state.claim_rules import (
 )
 from waggle.core.state.claims import Claim, TaskRelease
 from waggle.core.state.duplicate_titles import Similar
-from waggle.core.state.edit_rules import format_rewire_hint
 from waggle.core.state.effect_tasks import is_effect_writer
 from waggle.core.state.fields import (
     Fields,
@@ -36,6 +36,7 @@ from waggle.core.state.fields import (
     list_field_history,
 )
 from waggle.core.state.registers import Register
+from waggle.core.state.task_actions import build_drop_action, build_rewire_action
 from waggle.core.state.task_entries import Field, State, TaskTerms, get_terms
 from waggle.core.state.task_lists import TaskDependency
 from waggle.core.state.task_stage import FINISHED_STAGES, TaskStage
@@ -383,7 +384,7 @@ def format_unblock_hints(
                 f"`{reopen_command}`"
             )
     if stuck and task.body.assignee:  # it may be an effect
-        yield format_rewire_hint(task.id)
+        yield format_actions([build_rewire_action(task.id), build_drop_action(task.id)])
     elif stuck:
         remaining = set(task.body.depends) - {dependency.id for dependency in stuck}
         options = (

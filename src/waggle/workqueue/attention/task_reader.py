@@ -1,0 +1,52 @@
+"""Observes which tasks are stopped or have lost a dependency, and since when."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator, Mapping
+
+from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.ids import get_writer_name
+from waggle.core.log.journal.identity import get_user_name
+from waggle.core.log.space import LocalSpace
+from waggle.core.state import task_lists
+from waggle.core.state.task_lists import TaskDependency
+from waggle.core.state.tasks import read_task_fields
+from waggle.workqueue.attention.facts import StuckTask, TaskStop
+
+
+def read_stops(space: LocalSpace, environ: Mapping[str, str]) -> dict[str, TaskStop]:
+    """Return the last stop of each task that is stopped. `environ` says who the user is."""
+    view = space.read_snapshot()
+    if not view.has_entries("steering"):
+        return {}
+    from waggle.agents.records.steering import read_stop_writers  # slow to load
+
+    # An entry has only a name. Any other than the user's may be an agent's, and is news to them.
+    user = get_user_name(environ)
+    return {
+        task: TaskStop(timestamp_to_millis(at), is_by_user=get_writer_name(writer) == user)
+        for task, (writer, at) in read_stop_writers(view).items()
+    }
+
+
+def iter_stuck_tasks(space: LocalSpace) -> Iterator[StuckTask]:
+    """Yield the open tasks that depend on a task that nobody can work on."""
+    db = space.refresh_view()
+    for task in task_lists.list_stuck_tasks(db, -1):
+        dependencies = task_lists.list_dependencies(db, task.id)
+        if gone := [other for other in dependencies if other.state not in {"open", "done"}]:
+            needed_at = read_task_fields(db, task.id, "depends")["depends"].latest_head.at
+            lost_at = min(_find_loss_time(db, other) for other in gone)
+            yield StuckTask(task, gone, timestamp_to_millis(max(needed_at, lost_at)))
+
+
+def _find_loss_time(db: sqlite3.Connection, dependency: TaskDependency) -> int:
+    """Return the timestamp at which `dependency` was lost at the earliest, or 0."""
+    if dependency.state == "unknown":
+        return 0
+    fields = read_task_fields(db, dependency.id)
+    if dependency.state == "dropped":
+        return fields["state"].latest_head.at
+    # The view has no time for a removal. But only an edit restores a task for another removal.
+    return max(field.latest_head.at for field in fields.values())
