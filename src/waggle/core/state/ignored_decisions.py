@@ -8,9 +8,9 @@ from msgspec import Struct
 
 from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.utils.grouping import group_by
+from waggle.base.utils.ids import DEFAULT_SPACE
 from waggle.base.utils.text import format_count, shorten_id
 from waggle.core.log.format.device_labels import format_device
-from waggle.base.utils.ids import DEFAULT_SPACE
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view import trust
 from waggle.core.log.view.delegation import read_delegations
