@@ -2,8 +2,8 @@
 
     python -m tools.screenshots [DIRECTORY]
 
-The summary shows the queue tutorial, and the candidates are those of sample_race.py. The table
-is that of sample_table.py.
+The inbox is that of sample_night.py, and the candidates are those of sample_race.py. The
+table is that of sample_table.py.
 """
 
 from __future__ import annotations
@@ -15,15 +15,16 @@ import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
 from playwright.sync_api import FloatRect, Page, ViewportSize, sync_playwright
-from tests.support.docs.console_examples import ShellSession, run_until_command
-from tools import sample_race, sample_table
+from tests.support.docs.console_examples import ShellSession
+from tools import sample_night, sample_race, sample_table
 
 VIEWPORT: ViewportSize = {"width": 1100, "height": 740}
+PHONE_VIEWPORT: ViewportSize = {"width": 390, "height": 844}
 MARGIN_PX = 12
 BROWSERS = ("chromium-headless-shell", "chromium", "google-chrome")
 PAGE_TIMEOUT_MS = 2 * 60 * 1000
@@ -41,16 +42,20 @@ def serve_web_ui(directory: Path) -> Iterator[str]:
             server.send_signal(signal.SIGINT)
 
 
-def capture_summary(page: Page, path: Path) -> None:
-    """Save the overview after the tutorial's queue run to `path`."""
+def capture_inbox(pages: Mapping[Path, Page]) -> None:
+    """Save the inbox after the sample night, as each of `pages` shows it, to that page's path."""
     with tempfile.TemporaryDirectory() as directory:
-        session = ShellSession(Path(directory, "work"))
-        session.directory.mkdir()
-        run_until_command(session, "first-queue-run", "waggle status")
-        with serve_web_ui(session.cwd) as link:
-            page.goto(link)
-            page.locator("#live.on").wait_for()
-            page.screenshot(path=path)
+        project = Path(directory, "shop")
+        session = ShellSession(Path(directory))
+        command = shlex.join([sys.executable, sample_night.__file__, str(project)])
+        output = session.run(command)
+        if session.status:
+            raise SystemExit("\n".join(["the sample night failed:", *output]))
+        with serve_web_ui(project) as link:
+            for path, page in pages.items():
+                page.goto(link)
+                page.locator("#live[data-connected]").wait_for()
+                page.screenshot(path=path)
 
 
 def capture_candidates(page: Page, path: Path) -> None:
@@ -66,9 +71,9 @@ def capture_candidates(page: Page, path: Path) -> None:
                 "\n".join([f"{path} was not saved, because the race failed:", *output])
             )
         with serve_web_ui(project) as link:
-            page.goto(link)
-            page.get_by_role("link", name=sample_race.PROMPT).first.click()
-            page.locator("#live.on").wait_for()
+            page.goto(f"{link}tasks")
+            page.get_by_role("link", name=sample_race.PROMPT).click()
+            page.locator("#live[data-connected]").wait_for()
             ranking = page.locator(".scores").bounding_box()
             if ranking is None:
                 raise SystemExit(f"{path} was not saved: the page hides the ranking")
@@ -88,8 +93,8 @@ def capture_table(page: Page, path: Path) -> None:
         subprocess.run(argv, check=True, stdout=subprocess.DEVNULL)
         with serve_web_ui(project) as link:
             page.goto(link)
-            page.get_by_role("link", name="Review rows").click()
-            page.locator("#live.on").wait_for()
+            page.locator("#tables").get_by_role("link").click()
+            page.locator("#live[data-connected]").wait_for()
             page.screenshot(path=path)
 
 
@@ -104,7 +109,8 @@ def main() -> None:
         browser = playwright.chromium.launch(executable_path=browser_path, args=browser_args)
         page = browser.new_page(viewport=VIEWPORT, device_scale_factor=1.5)
         page.set_default_timeout(PAGE_TIMEOUT_MS)
-        capture_summary(page, directory / "web-summary.png")
+        phone = browser.new_page(viewport=PHONE_VIEWPORT, device_scale_factor=2, has_touch=True)
+        capture_inbox({directory / "web-summary.png": page, directory / "web-phone.png": phone})
         capture_candidates(page, directory / "web-candidates.png")
         capture_table(page, directory / "web-table.png")
         browser.close()

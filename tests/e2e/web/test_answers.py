@@ -6,6 +6,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
+from tests.support.web.inbox import find_row, open_item, press_row_button, unfold_rest
 
 MARKUP = "<b id=injected>bold</b>"
 
@@ -26,7 +27,8 @@ def test_from_asking_to_voting_and_choosing(web_project: WebProject, page: Page)
     for author, text in (("anke", "SQLite"), ("boris", "SQLite"), ("cyril", f"Redis {MARKUP}")):
         web_project.json("publish", task["id"], "--text", text, "--as", author)
     page.goto(url)
-    page.get_by_role("link", name="Read 2 answers").click()
+    unfold_rest(page)
+    page.locator("#answers").get_by_role("link").click()
     expect(page.locator(".reply .pill")).to_have_text(["leading", "dissenting"])
     page.get_by_role("link", name="Hide names").click()
     expect(page.get_by_role("link", name="Show names")).to_be_visible()
@@ -39,13 +41,14 @@ def test_from_asking_to_voting_and_choosing(web_project: WebProject, page: Page)
     assert not any(word in page.content() for word in ("anke", "cyril", "leading", "too small"))
 
     page.goto(url)
-    expect(page.locator(".group.waits")).to_contain_text("every answer was voted down")
-    page.get_by_role("link", name="Read 2 answers").click()
+    expect(page.locator("#inbox")).to_contain_text("every answer was voted down")
+    unfold_rest(page)
+    page.locator("#answers").get_by_role("link").click()
     expect(redis).to_contain_text(f"too small {MARKUP}")
     redis.get_by_text("Choose …").click()
     redis.locator("details[open]").get_by_label("Your passphrase").fill(PASSPHRASE)
     redis.get_by_role("button", name="Choose", exact=True).click()
-    expect_action_result(page, "the task's chosen answer is")
+    expect_action_result(page, "Approved cyril's answer")
     expect(page.locator(".reply .pill")).to_have_text(["chosen", "dissenting"])
     expect(page.locator(".reply").first).to_contain_text(f"Redis {MARKUP}")
     expect(page.locator("#injected")).to_have_count(0)
@@ -53,7 +56,7 @@ def test_from_asking_to_voting_and_choosing(web_project: WebProject, page: Page)
     assert Axe().run(page).violations_count == 0
 
     page.goto(url)
-    expect(page.locator("h1")).to_have_text("Nothing needs your attention.")
+    expect(page.locator("h1")).to_have_text("Your inbox is empty")
     expect(page.locator("#answers")).to_contain_text(f"Redis {MARKUP}")
 
 
@@ -69,12 +72,14 @@ def test_the_approval_of_an_effect_shows_its_whole_answer(
     assert web_project.waggle("work").status == 0
     page.set_viewport_size({"width": 390, "height": 800})
     page.goto(web_project.start_web_ui())
+    expect(page.locator("#inbox form")).to_have_count(0)  # the row does not show the text
+    open_item(page, "Send it")
     shown = page.locator(".covered pre")
     assert shown.text_content() == text.replace("\u202e", r"\u202e") + "\n"
     assert shown.evaluate("e => e.scrollHeight <= e.clientHeight && e.scrollWidth <= e.clientWidth")
-    page.get_by_text("Approve …").click()
+    page.locator("summary[data-key=a]").click()
     page.locator(".popup[open]").get_by_label("Your passphrase").fill(PASSPHRASE)
-    page.get_by_role("button", name="Approve", exact=True).click()
+    page.locator(".popup[open]").get_by_role("button").click()
     expect_action_result(page, "is approved")
 
 
@@ -90,19 +95,20 @@ def test_the_approval_of_an_effect_shows_what_it_would_lose(
     web_project.json("task", "done", question)
     assert web_project.waggle("work").status == 0
     page.goto(web_project.start_web_ui())
+    open_item(page, "Send it")
     expect(page.locator(".covered pre")).to_have_text([quiz, "bees"])
     expect(page.locator("main")).to_contain_text("several ANSWER: lines")
 
 
-def test_an_answer_to_a_coding_task_is_accepted_with_one_click(
+def test_an_answer_to_a_coding_task_is_accepted_from_the_inbox(
     web_project: WebProject, page: Page
 ) -> None:
     web_project.waggle("race", "Fix it", f"--agent=ann=echo 'ANSWER: {MARKUP}'", "--test=true")
     page.goto(web_project.start_web_ui())
-    expect(page.locator(".kind")).to_have_text("Agent answer")
+    expect(page.locator("#inbox .entry-line")).to_contain_text(f"an agent answered: {MARKUP}")
     expect(page.locator(".question")).to_have_text(MARKUP)
-    expect(page.get_by_role("button", name="Insist on a change")).to_be_visible()
+    expect(page.locator("summary", has_text="Insist on a change")).to_have_count(1)
     assert Axe().run(page).violations_count == 0
-    page.get_by_role("button", name="Accept the answer").click()
-    expect_action_result(page, "done")
+    press_row_button(find_row(page, "Fix it"), "Accept the answer")
+    expect_action_result(page, "Fix it")
     expect(page.locator(".question")).to_have_count(0)

@@ -11,6 +11,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.race.workspace import TEST
 from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
+from tests.support.web.inbox import find_row, press_row_button, unfold_rest
 from tests.support.web.races import run_fixing_race
 
 from waggle.core.log.journal import web_url
@@ -109,7 +110,7 @@ def test_candidate_is_applied_and_undone(web_project: WebProject, page: Page) ->
     run_fixing_race(web_project)
     before = {path: path.read_bytes() for path in web_project.repo_root.glob("*.py")}
     page.goto(web_project.start_web_ui())
-    page.get_by_role("button", name="Apply").click()
+    press_row_button(find_row(page, "Winner"), "Apply")
     expect_action_result(page, "calc.py")
     assert {path: path.read_bytes() for path in web_project.repo_root.glob("*.py")} != before
     web_project.json("apply", "--undo")
@@ -126,33 +127,36 @@ def test_queue_run_is_reviewed_and_landed(web_project: WebProject, page: Page) -
     )
     assert web_project.waggle("work", "--agent", writer, "--test", "true").status == 0
     page.goto(web_project.start_web_ui())
-    expect(page.get_by_role("heading", level=1)).to_contain_text("3 changes are ready")
-    page.get_by_role("link", name="View merge queue").click()
+    expect(page.locator("#to-land h2")).to_have_text("Ready to land")
+    page.get_by_role("link", name="3 changes for main").click()
     row = page.locator(".change", has_text="bee.txt")
-    row.get_by_text("Reject …").click()
+    row.locator("summary").click()
     row.get_by_label("Reason").fill("no bees, please")
     row.get_by_label("Your passphrase").fill(PASSPHRASE)
     row.get_by_role("button", name="Reject").click()
-    expect_action_result(page, "rejected")
+    expect_action_result(page, "Rejected")
     heading = page.get_by_role("heading", level=1)
     expect(heading).to_have_text("2 changes would land on main")
     page.get_by_role("button", name="Land on main").click()
-    expect_action_result(page, "main moved")
+    expect_action_result(page, "Landed 2 changes")
     expect(heading).to_have_text("Nothing to land: main is up to date")
     assert web_project.git("diff", "--name-only", before, "main").split() == ["ant.txt", "cat.txt"]
-    page.get_by_role("link", name="Overview").click()
+    page.get_by_role("link", name="Inbox").click()
+    unfold_rest(page)
     expect(page.get_by_role("heading", name="Finished")).to_be_visible()
 
 
 def test_fact_conflict_is_resolved_by_keyboard(web_project: WebProject, page: Page) -> None:
     web_project.add_conflicting_facts("ferry", "cars", ant="20", bee="12")
     page.goto(web_project.start_web_ui())
-    expect(page.get_by_role("heading", level=1)).to_have_text("1 item needs your attention.")
+    expect(page.get_by_role("heading", level=1)).to_have_text("1 thing needs you")
     page.keyboard.press("1")  # nothing is selected yet, so a stray key does nothing
     page.keyboard.press("j")
-    page.get_by_role("button", name="12").click()
+    page.keyboard.press(page.locator(".choice", has_text="12").get_attribute("data-key"))
+    expect(page.get_by_role("button", name="Keep this value")).to_be_focused()
+    page.keyboard.press("Enter")
     expect_action_result(page, "12")
-    expect(page.get_by_role("heading", level=1)).to_have_text("Nothing needs your attention.")
+    expect(page.get_by_role("heading", level=1)).to_have_text("Your inbox is empty")
     register = web_project.json("fact", "get", "ferry", "cars")["registers"][0]
     assert (register["value"], register["conflict"]) == ("12", False)
 
@@ -162,8 +166,8 @@ def test_unseen_value_stays_in_conflict(web_project: WebProject, page: Page) -> 
     page.goto(web_project.start_web_ui())
     web_project.add_conflicting_facts("ferry", "cars", cat="16")
     expect(page.get_by_text("New activity")).to_be_visible()
-    page.get_by_role("button", name="12").click()
-    expect_action_result(page, "12")
+    press_row_button(find_row(page, "ferry"), "12")
+    expect(page.locator("main")).to_contain_text("has changed since the page showed it")
     assert web_project.json("fact", "get", "ferry", "cars")["registers"][0]["conflict"] is True
 
 
@@ -210,19 +214,16 @@ def test_pages_are_accessible_and_their_forms_are_disabled_after_the_server_stop
                 .run(page, options={"resultTypes": ["violations"], **options})
                 .response["violations"]
             )
-            serious = [item for item in violations if item["impact"] in {"serious", "critical"}]
-            assert [(item["id"], item["nodes"][0]["html"]) for item in serious] == [], (
-                path,
-                scheme,
-            )
+            found = [(item["id"], item["nodes"][0]["html"]) for item in violations]
+            assert found == [], (path, scheme)
         page.set_viewport_size({"width": 390, "height": 800})  # nothing overflows on a phone
         assert page.evaluate("document.documentElement.scrollWidth") <= 390, path
 
     page.goto(web_project.url)
-    expect(page.locator("#live")).to_have_text("live")
+    expect(page.locator("#live[data-connected]")).to_be_visible()
     assert web_project.stop_web_ui() == 0
     expect(page.locator("#live")).to_contain_text("server stopped")
-    expect(page.get_by_role("button", name="Apply")).to_be_disabled()
+    expect(page.get_by_role("button", name="Apply", include_hidden=True)).to_be_disabled()
 
 
 def test_race_prints_link_to_running_web_ui(web_project: WebProject) -> None:

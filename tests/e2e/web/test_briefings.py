@@ -60,11 +60,11 @@ def test_the_riskiest_change_is_rejected_and_the_rest_lands(
     web_project.waggle("work", "--agent", author, "--reviewer", critic, "--test", TEST)
     link = web_project.start_web_ui()
     main, first = page.locator("main"), page.locator(".change").first
-    for path in ("next", ""):
-        page.goto(link + path)
-        expect(first).to_contain_text(re.compile(r"high risk\s+Double the tax\s+Check: Old inv"))
-        expect(main).not_to_contain_text("test_is_doubled")
-    expect(page.locator("h1")).to_have_text("3 changes are ready to land, tested together.")
+    page.goto(link)
+    expect(page.locator("#to-land")).to_contain_text("on them together · 1 with high risk")
+    page.get_by_role("link", name="3 changes for main").click()
+    expect(first).to_contain_text(re.compile(r"high risk\s+Double the tax\s+Check: Old inv"))
+    expect(main).not_to_contain_text("test_is_doubled")
     assert_failing_branch_is_not_ready(web_project)
 
     candidate = first.locator(".id").inner_text()
@@ -82,12 +82,12 @@ def test_the_riskiest_change_is_rejected_and_the_rest_lands(
     expect(decision.get_by_label("Reason")).to_be_focused()
     decision.get_by_label("Reason").fill("Old invoices must not change.")
     decision.get_by_role("button", name="Reject").click()
-    expect_action_result(page, "rejected")
+    expect_action_result(page, "Rejected")
 
-    page.get_by_role("link", name="Overview").click()
-    expect(page.locator("#to-land .change")).to_have_count(2)
+    page.get_by_role("link", name="Queue", exact=True).click()
+    expect(page.locator(".change")).to_have_count(2)
     page.get_by_role("button", name="Land on main").click()
-    expect_action_result(page, "main moved")
+    expect_action_result(page, "Landed 2 changes")
     assert [name for name in names if "2" in web_project.git("show", f"main:{name}.py")] == [
         "fee",
         "tip",
@@ -102,8 +102,8 @@ def assert_failing_branch_is_not_ready(project: WebProject) -> None:
         status_cache.save_status(space.store_dir, replace(status, tested=False, tests_fail=True))
         html = project.get().text
         status_cache.save_status(space.store_dir, status)
-    assert "3 changes are queued, but the tests fail." in html
-    assert "ready to land" not in html
+    assert "Tests fail on the merge queue" in html
+    assert "Ready to land" not in html
 
 
 @pytest.fixture
@@ -165,6 +165,6 @@ def test_a_change_that_waits_for_judging_is_not_ready(web_project: WebProject) -
         space.append(Draft(body=RunPhase(task=task, slot=1, phase="tests", waits=True)), ANN)
     web_project.start_web_ui()
     board = web_project.get("tasks").text
-    assert "unjudged <b>1</b>" in board
-    assert "ready <b>0</b>" in board
-    assert "1 unjudged" in web_project.get().text
+    assert "In progress <b>1</b>" in board
+    assert "To do <b>0</b>" in board
+    assert ">unjudged<" in web_project.get().text

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -42,7 +43,7 @@ def test_approval_applies_to_the_named_candidate_even_if_leader_changed(
 def test_apply_leaves_files_changed_since_rendering(web_project: WebProject) -> None:
     winner = web_project.json("choose", run_fixing_race(web_project))["winner"]["id"]
     web_project.start_web_ui()
-    assert winner in web_project.get().text
+    assert winner[:8] in web_project.get().text
     web_project.write({"calc.py": "mine\n"})
     status = web_project.submit_form("apply", candidate=winner)
     assert status.startswith("failed")
@@ -50,7 +51,7 @@ def test_apply_leaves_files_changed_since_rendering(web_project: WebProject) -> 
     assert (web_project.repo_root / "calc.py").read_text() == "mine\n"
 
 
-def test_page_is_live_only_while_its_data_is_current(web_project: WebProject, page: Page) -> None:
+def test_header_says_when_its_data_is_not_current(web_project: WebProject, page: Page) -> None:
     hub = str(web_project.directory / "hub.git")
     web_project.git("init", "-q", "--bare", hub)
     web_project.git("remote", "add", "origin", hub)
@@ -60,11 +61,11 @@ def test_page_is_live_only_while_its_data_is_current(web_project: WebProject, pa
         page.goto(web_project.url)
     expect(page.locator("#live")).to_have_text("not synced yet")
     web_project.json("sync")
-    expect(page.locator("#live.on")).to_have_text("live")
+    expect(page.locator("#live")).to_have_text("no worker here")
 
     store_dir = str(web_project.repo_root / ".git/waggle")
     save_remote_statuses(store_dir, "main", {"origin": RemoteStatus(tried_ms=1, done_ms=1)})
-    expect(page.locator("#live:not(.on)")).to_have_text("last synced 1970-01-01 00:00:00Z")
+    expect(page.locator("#live.warn")).to_have_text(re.compile(r"last synced \d+ d ago"))
     page.set_viewport_size({"width": 390, "height": 800})
     assert page.evaluate("document.documentElement.scrollWidth") <= 390
 
@@ -79,7 +80,7 @@ def test_only_visible_tab_keeps_a_live_connection(
     for _ in range(8):
         page = context.new_page()
         page.goto(web_project.url)
-        expect(page.locator("#live")).to_have_text("live")
+        expect(page.locator("#live[data-connected]")).to_be_visible()
         page.evaluate(
             "Object.defineProperty(document, 'hidden', {value: true});"
             "document.dispatchEvent(new Event('visibilitychange'))"

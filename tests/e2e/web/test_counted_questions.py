@@ -9,6 +9,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.web.fixtures import WebProject, expect_action_result
+from tests.support.web.inbox import unfold_rest
 
 from waggle.core.state.claims import FENCE_NAME
 from waggle.core.votes.question_records import COUNTER_NAME
@@ -119,7 +120,8 @@ def test_a_chain_is_one_row_whose_page_shows_the_margins(
 
     page.set_viewport_size({"width": 390, "height": 800})
     page.goto(web_project.url)
-    page.get_by_role("link", name="View steps").click()
+    unfold_rest(page)
+    page.get_by_role("link", name="3 steps decided").click()
     expect(page.locator(".headline h2")).to_have_text("3 of 4 steps decided, 1 close call")
     expect(page.locator("#steps .margin")).to_have_text(["2 to 0", "4 to 2", "2 to 0", "1 to 1"])
     expect(page.locator("#steps .chosen")).to_have_text(["7", "7", "7", "not decided"])

@@ -9,6 +9,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
+from tests.support.web.inbox import find_row, open_item
 
 TEST = ("--test", f"{sys.executable} -m unittest discover -s tests -t .")
 TEST_FILE = (
@@ -68,8 +69,10 @@ def test_a_disagreement_in_the_queue_is_decided_on_the_page(
         assert re.findall(r"(\S+) `waggle approve", text) == ["right:", "right:"]
 
     page.goto(web_project.start_web_ui())
-    expect(page.locator("#review")).to_contain_text(task["finding"]["line"])
-    expect(page.locator("#review .pill.done")).to_have_count(0)
+    expect(find_row(page, "halve")).to_contain_text(task["finding"]["line"])
+    expect(page.locator("#several")).to_have_count(0)
+    open_item(page, "halve")
+    expect(page.locator(".pill.done")).to_have_count(0)
     left, right = page.locator(".assertions pre").all()
     expect(left).to_contain_text("<i>odd</i>")
     assert left.evaluate("item => item.offsetLeft") < right.evaluate("item => item.offsetLeft")
@@ -85,14 +88,16 @@ def test_a_disagreement_in_the_queue_is_decided_on_the_page(
     assert order == ["headline", "scores", "assertions", "verdicts", "changes"]
 
     page.goto(web_project.url)
-    runner_up = page.locator("#review .answers details").last
+    page.keyboard.press("j")
+    runner_up = page.locator("#inbox .popup", has_text=task["finding"]["candidates"][1][:8])
     runner_up.locator("summary").click()
     runner_up.get_by_label("Your passphrase").fill(PASSPHRASE)
     runner_up.get_by_role("button").click()
-    expect_action_result(page, f"approved {task['finding']['candidates'][1][:8]}")
-    expect(page.get_by_role("heading", level=1)).to_contain_text("1 change is ")
+    expect_action_result(page, "Approved")
+    assert web_project.json("choose")["winner"]["id"] == task["finding"]["candidates"][1]
+    expect(page.locator("#to-land")).to_contain_text("1 change for main")
     # The decision ends the dispute, but the approved change still fails the other's test.
-    for path in ("", "next", f"race/{task['task']}", f"task/{task['task']}"):
+    for path in ("next", f"race/{task['task']}", f"task/{task['task']}"):
         page.goto(web_project.url + path)
         expect(page.locator(".pill.warn").filter(has_text="another's test").first).to_be_visible()
         expect(page.locator(".pill.done:not(#stage), .headline.good")).to_have_count(0)

@@ -9,6 +9,7 @@ import subprocess
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.web.fixtures import PASSPHRASE, WebProject
+from tests.support.web.inbox import find_row, unfold_rest
 
 MARKUP = "<b id=injected>bold</b>"
 SETTINGS = """tests = ["true"]
@@ -29,7 +30,7 @@ def assert_goal_state(project: WebProject, question: str, expected: str) -> None
         "status": (r"(?:^|: |  )goal +(\w+) in round", project.waggle("status").out),
         "task list": (row, project.waggle("task", "list", "--all").out),
         "task show": (row, project.waggle("task", "show", question).out),
-        "overview": (r'(?s)id="goals".*?class="kind">(\w+)<', project.get().text.lower()),
+        "overview": (r'(?s)id="goals".*?class="aside">(\w+)<', project.get().text.lower()),
         "page": (r"<h2>Goal: (\w+)<", project.get(f"task/{question}").text),
     }
     shown = {view: re.findall(*search, re.MULTILINE) for view, search in views.items()}
@@ -54,9 +55,11 @@ def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
     assert web_project.json("task", "show", question)["task"]["stage"] == "answered"
     page.set_viewport_size({"width": 390, "height": 800})
     page.goto(url)
-    expect(page.get_by_role("heading", level=1)).to_contain_text("2 problems need attention")
-    expect(page.locator("#goals")).to_contain_text("no round is left; the answer is no")
-    expect(page.locator("#goals")).to_contain_text(f"Missing: Name {MARKUP} pears")
+    expect(page.get_by_role("heading", level=1)).to_contain_text("2 things need you")
+    goal = find_row(page, "Name two fruits")
+    expect(goal).to_contain_text("no round is left; the answer is no")
+    expect(goal).to_contain_text(f"Name {MARKUP} pears")
+    unfold_rest(page)
     expect(page.locator("#routines")).to_contain_text("07:00 UTC")
     expect(page.locator("#routines")).to_contain_text(
         "timezone = '<i>Mars</i>' is not a known zone"

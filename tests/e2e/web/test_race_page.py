@@ -58,7 +58,7 @@ def test_live_values_update_without_layout_shift(web_project: WebProject, page: 
 
     web_project.unblock("end")
     race.finish()
-    expect(page.locator("[data-number=state]")).to_have_text("finished")
+    expect(page.locator("[data-number=race-state]")).to_have_text("finished")
     expect(ann.locator(".state")).to_have_text("done")
     page.reload()
     expect(page.get_by_role("link", name="View candidates")).to_be_visible()
@@ -81,13 +81,13 @@ def test_one_agent_and_then_the_race_are_stopped(web_project: WebProject, page: 
     race.finish()
     expect_action_result(page, "the agents' work was saved")
     page.reload()
-    expect(page.locator("[data-number=state]")).to_have_text("stopped")
+    expect(page.locator("[data-number=race-state]")).to_have_text("stopped")
     expect(find_lane(page, "ben").locator(".state")).to_have_text("unfinished")
     expect(page.locator(".headline h2")).to_contain_text("stopped before it finished")
     expect(page.get_by_text(f"waggle race --resume --task {task[:8]}", exact=True)).to_be_visible()
     page.goto(web_project.start_web_ui())
-    expect(page.locator("main")).to_contain_text("race stopped")
-    expect(page.locator("main")).not_to_contain_text("1 running")
+    expect(page.locator("main")).to_contain_text("its race ended early")
+    expect(page.locator("main")).not_to_contain_text("under way")
 
 
 def test_transcript_is_searchable_and_escaped(web_project: WebProject, page: Page) -> None:

@@ -30,17 +30,16 @@ def test_land_covers_only_the_candidates_that_were_shown(web_project: WebProject
     before = web_project.git("rev-parse", "main")
     finish_task("ant.txt")
     client = start_signed_in(web_project)
-    stale = [read_form(client, "land", path) for path in ("/", "/next")]
+    stale = read_form(client, "land", "/next")
     finish_task("bee.txt")
-    for fields in stale:
-        assert CHANGED in client.submit_form(web_project, "land", fields)
+    assert CHANGED in client.submit_form(web_project, "land", stale)
     assert web_project.git("rev-parse", "main") == before
-    assert "main moved" in client.submit_form(web_project, "land", read_form(client, "land"))
+    current = read_form(client, "land", "/next")
+    assert "Landed 2 changes" in client.submit_form(web_project, "land", current)
 
     candidate = web_project.json("choose")["winner"]["id"]
     client.submit_form(web_project, "reject", {"results": candidate, "reason": "no"})
     reverting = read_form(client, "land", "/next")
-    assert reverting["shown"] == read_form(client, "land")["shown"]
     assert "reverted" in client.submit_form(web_project, "land", reverting)
 
 

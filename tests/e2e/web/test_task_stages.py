@@ -17,16 +17,13 @@ def find_match(pattern: str, text: str) -> str | None:
     return found[1] if found else None
 
 
-def read_board_column(board: str, task: str) -> str | None:
-    for column in board.partition('<div class="board">')[2].split("<section")[1:]:
-        if task in column:
-            return find_match(r"<h2>(.*?) <b>", column)
-    return None
+def read_board_card(board: str, task: str) -> str | None:
+    return find_match(rf"{task}.*\n.*data-stage>(.*?)<", board)
 
 
 def read_overview_row(overview: str, task: str) -> str | None:
     rows = (row for row in overview.split("<li") if task in row)
-    labels = (find_match(rf'(?:class="kind">\d+ |data-stage>)({_STAGE})<', row) for row in rows)
+    labels = (find_match(rf'class="aside">({_STAGE})<', row) for row in rows)
     return next(filter(None, labels), None)
 
 
@@ -45,7 +42,7 @@ def assert_stage(project: WebProject, task: str, expected: str, *, summary: str 
         "show": find_match(heading, project.waggle("show", task).out),
         "choose": find_match(heading, project.waggle("choose", task).out),
         "JSON": project.json("task", "show", task)["task"]["stage"],
-        "board": read_board_column(project.get("tasks").text, task),
+        "board": read_board_card(project.get("tasks").text, task),
         "page": find_match(r'id="stage">(.*?)<', project.get(f"task/{task}").text),
     }
     status = project.waggle("status").out
@@ -79,7 +76,6 @@ def test_a_race_has_one_state(web_project: WebProject) -> None:
     project.unblock("go")
     race.finish()
     assert_stage(project, task, "has a winner", summary="[has a winner] slow")
-    assert read_overview_row(project.get().text, task) == "has a winner"
     project.json("apply", task)
     assert_stage(project, task, "done", summary="[done] slow")
     project.json("apply", "--undo")
@@ -104,6 +100,7 @@ def test_a_task_of_the_queue_has_one_state(web_project: WebProject) -> None:
     task = add_task(project, "Fix the sum", "--review")
     later = add_task(project, "Describe it", "--depends", task, "--assignee", "ann")
     assert_stage(project, task, "ready")
+    assert read_overview_row(project.get().text, task) == "ready"
     assert_stage(project, later, "waiting")
 
     project.waggle("work", "--agent", project.write_fixer(), "--test", TEST, "--until", "empty")

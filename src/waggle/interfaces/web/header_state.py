@@ -7,9 +7,11 @@ from typing import Literal
 from msgspec import Struct
 
 from waggle.base.utils.text import format_count
+from waggle.core.sync.last_sync import read_last_sync_ms
 from waggle.interfaces.commands.attention.reader import Attention
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.output.last_sync import describe_last_sync, find_last_sync
+from waggle.interfaces.commands.output.last_sync import find_last_sync
+from waggle.interfaces.web.inbox import format_time_ago
 from waggle.workqueue.attention.worker_states import list_worker_states
 
 
@@ -32,8 +34,15 @@ def read_header_state(context: Context, attention: Attention) -> HeaderState:
     # A connection to the server does not show that the server has what other devices wrote.
     last_sync = find_last_sync(context)
     if last_sync and not last_sync.is_current:
-        return HeaderState(describe_last_sync(last_sync), "warn")
+        return HeaderState(_describe_sync_age(context), "warn")
     alive = sum(worker.state == "alive" for worker in list_worker_states(attention.facts))
     if alive or attention.facts.has_worker:  # an older worker keeps no record
         return HeaderState(f"{format_count(max(alive, 1), 'worker')} alive", "on")
     return HeaderState("no worker here")
+
+
+def _describe_sync_age(context: Context) -> str:
+    synced_ms = read_last_sync_ms(context.space)
+    if not synced_ms:
+        return "not synced yet"
+    return f"last synced {format_time_ago(synced_ms, context.runtime.now_ms())}"

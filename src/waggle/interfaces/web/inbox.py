@@ -47,6 +47,13 @@ def format_age(since_ms: int | None, now_ms: int) -> str:
     return "now"
 
 
+def format_time_ago(at_ms: int, now_ms: int) -> str:
+    """Return when `at_ms` was, as in `3 h ago`."""
+    if now_ms - at_ms < _AGE_UNITS_MS["min"]:
+        return "just now"
+    return f"{format_age(at_ms, now_ms)} ago"
+
+
 def list_rows(items: Iterable[AttentionItem], now_ms: int) -> list[InboxRow]:
     """Return a row for each of `items`, problems first."""
     return [

@@ -334,7 +334,7 @@ def build_agents_page(context: Context, request: PageRequest) -> PageView:
             "describe_name": describe_name,
             "membership": members(context),
             "workers": list_worker_states(request.attention.facts),
-            "format_age": partial(inbox.format_age, now_ms=context.runtime.now_ms()),
+            "format_time_ago": partial(inbox.format_time_ago, now_ms=context.runtime.now_ms()),
             "list_agent_names": list_agent_names,
             "records": records,
             "reliable_min": RELIABLE_SAMPLE_MIN,
