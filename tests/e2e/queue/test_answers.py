@@ -277,7 +277,7 @@ def test_an_explicit_answer_to_a_coding_task_waits_for_the_person(team):
     (offered,) = team.json("status")["work"]["questions"][0]["offered_answers"]
     assert offered["text"] == "It is fixed already."
     assert f"`{offered['accept']}`" in team.entries("run.question")[0]["text"]  # for older versions
-    for command in (["status"], ["next"], ["prime"], ["task", "show", task]):
+    for command in (["status", "--verbose"], ["next"], ["prime"], ["task", "show", task]):
         shown = team.waggle(*command).out
         assert shown.index(offered["accept"]) < shown.index("waggle answer"), command
         assert "question" not in shown, command

@@ -160,8 +160,9 @@ def test_an_approval_names_the_dependencies_that_are_unreviewed_prose(team):
     assert row["warning"].endswith("is unreviewed prose (NOTES.md, build.txt)")
     assert row["warning"].count("the change of") == 1
     assert row["warning"] in team.entries("effect.report")[-1]["reason"]
-    for command in (("status",), ("effects",), ("effects", "approve", row["request"])):
-        assert row["warning"] in team.waggle(*command).out
+    assert "  ! the change of task" in team.waggle("status").out
+    for command in ("status --verbose", "effects", f"effects approve {row['request']}"):
+        assert row["warning"] in team.waggle(*command.split()).out
     assert serve(team) == []
 
 
@@ -172,7 +173,7 @@ def test_an_approval_covers_one_commit_and_lapses_after_another_run(team):
     rows = {row["task"]: row for row in serve(team)}
     land_task(team, "later")
     for row in rows.values():
-        assert row["why"] in team.waggle("status").out
+        assert f"`waggle effects approve {row['request'][:8]}`" in team.waggle("status").out
         assert row["why"] in team.waggle("effects").out
         team.follow_advice(row["why"])
     assert "is approved" in team.json("effects")["tasks"][0]["why"]

@@ -23,7 +23,8 @@ def test_a_removed_change_holds_its_dependents_until_it_is_offered_again(team):
     team.work("--land")
     assert (team.list_changes(), team.count_marks("dependent")) == ({"other"}, 0)
     notice = team.read_notices()["first"]
-    for command in ("status", "next", "land"):
+    assert notice.split("`")[1] in team.waggle("status").out
+    for command in ("next", "land"):
         assert notice in team.waggle(command).out
 
     team.follow_advice(notice)

@@ -32,7 +32,7 @@ def test_a_workers_agent_is_shown_until_the_worker_is_killed(workspace: Workspac
     (local,) = workspace.json("status")["running"]
     assert (local["agent"], local["phase"], local["is_local"]) == ("slow", "agent", True)
     text = workspace.waggle("status", "--verbose").out
-    assert re.match(r"running  task \w{8} Polish.*: slow, working, \d+ s\n  \| read", text)
+    assert re.search(r"running  task \w{8} Polish.*: slow, working, \d+ s\n  \| read", text)
     assert "\x1b" not in text
 
     workspace.git("clone", "-q", "--bare", ".", str(remote))

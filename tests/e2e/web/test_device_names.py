@@ -37,7 +37,7 @@ def test_no_view_shows_a_bare_id_of_a_named_device(web_project: WebProject) -> N
     device = replica[:8]
     for view, text in views.items():
         assert f"@{device} [attic]" in text, view
-        assert re.findall(rf".*@{device}(?! \[attic\]).*", text) == [], view
+        assert re.findall(rf".*@{device}(?! \[attic\]|…).*", text) == [], view
     # What another device has written reaches an agent only as quoted data.
     assert f'"bee@{device} [attic]"' in views["prime"]
     for command in commands:

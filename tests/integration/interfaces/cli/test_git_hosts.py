@@ -140,7 +140,8 @@ def test_refused_workflow_holds_back_nothing_and_follows_once_it_is_allowed(
     device = workspace.json("init")["replica"]
     workspace.json("members", "trust", device, "--reason", "the worker", cwd=second)
     workspace.json("sync", cwd=second)
-    assert "without `workflows` permission" in workspace.waggle("status", cwd=second).out
+    status = workspace.waggle("status", "--verbose", cwd=second).out
+    assert "without `workflows` permission" in status
     assert workspace.git("diff", "--name-only", "main", "waggle/next", cwd=second) == "notes.txt"
 
     install_hook(hub, "")
