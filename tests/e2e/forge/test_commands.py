@@ -68,6 +68,22 @@ def test_dry_run_in_a_new_clone_names_steps_that_work(forge_project: ForgeProjec
     assert project.json("forge", "sync", "--dry-run")["failed"] == []
 
 
+def test_a_wrong_token_and_a_protected_branch_need_a_person(forge_project: ForgeProject) -> None:
+    project, wrong = forge_project, forge_project.world.get_token("wrong")
+    project.activate_forge()
+    project.expect_error("forge", "sync", env={TOKEN_VARIABLE: wrong})
+    (item,) = project.json("status")["attention"]
+    assert (item["kind"], "rejected the token" in item["cause"]) == ("forge", True)
+    assert project.find_stored_copies(wrong, [project.repo_root]) == []
+
+    project.json("task", "add", "Add notes")
+    agent = project.write_agent("agent", "open('notes.txt', 'w').write('x')")
+    project.waggle("work", "--agent", agent, "--land")
+    (item,) = project.json("status")["attention"]
+    assert (item["kind"], "protected branch" in item["cause"]) == ("landing", True)
+    assert "`waggle land --as NAME`" in item["action"]
+
+
 def test_python_api_syncs(forge_project: ForgeProject, monkeypatch: pytest.MonkeyPatch) -> None:
     forge_project.activate_forge()
     number = forge_project.world.create_issue("Add notes")
