@@ -261,6 +261,8 @@ def _format_whole_cause(cause: str) -> Iterator[str]:
 
 def _format_evidence(item: AttentionItem) -> Iterator[str]:
     """Yield what `item` has beside its cause."""
+    if item.forge_url:
+        yield INDENT + item.forge_url
     for text in _list_agent_texts(item):
         yield from verdict_text.quote_lines(text)
     lines = [
