@@ -153,7 +153,7 @@ class EffectReport(Body, frozen=True, kw_only=True, omit_defaults=True):
     cause: Annotated[str, Meta(max_length=MESSAGE_CHARS_MAX)] = ""
     """With `obstacle`, the `reason` without its remedies."""
     edited_ms: Count = 0
-    """For a hold with an `obstacle`, the time of the last known entry that could have removed it."""
+    """For a hold with an `obstacle`, the time of the last entry that could have removed it."""
 
 
 class RecordedReport(Struct, frozen=True):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from hashlib import blake2b
 from typing import Literal
@@ -80,7 +79,6 @@ KINDS: dict[str, KindTraits] = {
 }
 """Every kind."""
 ID_BYTES = 6
-_CLAUSE_END = re.compile(r"[.;:] ")
 
 
 class PossibleAnswer(Model, frozen=True, kw_only=True):
@@ -195,30 +193,3 @@ def build_item(kind: AttentionKind, subject: str, title: str, reason: Reason) ->
 def sort_for_inbox(items: Iterable[AttentionItem]) -> list[AttentionItem]:
     """Return `items` as people are shown them: problems first, and otherwise in their order."""
     return sorted(items, key=lambda item: not item.is_problem)
-
-
-def build_item_from_reason(
-    kind: AttentionKind, subject: str, title: str, reason: str, default_action: str
-) -> AttentionItem:
-    """Return an item whose `reason` gives the cause, and then usually the commands that end it.
-
-    Other devices and versions store such reasons as one text. Dividing it only serves the display:
-    the summary keeps the text whole. The commands identify the item, because a cause can quote an
-    error that differs at each try.
-    """
-    before, command, _ = reason.partition("`waggle ")
-    clause_ends = list(_CLAUSE_END.finditer(before)) if command else []
-    if not clause_ends:
-        return build_item(kind, subject, title, Reason(reason, (UserAction(label=default_action),)))
-    action = reason[clause_ends[-1].end() :]
-    return AttentionItem(
-        id=build_item_id(kind, subject, action),
-        kind=kind,
-        subject=subject,
-        title=title,
-        cause=reason[: clause_ends[-1].start()],
-        action=action,
-        summary=reason,
-        since_ms=None,
-        blocks=0,
-    )

@@ -23,8 +23,7 @@ from waggle.workqueue.attention.items import (
     build_item_id,
 )
 from waggle.workqueue.attention.next_actors import list_idle_tasks
-from waggle.workqueue.attention.summary_shapes import QueueSummary
-from waggle.workqueue.attention.task_items import iter_task_items
+from waggle.workqueue.attention.task_items import add_landing_changes, iter_task_items
 from waggle.workqueue.attention.worker_states import iter_lost_worker_items
 from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
 
@@ -115,17 +114,12 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             retry = replace(land, label="Try again", outcome="lands once that cause is removed")
             reason = Reason(f"nothing can land: {queue.stuck}", (retry,))
             item = build_item("landing", queue.onto, title, reason)
-            yield replace(_add_changes(item, queue), blocks=len(to_land))
+            yield replace(add_landing_changes(item, queue), blocks=len(to_land))
         elif waiting and queue.to_land > queue.via_pull_requests and not is_landed_by_worker:
             cause = "an effect waits for its changes to land, and no worker in this clone lands"
             item = build_item("landing", queue.onto, title, Reason(cause, (land,)))
-            item = _add_changes(item, queue)
+            item = add_landing_changes(item, queue)
             yield replace(item, blocks=len(waiting), since_ms=_find_earliest_ms(facts, to_land))
-
-
-def _add_changes(item: AttentionItem, queue: QueueSummary) -> AttentionItem:
-    candidates = tuple(task.result for task in queue.results if task.result)
-    return replace(item, to_land=candidates, has_revert=queue.to_land > len(candidates))
 
 
 def _find_earliest_ms(facts: AttentionFacts, tasks: Iterable[str]) -> int | None:
