@@ -66,7 +66,8 @@ def build_form(action: UserAction) -> ItemForm | None:
         name = positionals[min(index, len(positionals) - 1)]
         arguments.setdefault(name, []).append(operand)
     for option, value in action.options:
-        arguments.setdefault(by_flag[f"--{option}"], []).append(value or "true")
+        if option != "space":  # a form always runs in its page's space
+            arguments.setdefault(by_flag[f"--{option}"], []).append(value or "true")
     text_field = ""
     if action.text and action.text.option:
         text_field = by_flag[f"--{action.text.option}"]
