@@ -101,7 +101,7 @@ def test_email_is_approved_from_a_notification_and_sent_once(
         phone.get_by_role("link", name="Open").click()
         expect(phone.locator(".covered pre")).to_have_text(EMAIL)
 
-        phone.get_by_text("Approve …").tap()
+        phone.locator(".item-bar summary", has_text="Approve").tap()
         assert phone.evaluate("document.documentElement.scrollWidth") <= WIDTH_PX
         phone.locator("details[open]").get_by_label("Your passphrase").fill("wrong")
         phone.get_by_role("button", name="Approve", exact=True).tap()

@@ -14,6 +14,8 @@
   inbox           the heading and the rows of the overview
   header_state    what the header of every page says about the workers
   item_page       one item that needs a person, to which a notification links
+  effect_preview  what an effect will do, or what is known about its last attempt
+  task_attempts   the runs of a task, with what their agents printed last
   activity_chart  when each agent worked
   compare_page    compares a task's candidates
   race_headline   who won a race, or why nobody has
@@ -32,6 +34,7 @@
   race_page       race progress and transcripts
   timeline_chart  the SVG timeline of a race
   forms           runs forms as commands
+  confirmations   what a person reads after a form
   item_forms      the forms for the actions of an item
   form_body       reads a submitted form
   form_reply      answers a form that a script has submitted

@@ -209,6 +209,11 @@ def _build_candidate_rows(
             None,
         )
         visible, hidden = logged_counts.get(first.id, (None, None))
+        verdict = first.verdict
+        # The shared run leaves out the tests that a candidate adds, so it can miss its failure.
+        is_full = visible is not None and visible.passed == visible.total
+        if is_full and verdict and verdict.kind == "failed" and verdict.tests_failed:
+            visible = PassCount(verdict.tests_ran - verdict.tests_failed, verdict.tests_ran)
         rows.append(
             CandidateRow(
                 id=first.id,

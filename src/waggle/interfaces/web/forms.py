@@ -63,6 +63,8 @@ class FormAction(Struct, kw_only=True):
     key: str
     name: str
     started_ms: int
+    label: str = ""
+    """The words on its button, if an item has offered it."""
     progress: str = ""
     """The latest progress message."""
     output: tuple[str, ...] = ()
@@ -154,7 +156,8 @@ class ActionRunner:
             context.ask_secret = self._create_passphrase_prompt(context, passphrase)
             item = None
             if has_item:
-                item, _ = require_offered_action(context, name, fields)
+                item, offered = require_offered_action(context, name, fields)
+                self._actions[key].label = offered.label
             bind_to_shown(context, name, fields)
             result = context.execute(operation, _inline_schema(request))
             if passphrase:

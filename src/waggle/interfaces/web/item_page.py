@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
+from waggle.agents.records.runs import list_runs
 from waggle.base.errors import WaggleError
 from waggle.base.shared_types import ReviewDiff
 from waggle.core.state.tasks import Task, list_tasks_by_id
@@ -61,7 +62,9 @@ class LastFailure(Struct, frozen=True):
 
     candidate: BallotCandidate
     assertions: Mapping[str, str]
-    """The message of each failing test, which is "" if another device ran it."""
+    """The message of each failing test, which is "" if this device has stored none."""
+    note: str
+    """What its run has recorded. A worker adds the end of the tests' output."""
 
 
 def build_item_page(context: Context, request: PageRequest) -> PageView:
@@ -209,4 +212,7 @@ def _read_last_failure(context: Context, task: Task) -> LastFailure | None:
         messages |= outcomes.messages
     verdict = candidate.verdict
     tests = (*verdict.failing_tests, *verdict.broken_tests) if verdict else tuple(messages)
-    return LastFailure(candidate, {test: messages.get(test, "") for test in tests})
+    assertions = {test: messages.get(test, "") for test in tests}
+    runs = list_runs(context.space.refresh_view(), task.id)
+    note = next((run.note for run in runs if run.candidate == candidate.id), "")
+    return LastFailure(candidate, assertions, note)

@@ -62,6 +62,8 @@ def _explain_missing_winner(outcome: Outcome) -> Headline:
     best = outcome.places[0].candidate
     if outcome.status == "failing" and best.verdict and best.verdict.awaits_review:
         return Headline(f"No winner yet: {best.name}'s change needs review", "warn")
+    if len(outcome.places) == 1:
+        return Headline(f"{best.name}'s change is not accepted", "bad")
     return Headline("No winner", "bad")
 
 

@@ -97,7 +97,7 @@ def _build_live_values(timeline: RaceTimeline, *, running: bool) -> Mapping[str,
     labels = timeline_chart.build_lane_labels(timeline.lanes)
     state = "stopped" if "unfinished" in labels.values() else "finished"
     return {
-        "state": "running" if running else state,
+        "race-state": "running" if running else state,
         **timeline_chart.build_chart_values(timeline, running=running),
         **labels,
     }
