@@ -149,7 +149,7 @@ def test_landing_that_the_target_lacks_counts_as_lost_only_after_a_later_fetch(t
         after = take(fetched=FetchedTarget(target, before.remote_checks))
     assert before.target.commit == team.start_commit, "it has contacted the remote"
     assert (before.tasks[task].state, before.list_notices()) == ("waiting", {})
-    assert "no longer has its commit" in after.list_notices()[task]
+    assert "no longer has its commit" in after.list_notices()[task].reason.cause
 
 
 def test_worker_without_a_remote_leaves_a_ledger_that_can_move_to_one(team):

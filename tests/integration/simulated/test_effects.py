@@ -132,7 +132,7 @@ def test_an_entry_that_must_be_understood_stops_effects_and_landings(start_world
     faults.write_unknown_entry(world, "a", world.get_space("a"), Random(0))
     faults.sync_everyone(world)
     target = world.read_target()
-    with pytest.raises(waggle.NotRunError, match=r"future\.hold.*Upgrade waggle"):
+    with pytest.raises(waggle.NotRunError, match=r"future\.hold.*upgrade waggle"):
         space.once("pay", pytest.fail)
     with pytest.raises(waggle.WaggleError, match=r"future\.hold"):
         space.land()
@@ -169,23 +169,5 @@ def test_the_advice_of_a_failed_effect_names_the_device_that_can_follow_it(start
 
     (item,) = world.get_space("a").status().attention
 
-    assert "`waggle ledger restore`" in item.action
-    assert f"do that on device {world.devices['b'].replicas[-1][:8]}" in item.action
-
-
-def test_an_effect_on_hold_names_the_worker_that_has_to_see_its_remedy(start_world):
-    world = start_world()
-    space = world.get_space("a")
-    needed = space.task.add("write good to f0.py", assignee="ann").task.id
-    effect = space.task.add("send the report", assignee="mail", depends=[needed]).task.id
-    space.task.edit(needed, state="dropped")
-    actors.run_worker(world, "a")
-
-    (item,) = space.status().attention
-    assert item.action.endswith(
-        f"device {world.devices['a'].replicas[-1][:8]} then checks it again"
-    )
-
-    space.task.edit(effect, no_depends=True)
-    actors.run_worker(world, "a")
-    assert space.status().attention == ()
+    assert "`waggle ledger restore`" in item.cause
+    assert f"that cause on device {world.devices['b'].replicas[-1][:8]}" in item.action

@@ -100,4 +100,4 @@ class Pursuit(ProjectLife):
         snapshot = self.take_snapshot(is_read_only=True, is_complete=False, including=needed)
         reader = FactReader(self.space, self.merges, snapshot, {task})
         facts = reader.read_facts(effect, OfferedEffect(run=("true",)), {}, "")
-        return decide_effect(replace(facts, order_problem=""), now_ms=0).reason
+        return decide_effect(replace(facts, order_problem=None), now_ms=0).reason

@@ -99,9 +99,15 @@ def check_actions(world: World) -> None:
     for identity in _map_items(world):
         # An earlier action may have settled or changed it.
         item = _map_items(world).get(identity)
-        command = _find_command(item.action) if item else None
+        if item is None:
+            continue
+        # The advice of an error is a part of its text, and is meant for the device that had it.
+        advice = _find_command(item.cause) if item.effect and item.kind == "failed" else None
+        command = advice or _find_command(item.action)
         if command is None:
             continue
+        if command[-1] == "CANDIDATE":
+            command[-1] = item.actions[0].text.choices[0].value
         if command[-2:] == ["--text", "ANSWER"]:
             command[-1] = "10"
         elif "ANSWER" in command:  # the person keeps the answer that is chosen
@@ -110,12 +116,12 @@ def check_actions(world: World) -> None:
             chosen = world.get_space("a").show(question).answers.chosen
             command[command.index("ANSWER")] = chosen.candidate
         world.oracle.count(f"the action of {item.kind} is followed")
-        device = _find_reporting_device(world, item) if "do that on device" in item.action else "a"
+        device = _find_reporting_device(world, item) if advice else "a"
         output = _run_command(world, device, command)
         if "`waggle ledger restore`" in output:  # a user follows the error, and tries again
             _run_command(world, device, ["ledger", "restore"])
             output = _run_command(world, device, command)
-        if item.action.endswith(("then tries it again", "then checks it again")):
+        if advice:
             _retry_effect(world, _find_reporting_device(world, item))
         remaining = _map_items(world).get(identity)
         is_gone = remaining is None or remaining.summary != item.summary

@@ -9,6 +9,7 @@ import pytest
 from tests.support.properties.question_simulation import OPERATOR, OPERATOR_KEY
 from tests.support.queue.importing_device import Device
 
+from waggle.base.actions import format_reason
 from waggle.core.log.format.statements import sign_statement
 from waggle.core.log.journal.config import Config, save_config
 from waggle.core.log.space import Draft
@@ -21,6 +22,7 @@ from waggle.workqueue.effects.dependency_holds import (
     build_dependency_link,
     explain_unclear_dependencies,
 )
+from waggle.workqueue.effects.obstacle_reader import read_reason
 from waggle.workqueue.integration.duplicate_tasks import (
     find_duplicate_tasks,
     remove_duplicate_tasks,
@@ -81,7 +83,14 @@ def list_holds(device):
             append(device, link)
     duplicates = find_duplicate_tasks(device.space)
     pending = [task for task in find_tasks(device) if task.id not in duplicates]
-    return [explain_unclear_dependencies(device.space, task) for task in pending]
+    return [describe_hold(device.space, task) for task in pending]
+
+
+def describe_hold(space, task):
+    hold = explain_unclear_dependencies(space, task)
+    if hold is None:
+        return ""
+    return format_reason(read_reason(space, task, hold.reason, hold.obstacle, hold.other))
 
 
 def list_needs(device):

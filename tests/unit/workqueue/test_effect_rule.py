@@ -15,6 +15,7 @@ from waggle.workqueue.effects.rule import (
     DependencyState,
     EffectFacts,
     decide_effect,
+    hold_effect,
 )
 
 NOW_MS = 1000
@@ -23,8 +24,8 @@ READY = EffectFacts(task="t", key="k", onto="main", tip="newest", request=APPROV
 DOUBT = Effect(state="in doubt", what="", run="", runner="", by="", first_ms=0)
 UNMET = [state for state in get_args(DependencyState) if state != "met"]
 OBSTACLES = [
-    {"order_problem": "an agent assigned it"},
-    {"dependency_problem": "it depends on 114"},
+    {"order_problem": hold_effect("unordered", "an agent assigned it")},
+    {"dependency_problem": hold_effect("unknown_depends", "it depends on 114")},
     {"is_target_stale": True},
     {"has_pending_revert": True},
     {"block": StartBlock("work is paused", is_pause=True)},

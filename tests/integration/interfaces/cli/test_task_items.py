@@ -1,0 +1,134 @@
+"""The further actions of the items about tasks, and the times at which those items arose."""
+
+from __future__ import annotations
+
+import json
+import shlex
+
+import msgspec
+from tests.support import item_causes as causes
+from tests.support.item_causes import list_items
+from tests.support.race.fixtures import workspace
+from tests.support.race.workspace import FIX, TEST
+
+from waggle.base.actions import UserAction, format_command_line
+
+__all__ = ["workspace"]
+
+
+def find_item(workspace):
+    (item,) = list_items(workspace)
+    return item
+
+
+def press(workspace, label, text="more"):
+    actions = msgspec.convert(find_item(workspace)["actions"], list[UserAction])
+    (action,) = (action for action in actions if action.label == label)
+    _, *words = shlex.split(format_command_line(action))
+    outcome = workspace.waggle(*(text if word == "TEXT" else word for word in words))
+    assert outcome.status == 0, outcome
+
+
+def test_asking_for_changes_leaves_a_review_to_the_worker(workspace):
+    workspace.json("init")
+    causes.leave_change_in_review(workspace)
+    first = find_item(workspace)
+
+    press(workspace, "Ask for changes")
+
+    assert list_items(workspace) == []
+    causes.work(workspace, f"open('calc.py', 'w').write({FIX + '# more'!r})\n")
+    assert find_item(workspace)["candidate"] != first["candidate"]
+
+
+def test_a_lost_race_is_retried_with_a_note(workspace):
+    workspace.json("init")
+    script = (
+        "import os\n"
+        f"if os.path.exists('notes.txt'): open('calc.py', 'w').write({FIX!r})\n"
+        "open('notes.txt', 'w').write('later')\n"
+    )
+    workspace.race("--agent", workspace.write_agent("lazy", script), "--test", TEST, status=10)
+
+    press(workspace, "Retry with a note")
+
+    assert find_item(workspace)["kind"] == "winner"
+
+
+def test_a_stop_arises_anew_and_is_news_only_from_an_agent(workspace):
+    workspace.json("init")
+    causes.stop_task(workspace)
+    first = find_item(workspace)
+    press(workspace, "Continue")
+
+    workspace.json("stop", first["task"], "--as", "bee")
+
+    second = find_item(workspace)
+    assert second["since_ms"] > first["since_ms"]
+    assert (first["is_own_decision"], second.get("is_own_decision", False)) == (True, False)
+
+
+def test_a_dependency_that_is_dropped_again_arises_anew(workspace):
+    workspace.json("init")
+    causes.drop_dependency(workspace)
+    first = find_item(workspace)
+    (needed,) = first["actions"][1]["operands"]
+    workspace.json("task", "edit", needed, "--note", "never mind")
+    assert find_item(workspace)["since_ms"] == first["since_ms"]
+
+    press(workspace, f"Reopen {needed}")
+    assert list_items(workspace) == []
+    workspace.json("task", "edit", needed, "--state", "dropped")
+
+    assert find_item(workspace)["since_ms"] > first["since_ms"]
+
+
+def test_a_second_doubt_arises_anew_but_a_restart_does_not(workspace):
+    workspace.json("init")
+    causes.leave_effect_in_doubt(workspace)
+    first = find_item(workspace)
+    workspace.waggle("work")
+    assert find_item(workspace)["since_ms"] == first["since_ms"]
+
+    press(workspace, "It did not happen")
+    workspace.waggle("work")
+
+    assert find_item(workspace)["since_ms"] > first["since_ms"]
+
+
+def test_a_denial_is_no_news(workspace):
+    workspace.json("init")
+    causes.request_effect(workspace)
+    assert "is_own_decision" not in find_item(workspace)
+
+    press(workspace, "Deny")
+
+    assert find_item(workspace)["is_own_decision"]
+
+
+def test_a_goal_that_stops_again_arises_anew_but_a_restart_does_not(workspace):
+    workspace.json("init")
+    causes.stop_goal(workspace)
+    first = find_item(workspace)
+    workspace.waggle("work", "--agent", "ant=echo ANSWER: no")
+    assert find_item(workspace)["since_ms"] == first["since_ms"]
+
+    press(workspace, "Another round")
+    workspace.waggle("work", "--agent", "ant=echo ANSWER: no")
+
+    assert find_item(workspace)["since_ms"] > first["since_ms"]
+
+
+def test_a_notice_that_an_older_worker_has_cached_is_only_a_cause(workspace):
+    workspace.json("init")
+    task = causes.add_task(workspace, "--assignee", "ann")
+    causes.fix_in_queue(workspace)
+    path = workspace.repo_root / ".git/waggle/branch.json"
+    cached = json.loads(path.read_text())
+    cached["tasks"][task]["notice"] = "it is odd. `waggle land` lands it"
+    path.write_text(json.dumps(cached))
+
+    item = find_item(workspace)
+
+    assert item["cause"] == "it is odd. `waggle land` lands it"
+    assert [action["label"] for action in item["actions"]] == ["Give up"]
