@@ -48,9 +48,7 @@ def build_task_item(kind, number, *actions, cause=LONG_TEXT, **fields):
 
 
 def build_failure(number):
-    task = make_id(number)
-    actions = (task_actions.build_retry_action(task), task_actions.build_drop_action(task))
-    return build_task_item("failed", number, *actions)
+    return build_task_item("failed", number, *task_actions.list_failure_actions(make_id(number)))
 
 
 def build_review(**fields):
@@ -92,10 +90,7 @@ def build_effect(**fields):
 
 
 def build_doubt(key="invoice-of-the-hosting-for-2027-01"):
-    resolve = UserAction(label="It happened", command="effects resolve", operands=(key,))
-    done = replace(resolve, options=(("done", ""),))
-    not_done = replace(resolve, label="It did not happen", options=(("not-done", ""),))
-    return build_task_item("in doubt", 4, done, not_done)
+    return build_task_item("in doubt", 4, *task_actions.list_doubt_actions(key))
 
 
 def build_seven_items():

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from waggle.base.actions import UserAction, format_actions, format_command_line
 from waggle.base.utils.text import ELLIPSIS, count_columns, sanitize_line, shorten_id
+from waggle.core.state.task_actions import build_show_action
 from waggle.core.votes.finding_text import list_choices
 from waggle.interfaces.commands.output.briefing_lines import shorten_outside_commands
 from waggle.workqueue.attention.items import AttentionItem
@@ -15,7 +18,6 @@ _READ_IN_FULL = UserAction(
 )
 _READ_EFFECT = UserAction(label="Read first", command="effects", is_reading=True)
 FULL_STATUS_COMMAND = format_command_line(_READ_IN_FULL)
-_MORE_ACTIONS = f"; {ELLIPSIS}"
 
 
 def list_actions(item: AttentionItem) -> list[UserAction]:
@@ -25,8 +27,7 @@ def list_actions(item: AttentionItem) -> list[UserAction]:
         if not any(action.command == _READ_EFFECT.command for action in actions):
             actions.insert(0, _READ_EFFECT)
     elif item.task and _is_about_candidates(item) and not _has_reading(actions):
-        operands = (shorten_id(item.task),)
-        actions.append(UserAction(label="Read", command="show", operands=operands, is_reading=True))
+        actions.append(build_show_action(item.task, "Read"))
     return actions
 
 
@@ -53,11 +54,14 @@ def format_hint_lines(
     if not actions:
         return []
     required = _select_required_actions(item, actions)
-    if _fits(_format_chosen(required, actions), columns):
-        return [_fill_line(required, actions, columns)]
-    bare_line = "; ".join(map(_format_without_label, required))
-    if len(required) > 1 and not _has_sides(item) and _fits(bare_line, columns):
-        return [bare_line]
+    line = _fill_line(required, actions, columns)
+    if _fits(line, columns):
+        return [line]
+    # A label is shorter than the sentence about a command's outcome.
+    labeled = [replace(action, outcome="") for action in required]
+    line = _format_chosen(labeled, has_others=_has_other_remedies(required, actions))
+    if _fits(line, columns):
+        return [line]
     if len(required) <= lines_max:
         lines = [_fit_action(action, columns) for action in required]
         if all(_fits(line, columns) for line in lines):
@@ -89,34 +93,39 @@ def _select_required_actions(
 
 
 def _fill_line(required: Sequence[UserAction], actions: Sequence[UserAction], columns: int) -> str:
+    """Return `required` as one line, with those of the other `actions` that fit into `columns`."""
+
+    def format_line(chosen: Sequence[UserAction]) -> str:
+        return _format_chosen(chosen, has_others=_has_other_remedies(chosen, actions))
+
     chosen = list(required)
     for action in actions:
-        if action not in chosen and _fits(_format_chosen([*chosen, action], actions), columns):
+        if action not in chosen and _fits(format_line([*chosen, action]), columns):
             chosen.append(action)
-    return _format_chosen(chosen, actions)
+    return format_line(chosen)
 
 
-def _format_chosen(chosen: Sequence[UserAction], actions: Sequence[UserAction]) -> str:
-    """Return `chosen` as one line, which ends in an ellipsis if `actions` has other remedies."""
+def _has_other_remedies(chosen: Sequence[UserAction], actions: Sequence[UserAction]) -> bool:
+    return any(action not in chosen and not action.is_reading for action in actions)
+
+
+def _format_chosen(chosen: Sequence[UserAction], *, has_others: bool = False) -> str:
     text = format_actions(chosen)
-    if any(action not in chosen and not action.is_reading for action in actions):
-        text += _MORE_ACTIONS
+    if has_others:
+        text += f"; {ELLIPSIS}"
     return sanitize_line(text, len(text))
 
 
 def _fit_action(action: UserAction, columns: int) -> str:
-    """Return `action` on one line. Only a command that is longer than `columns` exceeds them."""
-    text = _format_chosen([action], [action])
+    """Return `action` on one line, with the most words that fit beside its whole command."""
     if not action.command:
-        return shorten_outside_commands(text, columns)
-    if _fits(text, columns):
-        return text
-    return _format_without_label(action)
-
-
-def _format_without_label(action: UserAction) -> str:
-    text = f"`{format_command_line(action)}`" if action.command else action.label
-    return sanitize_line(text, len(text))
+        return shorten_outside_commands(_format_chosen([action]), columns)
+    for form in (action, replace(action, outcome="")):
+        line = _format_chosen([form])
+        if _fits(line, columns):
+            return line
+    command = f"`{format_command_line(action)}`"
+    return sanitize_line(command, len(command))
 
 
 def _fits(line: str, columns: int) -> bool:
