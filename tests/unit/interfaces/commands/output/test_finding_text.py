@@ -67,8 +67,8 @@ def test_both_sides_can_be_chosen_even_if_only_one_fails() -> None:
     finding = build_disagreement()
     one_sided = replace(finding, failures=finding.failures[:1])
     assert list(format_choices(one_sided, queued=False)) == [
-        "if aaaaaaaa by ann is right: `waggle apply aaaaaaaa`",
-        "if bbbbbbbb by ben is right: `waggle apply bbbbbbbb`",
+        "take aaaaaaaa by ann: `waggle apply aaaaaaaa`",
+        "take bbbbbbbb by ben: `waggle apply bbbbbbbb`",
     ]
     assert not list(format_choices(replace(finding, needs_person=False), queued=False))
 
