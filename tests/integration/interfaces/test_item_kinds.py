@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from tests.support.attention import open_context, send_notifications
 from tests.support.mcp.fixtures import local_server, project, uninitialized_project
 
+from waggle.base.actions import Reason, UserAction
 from waggle.interfaces.commands.attention import reader
 from waggle.interfaces.web import item_page, pages
 from waggle.interfaces.web.site import PageRequest, Site
@@ -44,7 +45,8 @@ def test_every_interface_shows_every_kind(project, local_server, monkeypatch):
     monkeypatch.setattr(reader, "list_attention_items", lambda _facts: tuple(items))
     for kind in KINDS:
         mark = f"marked {kind}"
-        item = build_item(kind, candidate, f"{mark} title", f"{mark} cause", f"{mark} action")
+        reason = Reason(f"{mark} cause", (UserAction(label=f"{mark} action"),))
+        item = build_item(kind, candidate, f"{mark} title", reason)
         items[:] = [replace(item, task=task, candidate=candidate)]
         assert mark in project.waggle("status").out, kind
         assert [shown["cause"] for shown in project.json("status")["attention"]] == [item.cause]
@@ -52,4 +54,4 @@ def test_every_interface_shows_every_kind(project, local_server, monkeypatch):
         with project.space() as space:
             assert all(mark in page for page in render_pages(space, item)), kind
             (notification,) = send_notifications(space)
-        assert f"{item.cause}; {item.action}" in notification.message
+        assert f"{item.cause}. {item.action}" in notification.message
