@@ -61,7 +61,7 @@ def test_a_review_shows_its_diff_and_says_what_is_cut(web_project: WebProject, p
         "price.py": f"CENTS = 600  # <b id=injected>{'x' * 200}</b>\n",
         "tests/test_price.py": PRICE_TEST.format(cents=600),
         "catalog.py": "".join(f"ITEM_{n} = 1\n" for n in range(LINES_MAX + 7)),
-        "logo.gif": "GIF89a\0\1",
+        "assets.zip": "PK\3\4\0",
     }
     web_project.json("task", "add", "Raise the price", "--review")
     web_project.waggle("work", "--agent", write_editor(web_project, files), *TEST)

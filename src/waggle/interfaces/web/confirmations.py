@@ -17,18 +17,19 @@ from waggle.base.utils.text import (
     shorten_id,
     truncate_at_word,
 )
-from waggle.core.log.format.device_labels import label_agent
+from waggle.core.log.format.device_labels import format_device, label_agent
 from waggle.core.votes.verdicts import format_verdict
 from waggle.interfaces.commands.output.verdict_text import format_idle_files
 from waggle.interfaces.commands.race.message import SentMessage, format_sent_message
 from waggle.workqueue.landing.pull_request_text import summarize_tests
 
 if TYPE_CHECKING:
-    from waggle.interfaces.commands.device.sync import Synced
+    from waggle.interfaces.commands.device.sync import SpaceSynced, Synced
     from waggle.interfaces.commands.effects.effects import Approved, Resolved
     from waggle.interfaces.commands.facts.facts import FactWritten
     from waggle.interfaces.commands.landing.combine import Combined
     from waggle.interfaces.commands.landing.land import Landed
+    from waggle.interfaces.commands.members.trust import TrustDecisionRecorded
     from waggle.interfaces.commands.race.output import RaceResult
     from waggle.interfaces.commands.race.stop import StoppedRace
     from waggle.interfaces.commands.results.apply import AppliedShape
@@ -65,6 +66,10 @@ def describe_result(command: str, result: Struct, submission: Submission) -> tup
 
 def _quote(title: str) -> str:
     return f"“{truncate_at_word(title, TITLE_CHARS_MAX)}”"
+
+
+def _to_sentence(clause: str) -> str:
+    return f"{clause[:1].upper()}{clause[1:].removesuffix('.')}."
 
 
 def _describe_wait_for_worker(submission: Submission) -> str:
@@ -271,18 +276,23 @@ def _iter_left_out(result: Landed) -> Iterator[str]:
 def _describe_written_task(result: TaskWritten, submission: Submission) -> Iterator[str]:
     task = result.task
     title = _quote(task.title)
+    if submission.item and submission.item.goal:  # its task is only the question of a round
+        title = _quote(submission.item.title)
     if task.removed:
         yield f"{title} is removed."
     elif task.state == "dropped":
         yield f"Gave up {title}."
+    elif task.goal_state:
+        yield f"Saved the goal {title}."
     elif task.stage == "ready" and submission.item:
         yield f"Saved {title}. {_describe_wait_for_worker(submission)}"
     else:
-        yield f"Saved {title}. Its state is now: {task.stage or task.state}."
-    yield from task.notes
-    # After an item's button, the first sentence already says what the edit means.
-    if result.effect and not (submission.item and task.stage == "ready"):
-        yield result.effect
+        yield f"Saved {title}. Its state is “{task.stage or task.state}”."
+    yield from map(_to_sentence, task.notes)
+    # That a retry outdates the failed work is its purpose, and no warning.
+    is_retry = submission.item is not None and submission.item.kind == "failed"
+    if result.effect and not is_retry:
+        yield _to_sentence(result.effect)
     if result.conflicts:
         fields = ", ".join(conflict.field for conflict in result.conflicts)
         yield f"It has conflicting edits of its {fields}, which its page shows."
@@ -319,8 +329,7 @@ def _describe_revision(
     result: RevisionResult | SentMessage, _submission: Submission
 ) -> Iterator[str]:
     if isinstance(result, SentMessage):
-        yield "Your message is recorded."
-        yield from format_sent_message(result)
+        yield from map(_to_sentence, format_sent_message(result))
         return
     agent, new = label_agent(result.agent), result.result
     if new is None:
@@ -343,6 +352,7 @@ def _describe_race(result: RaceResult, submission: Submission) -> Iterator[str]:
         yield "The race has ended early again, because an agent is paused."
     elif result.finding.line:
         yield f"The race has ended. {result.finding.line}."
+        yield from result.untested
     else:
         yield "The race has ended. The task's page has its results."
 
@@ -373,7 +383,7 @@ def _describe_effect_decision(result: Approved, submission: Submission) -> Itera
     else:
         yield f"{name} is denied."
     if result.warning:
-        yield result.warning
+        yield _to_sentence(result.warning)
     if result.needs_sync:
         yield _UNSENT
 
@@ -412,7 +422,35 @@ def _describe_sync(result: Synced, submission: Submission) -> Iterator[str]:
     elif remotes:
         yield f"Synced with {names}."
     # Its warnings come from many sources, and no button does what they advise.
-    yield from submission.terminal_lines
+    if not (remotes and result.whole and all(map(_is_routine_sync, result.spaces))):
+        yield from submission.terminal_lines
+
+
+def _is_routine_sync(space: SpaceSynced) -> bool:
+    """Return whether the report on `space` has nothing but counts."""
+    news = (space.begun, space.held_back, space.waiting, space.doubles, space.conflicts)
+    if space.report.was or any(news):
+        return False
+    return all(
+        remote.takes and not (remote.findings or remote.beats.refused or remote.beats.trouble)
+        for remote in space.report.remotes
+    )
+
+
+def _describe_trust(result: TrustDecisionRecorded, _submission: Submission) -> Iterator[str]:
+    for member in (result.member, *result.others):
+        entries = format_count(member.entries, "entry")
+        yield (
+            f"Recorded your decision on device {format_device(member.id)}: {member.admitted} of "
+            f"its {entries} are accepted."
+        )
+    yield from map(_to_sentence, result.notes)
+    for task in result.reopened:
+        yield f"This reopens or changes {_quote(task.title)}; check what was done with its result."
+    for task in result.lapsed_rejections:
+        yield f"This ends a rejection on {_quote(task.title)}, so the same result can win again."
+    if result.trust_command:  # no button here acts on that device
+        yield f"To be trusted in return, run `{result.trust_command}` there, unless you have."
 
 
 _DESCRIBERS: Mapping[str, Callable[[Any, Submission], Iterator[str]]] = {
@@ -425,6 +463,9 @@ _DESCRIBERS: Mapping[str, Callable[[Any, Submission], Iterator[str]]] = {
     "fact add": _describe_fact,
     "fact retract": _describe_fact,
     "land": _describe_landed,
+    "members admit": _describe_trust,
+    "members distrust": _describe_trust,
+    "members trust": _describe_trust,
     "pause": _describe_pause,
     "question": _describe_tie_break,
     "race": _describe_race,

@@ -13,6 +13,7 @@ from msgspec import Struct
 from waggle.agents.records.runs import list_runs
 from waggle.base.errors import WaggleError
 from waggle.base.shared_types import ReviewDiff
+from waggle.base.utils.parsing import decode_json
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.candidates import list_latest_by_replica
@@ -67,6 +68,10 @@ class LastFailure(Struct, frozen=True):
     """What its run has recorded. A worker adds the end of the tests' output."""
 
 
+class _EntryKind(Struct, frozen=True):
+    kind: str = "unknown"
+
+
 def build_item_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of an item, or one that says that it no longer waits."""
     items = sort_for_inbox(request.attention.items)
@@ -107,7 +112,7 @@ def _find_subject(item: AttentionItem, items: Sequence[AttentionItem]) -> Attent
 def _read_task_details(
     context: Context, request: PageRequest, item: AttentionItem, task: Task
 ) -> dict[str, object]:
-    if item.effect or item.goal:
+    if item.effect or (item.goal and item.goal.missing):
         return {}
     if item.kind == "task conflict":
         return {"conflicts": task_show(context, task.id).conflicts}
@@ -142,7 +147,8 @@ def _read_device_details(
     for entry in facts.quarantined:
         if item.kind == "secret" and entry.id == item.subject:
             # The template never gets the entry, so it cannot print the secret.
-            return {"findings": entry.draft.findings}
+            kind = decode_json(entry.draft.encoded, _EntryKind).kind
+            return {"findings": entry.draft.findings, "entry_kind": kind}
     return {}
 
 
