@@ -200,7 +200,7 @@ def test_a_part_of_a_reply_is_not_sent_unread(team, choice):
     assert "  | ANSWER: Paris\n" in shown
     assert "it gets only this part:\n  | bees\n" in shown
 
-    approve, reject, write = (shlex.split(text)[1:] for text in row["why"].split("`")[1::2])
+    approve, reject, write, _ = (shlex.split(text)[1:] for text in row["why"].split("`")[1::2])
     write[-1] = f"~~~~\n{QUIZ}~~~~"
     team.json(*{"approve": approve, "ask again": reject, "write it": write}[choice])
     assert team.waggle(*work).result["effects"] == []

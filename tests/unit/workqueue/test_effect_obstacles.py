@@ -7,7 +7,7 @@ from typing import get_args
 import pytest
 from msgspec.structs import replace
 
-from waggle.base.actions import format_actions
+from waggle.base.actions import Reason, format_actions
 from waggle.interfaces.web.item_forms import build_form
 from waggle.workqueue.effects.obstacles import HeldEffect, Obstacle, list_remedies
 from waggle.workqueue.effects.rule import CommitRequest, explain_missing_approval
@@ -38,11 +38,11 @@ def test_a_doubt_is_only_resolved_after_a_check():
 
 def test_the_cause_of_a_request_has_what_to_know_before_approving():
     unread = replace(REQUEST, is_approved=True, is_approved_unread=True)
-    cause = explain_missing_approval(EFFECT.task, unread, "it is unreviewed prose").cause
+    cause = explain_missing_approval(EFFECT.task, unread, Reason("it is unreviewed prose")).cause
     assert "older version" in cause
     assert "unreviewed prose" in cause
 
 
 def test_a_denied_effect_is_not_first_offered_for_approval():
-    reason = explain_missing_approval(EFFECT.task, replace(REQUEST, is_approved=False), "")
+    reason = explain_missing_approval(EFFECT.task, replace(REQUEST, is_approved=False), Reason(""))
     assert [action.label for action in reason.actions] == ["Give up", "Approve after all"]

@@ -5,12 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
+from msgspec.structs import replace
+
+from waggle.base.actions import Reason, TextInput, UserAction, format_command_line
 from waggle.base.errors import NotFoundError
 from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.text import quote_untrusted, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_shapes import CoveredAnswer
 from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.task_actions import build_approve_action
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.votes import rulings
 from waggle.core.votes.ballot import read_ballot
@@ -24,45 +28,56 @@ from waggle.workqueue.scheduling.task_states import REPLY_ACCEPTOR
 
 DOUBTS_SHOWN_MAX = 3
 QUOTE_BYTES_MAX = 200
-_REQUEST = "'Put the whole text in one code block'"
+_REQUEST = "Put the whole text in one code block"
 
 
 def list_doubtful_replies(
     space: LocalSpace, task: Task, answers: Sequence[EffectAnswer | CoveredAnswer]
-) -> list[str]:
+) -> list[Reason]:
     """Describe each reply that a person must see before the effect of `task` gets `answers`."""
-    doubts = [_describe_cut_reply(space, answer) for answer in answers if answer.whole_reply]
+    doubts = [_explain_cut_reply(space, answer) for answer in answers if answer.whole_reply]
     goal_tasks = _list_needed_goal_tasks(space, task)
     for needed in goal_tasks:
         reply = _find_unconfirmed_reply(space, needed)
         if reply is not None:
-            doubts.append(_describe_no_change_reply(space, needed, reply))
+            doubts.append(Reason(_describe_no_change_reply(space, needed, reply)))
     members = [task.id, *list_needed_work(space, [task]), *(needed.id for needed in goal_tasks)]
-    doubts += map(describe_decided_copy, list_decided_copies(space.read_snapshot(), members))
+    copies = list_decided_copies(space.read_snapshot(), members)
+    doubts += [Reason(describe_decided_copy(copy)) for copy in copies]
     return doubts
 
 
-def describe_warnings(space: LocalSpace, task: Task, doubts: Sequence[str]) -> str:
+def explain_warnings(space: LocalSpace, task: Task, doubts: Sequence[Reason]) -> Reason:
     """Return what to know before approving the effect of `task`, starting with `doubts`."""
-    warnings = list(doubts[:DOUBTS_SHOWN_MAX])
+    shown = doubts[:DOUBTS_SHOWN_MAX]
+    warnings = [doubt.cause for doubt in shown]
     if len(doubts) > len(warnings):
         warnings.append(f"{len(doubts) - len(warnings)} more are like that")
     if prose := describe_unreviewed_prose(space, task):
         warnings.append(prose)
-    return "; ".join(warnings)
+    return Reason("; ".join(warnings), tuple(action for doubt in shown for action in doubt.actions))
 
 
-def _describe_cut_reply(space: LocalSpace, answer: EffectAnswer | CoveredAnswer) -> str:
+def _explain_cut_reply(space: LocalSpace, answer: EffectAnswer | CoveredAnswer) -> Reason:
     reply, task = shorten_id(answer.candidate), shorten_id(answer.task)
-    problem = f"reply {reply} has several ANSWER: lines, and the effect gets only the last answer"
-    advice = f"To send all of it, ask again with `waggle reject {reply} --reason {_REQUEST}`"
-    if not find_task(space.refresh_view(), answer.task).body.wants_answer:
-        # Without its reply, a task that asks for a change waits for input.
-        return f"{problem}. {advice} and then `waggle answer {task} {_REQUEST}`"
-    return (
-        f"{problem}. {advice}, or save it in a file between two lines of ~~~~ and run "
-        f'`waggle approve {task} --text "$(cat FILE)"`'
+    cause = f"reply {reply} has several ANSWER: lines, and the effect gets only the last answer"
+    ask_again = UserAction(
+        label="Ask again for all of it",
+        command="reject",
+        operands=(reply,),
+        options=(("reason", _REQUEST),),
+        outcome="asks again for all of it",
     )
+    if not find_task(space.refresh_view(), answer.task).body.wants_answer:
+        # Without its reply, a task that asks for a change waits for input. That is another item.
+        repeat = UserAction(label="Reply", command="answer", operands=(task, _REQUEST))
+        outcome = f"and then `{format_command_line(repeat)}` ask again for all of it"
+        return Reason(cause, (replace(ask_again, outcome=outcome),))
+    caption = "The whole text, between two lines of ~~~~"
+    text = TextInput(caption=caption, option="text", placeholder='"$(cat FILE)"')
+    outcome = "takes the text in FILE, if that is between two lines of ~~~~"
+    write = replace(build_approve_action(answer.task, "Write it yourself", outcome), text=text)
+    return Reason(cause, (ask_again, write))
 
 
 def _list_needed_goal_tasks(space: LocalSpace, task: Task) -> list[Task]:

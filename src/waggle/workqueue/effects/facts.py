@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from waggle.base.actions import Reason
 from waggle.core.ledger import requests
 from waggle.core.ledger.effects import Effect
 from waggle.core.ledger.once import compute_command_digest
@@ -34,7 +35,7 @@ from waggle.workqueue.effects.answers import (
     read_effect_answers,
 )
 from waggle.workqueue.effects.dependency_holds import explain_unclear_dependencies
-from waggle.workqueue.effects.doubtful_replies import describe_warnings, list_doubtful_replies
+from waggle.workqueue.effects.doubtful_replies import explain_warnings, list_doubtful_replies
 from waggle.workqueue.effects.obstacles import Obstacle
 from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
 from waggle.workqueue.effects.routine_holds import find_routine_hold
@@ -180,7 +181,7 @@ class FactReader:
             terms=terms,
             request=self._find_current_request(history, terms, offer, goals),
             needs_approval=needs_approval,
-            warning=describe_warnings(self._space, task, doubts) if needs_approval else "",
+            warning=explain_warnings(self._space, task, doubts) if needs_approval else Reason(""),
         )
         return replace(facts, goal_guards=self._list_goal_guards(goals, facts.commit))
 

@@ -145,7 +145,7 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
     """A digest of the circumstances. A request lapses when they change."""
     request: CommitRequest | None = None
     needs_approval: bool = True
-    warning: str = ""
+    warning: Reason = Reason("")
     """What a person should know before approving."""
 
     @property
@@ -297,14 +297,14 @@ def _describe_inputs(commit: str, answers: Sequence[str]) -> str:
     return f"on commit {commit[:12]} with {noun} {names}"
 
 
-def explain_missing_approval(task: str, request: CommitRequest, warning: str) -> Reason:
+def explain_missing_approval(task: str, request: CommitRequest, warning: Reason) -> Reason:
     """Return why `task` waits, whose `request` is undecided, refused or approved unread.
 
     The cause is empty if there is nothing to add to the state `needs approval`.
     """
     outcome = f"lets it run {_describe_inputs(request.commit, request.answers)}"
     approve, deny = list_request_actions(request.id, outcome)
-    actions = (approve, deny)
+    actions = (approve, *warning.actions, deny)
     cause = ""
     if request.is_approved_unread:
         cause = (
@@ -314,7 +314,8 @@ def explain_missing_approval(task: str, request: CommitRequest, warning: str) ->
     elif request.is_approved is False:
         cause = "the operator refused it"
         actions = (build_drop_action(task), replace(approve, label="Approve after all"))
-    return Reason("; ".join(filter(None, (cause, warning))), actions)
+        actions += warning.actions
+    return Reason("; ".join(filter(None, (cause, warning.cause))), actions)
 
 
 def format_effect_reason(reason: Reason) -> str:

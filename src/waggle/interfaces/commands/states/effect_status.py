@@ -112,7 +112,7 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
     # These are slow to load, and `status` rarely needs them.
     from waggle.core.ledger.requests import get_last_decision_ms, is_approved, is_approved_unread
     from waggle.workqueue.effects import rule
-    from waggle.workqueue.effects.doubtful_replies import describe_warnings, list_doubtful_replies
+    from waggle.workqueue.effects.doubtful_replies import explain_warnings, list_doubtful_replies
 
     body = report.body
     runner = _name_runner(report)
@@ -137,10 +137,11 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
         reason = _explain_missing_text(task, coverage.problem)
         state: TaskEffectState = "refused" if request.is_approved is False else "on hold"
         return _Standing(state, format_reason(reason), reason=reason, arose_ms=decided_ms)
-    warning = describe_warnings(space, task, list_doubtful_replies(space, task, coverage.answers))
+    warning = explain_warnings(space, task, list_doubtful_replies(space, task, coverage.answers))
     reason = rule.explain_missing_approval(task.id, request, warning)
     why = rule.format_effect_reason(reason)
-    return _Standing(request.unapproved_state, why, coverage.answers, warning, reason, decided_ms)
+    state = request.unapproved_state
+    return _Standing(state, why, coverage.answers, warning.cause, reason, decided_ms)
 
 
 def _explain_missing_text(task: Task, problem: str) -> Reason:
