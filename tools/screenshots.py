@@ -55,7 +55,7 @@ def capture_inbox(pages: Mapping[Path, Page]) -> None:
             for path, page in pages.items():
                 page.goto(link)
                 page.locator("#live[data-connected]").wait_for()
-                page.screenshot(path=path)
+                page.screenshot(path=path, full_page=True)
 
 
 def capture_candidates(page: Page, path: Path) -> None:

@@ -76,7 +76,6 @@ def test_the_riskiest_change_is_rejected_and_the_rest_lands(
     expect(page.locator(".scores")).to_contain_text("For a suite this large")
     assert Axe().run(page).violations_count == 0
     decision = page.locator("#decision")
-    decision.get_by_role("combobox").select_option(index=1)
     decision.get_by_label("Your passphrase").fill(PASSPHRASE)
     decision.get_by_role("button", name="Reject").click()
     expect(decision.get_by_label("Reason")).to_be_focused()

@@ -31,7 +31,8 @@ def test_eight_items_fit_on_two_screens_of_a_phone(web_project: WebProject, page
     web_project.commit({".waggle.toml": settings + ROUTINE})
     question = web_project.json("task", "add", "Which day?", "--answer")["task"]["id"]
     web_project.waggle("race", "--task", question, "--agent", "ant=echo Thursday")
-    web_project.json("plan", "Name a fruit", "--agent", "p=echo '- [answer] Which?'", "--yes")
+    planner = "p=echo '- [answer] Which?'"
+    web_project.json("plan", "Name a fruit", "--agent", planner, "--rounds", "1", "--yes")
     decide_table(web_project, list_tickets(3))
     for name in ("deploy", "mail"):
         web_project.json("ask", name, "--key", f"{name}-1")
@@ -51,6 +52,7 @@ def test_eight_items_fit_on_two_screens_of_a_phone(web_project: WebProject, page
     web_project.add_conflicting_facts("tunnel", "cars", ant="20", bee="12")
     expect(page.locator("header").get_by_role("link", name="New activity")).to_be_visible()
     expect(page.locator("h1")).to_have_text("9 things need you")
+    expect(page.get_by_role("link", name="Update the list")).to_be_visible()
     expect(page).to_have_title(re.compile(r"^\(9\) Inbox"))
     assert page.locator("#inbox").bounding_box() == position
 
@@ -74,11 +76,31 @@ def test_keys_decide_only_the_current_row(web_project: WebProject, page: Page) -
     field = find_row(page, second).locator(".popup[open]").get_by_label("Your passphrase")
     expect(field).to_be_focused()
     page.keyboard.type(f"{PASSPHRASE}\n")
-    expect_action_result(page, "")
+    expect_action_result(page, "is denied")
     expect(page.locator("#inbox .entry-title")).to_have_text([first])
+    page.wait_for_load_state()
     for key in "jd":
         page.keyboard.press(key)
     expect(page).to_have_url(re.compile("/item/"))
+
+
+def test_approving_several_does_not_undo_a_rejection(web_project: WebProject, page: Page) -> None:
+    script = "import os; open(os.environ['WAGGLE_PROMPT'].split()[1], 'w')"
+    for name in ("ant.txt", "bee.txt"):
+        web_project.json("task", "add", f"write {name}", "--review")
+    writer = web_project.write_agent("writer", script)
+    web_project.waggle("work", "--agent", writer, "--test", "true")
+    page.goto(web_project.start_web_ui())
+    kept, rejected = web_project.json("status")["attention"]
+    reject = {"results": rejected["subject"], "reason": "no", "passphrase": PASSPHRASE}
+    assert web_project.submit_form("reject", **reject).startswith("done")
+
+    page.get_by_text("Approve several changes").click()
+    page.get_by_label("Select all").check()
+    page.locator("#approve").get_by_label("Your passphrase").fill(PASSPHRASE)
+    page.get_by_role("button", name="Approve selected").click()
+    expect(page.locator(".notice.failed")).to_contain_text("has changed since the page showed it")
+    assert [item["id"] for item in web_project.json("status")["attention"]] == [kept["id"]]
 
 
 def test_the_header_is_green_only_while_a_worker_is_alive(

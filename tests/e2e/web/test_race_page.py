@@ -84,7 +84,7 @@ def test_one_agent_and_then_the_race_are_stopped(web_project: WebProject, page: 
     expect(page.locator("[data-number=race-state]")).to_have_text("stopped")
     expect(find_lane(page, "ben").locator(".state")).to_have_text("unfinished")
     expect(page.locator(".headline h2")).to_contain_text("stopped before it finished")
-    expect(page.get_by_text(f"waggle race --resume --task {task[:8]}", exact=True)).to_be_visible()
+    expect(page.get_by_text("Continue the race or give it up")).to_be_visible()
     page.goto(web_project.start_web_ui())
     expect(page.locator("main")).to_contain_text("its race ended early")
     expect(page.locator("main")).not_to_contain_text("under way")

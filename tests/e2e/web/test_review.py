@@ -47,7 +47,8 @@ def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page
     expect_action_result(page, "unblocked 1 dependent task")
 
     page.get_by_role("link", name="6 changes for main").click()
-    expect(page.locator(".change", has_text="greet with hi")).to_contain_text("by a person")
+    greeting = page.locator(".change", has=page.get_by_role("link", name="greet with hi"))
+    expect(greeting).to_contain_text("by a person")
     page.get_by_role("button", name="Land on main").click()
     expect_action_result(page, "Landed 6 changes")
     assert "ciao" in web_project.git("show", "main:farewell.py")

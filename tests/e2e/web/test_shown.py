@@ -89,8 +89,8 @@ def test_old_page_does_not_undo_a_denial(web_project: WebProject) -> None:
     client = start_signed_in(web_project)
     approval = read_form(client, "effects approve")
     denial = {**approval, "refuse": "true"}
-    assert "is refused" in client.submit_form(web_project, "effects approve", denial)
-    assert "already denied" in client.submit_form(web_project, "effects approve", approval)
+    assert "is denied" in client.submit_form(web_project, "effects approve", denial)
+    assert CHANGED in client.submit_form(web_project, "effects approve", approval)
     gone = {**approval, "request": "0" * 64}
     assert CHANGED in client.submit_form(web_project, "effects approve", gone)
 
@@ -111,7 +111,7 @@ def test_resolution_does_not_apply_to_a_later_attempt(web_project: WebProject) -
     client = start_signed_in(web_project)
     wait_until(lambda: "It did not happen" in client.get("/").text, "the ledger has been read")
     fields = next(form for _, form in list_forms(client.get("/").text) if "not_done" in form)
-    assert "is now open" in client.submit_form(web_project, "effects resolve", fields)
+    assert "may run again" in client.submit_form(web_project, "effects resolve", fields)
     web_project.run_in_subprocess(*once)
     assert CHANGED in client.submit_form(web_project, "effects resolve", fields)
     assert [effect["state"] for effect in web_project.json("effects")["effects"]] == ["in doubt"]

@@ -90,7 +90,7 @@ def test_typed_answers_untrusted_text_and_errors_at_their_rows(
     expect(page.locator("#injected")).to_have_count(0)
 
     elsewhere = {"table": table.name, "result": table.rows[1].task, "text": "legal"}
-    assert "approved" in web_project.submit_form("approve", passphrase=PASSPHRASE, **elsewhere)
+    assert "Approved" in web_project.submit_form("approve", passphrase=PASSPHRASE, **elsewhere)
     page.keyboard.press("a")
     expect(page.locator("#row-2 .note")).to_contain_text("it was settled elsewhere")
 
@@ -125,7 +125,7 @@ def test_rows_are_plain_forms_without_scripts(web_project: WebProject, chromium:
             row.get_by_label("Your passphrase").fill(PASSPHRASE)
             page.keyboard.press("Enter")  # it must not choose an answer
             row.get_by_role("button", name=answer).click()
-            expect_action_result(page, table.rows[number - 1].task[:8])
+            expect_action_result(page, f"ticket {number}")
         expect(page.locator("h1")).to_have_text("No row is open.")
     assert map_approved_values(decide_table(web_project, texts)) == {1: "sales", 2: "support"}
 
@@ -149,7 +149,7 @@ def test_a_phone_is_asked_for_the_passphrase_once(
         phone = context.new_page()
         phone.goto(start_public_web_ui(web_project, port, origin))
         phone.get_by_role("button", name="Sign in").tap()
-        phone.get_by_role("link", name="Review rows").tap()
+        phone.locator("#tables").get_by_role("link").tap()
         expect(phone.locator("#row-1")).to_have_attribute("aria-current", "true")
         assert phone.evaluate("document.documentElement.scrollWidth") <= PHONE_WIDTH_PX
         phone.locator("#row-1").get_by_role("button", name="sales").tap()

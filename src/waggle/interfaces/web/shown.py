@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 _SUBJECTS = {
     "answer": "the request for input",
+    "approve several": "one of these changes",
     "effects approve": "this request",
     "effects resolve": "this effect",
     "land": "the merge queue",
@@ -98,6 +99,18 @@ def bind_to_shown(context: Context, command: str, fields: Mapping[str, Sequence[
         require_shown_item(context, command, shown)
     elif command == "effects approve" and "item" not in fields:
         _require_undecided_request(context, fields.get("request", [""])[0])
+    elif command == "approve" and shown and "table" not in fields:
+        _require_shown_reviews(context, fields.get("of", ()), fields["shown"])
+
+
+def _require_shown_reviews(
+    context: Context, candidates: Sequence[str], digests: Sequence[str]
+) -> None:
+    """Raise `busy` unless all `candidates` wait as shown, or an old page could undo a rejection."""
+    items = read_attention(context).items
+    unchanged = {item.subject for item in items if digest_item(item) in digests}
+    if not unchanged.issuperset(filter(None, candidates)):
+        raise _build_changed_error("approve several")
 
 
 def require_shown_item(context: Context, command: str, digest: str) -> AttentionItem:

@@ -220,6 +220,8 @@ function applyUpdate(update) {
   refreshTrials(update.trials);
   const { mark, needed } = document.body.dataset;
   document.getElementById("news").hidden = `${update.mark} ${update.needed}` === `${mark} ${needed}`;
+  // The heading of the inbox follows the count, but its list stays as it was loaded.
+  document.getElementById("outdated-list")?.toggleAttribute("hidden", `${update.needed}` === needed);
   document.dispatchEvent(new CustomEvent("numbers", { detail: update }));
 }
 // A phone loses its connection often, and its sign-in outlasts the server, so it keeps trying.
