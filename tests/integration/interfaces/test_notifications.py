@@ -8,10 +8,12 @@ import pytest
 from tests.support.attention import open_context, send_notifications
 from tests.support.queue.project_life import ProjectLife
 
+from waggle.base.actions import Reason
 from waggle.core.log.journal.web_url import save_public_url
 from waggle.core.state.pauses import WorkPause
-from waggle.interfaces.commands.attention import outbox
+from waggle.interfaces.commands.attention import outbox, reader
 from waggle.interfaces.commands.attention.outbox import Outbox
+from waggle.workqueue.attention.items import build_item
 from waggle.workqueue.attention.notifications import (
     REMINDER_MS,
     RETRY_DELAYS_MS,
@@ -92,18 +94,24 @@ def test_an_item_that_vanishes_immediately_is_not_sent(life):
 
 
 @pytest.mark.parametrize(("gone_ms", "count"), [(GONE_MS, 1), (GONE_MS // 2, 0)])
-def test_an_item_without_a_time_of_its_own_is_sent_again_after_it_was_gone(life, gone_ms, count):
+def test_an_item_without_a_time_is_sent_again_after_it_was_gone(life, monkeypatch, gone_ms, count):
+    def count_sent(*items):
+        monkeypatch.setattr(reader, "list_attention_items", lambda _facts: items)
+        return len(send_notifications(life.space))
+
+    item = build_item("unpushed", life.space.replica, "Not sent", Reason("1 candidate"))
+    assert (count_sent(item), count_sent(item), count_sent()) == (1, 0, 0)
+    life.world.clock.advance_ms(gone_ms)
+    assert (count_sent(), count_sent(item), count_sent(item)) == (0, count, 0)
+
+
+def test_an_item_that_arises_again_is_sent_again_although_nobody_saw_it_gone(life):
     needed = life.add()
     life.add(depends=(needed,))
-    life.edit(needed, state="dropped")
-    assert [sent.kind for sent in send_notifications(life.space)] == ["dependency"]
-    life.edit(needed, state="open")
-    assert send_notifications(life.space) == []
-    life.world.clock.advance_ms(gone_ms)
-    assert send_notifications(life.space) == []
-    life.edit(needed, state="dropped")
-    assert len(send_notifications(life.space)) == count
-    assert send_notifications(life.space) == []
+    for _ in range(2):
+        life.edit(needed, state="dropped")
+        assert [sent.kind for sent in send_notifications(life.space)] == ["dependency"]
+        life.edit(needed, state="open")
 
 
 def test_an_idle_worker_sends_what_arises_without_a_new_entry(life, monkeypatch):

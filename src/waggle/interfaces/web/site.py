@@ -103,7 +103,7 @@ class Site:
         self.space = Space(context.repository, context.space_name, context.runtime)
         self.actions = ActionRunner(self.open_context)
         self.is_stopping: Callable[[], bool] = lambda: False
-        self.name = os.path.basename(context.repository.work_tree or context.repository.git_dir)
+        self.name = context.repository.name
         self._attention_cache: tuple[object, Attention] | None = None
         self._lock = threading.Lock()
         self._ledger_polled_ms = 0

@@ -35,7 +35,7 @@ class KindTraits(Struct, frozen=True):
     is_problem: bool = False
     """Whether something has gone wrong. Otherwise a decision is wanted."""
     has_moving_time: bool = False
-    """Whether `since_ms` moves with another attempt or a restart, although the item has stayed."""
+    """Whether `since_ms` can differ after another attempt or a restart, or on another device."""
 
 
 KINDS: dict[str, KindTraits] = {
@@ -47,7 +47,7 @@ KINDS: dict[str, KindTraits] = {
     "budget": KindTraits("Not in budget"),
     "sync": KindTraits("Sync failed", is_problem=True),
     "forge": KindTraits("Forge", is_problem=True),
-    "pull request": KindTraits("Pull request"),
+    "pull request": KindTraits("Pull request", has_moving_time=True),
     "goal": KindTraits("Goal", is_problem=True),
     "routine": KindTraits("Routine", is_problem=True),
     "question": KindTraits("Needs input"),
@@ -59,7 +59,7 @@ KINDS: dict[str, KindTraits] = {
     "answer": KindTraits("On hold"),
     "on hold": KindTraits("On hold"),
     "answer conflict": KindTraits("Answer conflict"),
-    "dependency": KindTraits("Missing dependency", has_moving_time=True),
+    "dependency": KindTraits("Missing dependency"),
     "effect": KindTraits("Effect request", has_moving_time=True),
     "in doubt": KindTraits("Effect in doubt", is_problem=True),
     "landing": KindTraits("Not landed"),

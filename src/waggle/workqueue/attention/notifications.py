@@ -59,9 +59,7 @@ def build_notice_subject(item: AttentionItem) -> str:
     """
     if item.notice_id:
         return f"item {item.notice_id}"
-    # A worker tries a failed effect again by itself, but not one that is in doubt.
-    is_retried = item.effect is not None and item.kind != "in doubt"
-    if item.since_ms is None or KINDS[item.kind].has_moving_time or is_retried:
+    if item.since_ms is None or KINDS[item.kind].has_moving_time:
         return f"item {item.id}"
     if item.kind in _KINDS_WITH_TIMED_IDS:
         return f"item {build_item_id(item.kind, item.subject, item.since_ms)}"
