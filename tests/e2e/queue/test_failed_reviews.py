@@ -103,7 +103,7 @@ def test_person_can_go_without_a_review_that_has_failed(team, critic):
     assert team.work("--no-reviewer", "--land", cwd=other)["landed"] == []
     assert "critic reached no decision" in team.read_notices(other)["first"]
     assert "quince-7" not in team.waggle("log", "--limit=0", "--json", cwd=other).out
-    team.follow_advice(team.read_notices()["first"], 1)
+    team.follow_advice(team.read_notices()["first"])
     assert list_unreviewed(team) == [("first", False)]
     team.work("--no-reviewer", "--land")
     assert team.list_changes() == {"first", "second"}

@@ -58,6 +58,8 @@ def list_remedies(obstacle: str, effect: HeldEffect) -> tuple[UserAction, ...]:
     drop = build_drop_action(effect.task)
     if obstacle == "routine_disputed":
         return (drop,)
+    if obstacle == "dependency_gone":  # what it was meant to act on is gone
+        return drop, build_rewire_action(effect.task)
     remedies = _map_own_remedies(effect)
     if effect.other:
         remedies |= _map_dependency_remedies(effect)
@@ -122,7 +124,6 @@ def _map_dependency_remedies(effect: HeldEffect) -> dict[str, list[UserAction]]:
         )
 
     return {
-        "dependency_gone": [rewire],
         "foreign_state": [replace(confirm, options=(SUPERSEDE_ALL,))],
         "outdated": [reject(f"Have {name} made again", "outdated", "has it made again"), rewire],
         "answer_disputed": list(list_dispute_actions(other)),
