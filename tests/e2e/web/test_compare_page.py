@@ -207,7 +207,7 @@ def test_selected_candidate_is_applied_and_undone(
     expect(page.locator(".applied")).to_contain_text("zebulon's change is applied")
     assert (web_project.repo_root / "calc.py").read_text() == FIX
     page.get_by_role("button", name="Undo").click()
-    expect_action_result(page, "reverted zebulon's changes")
+    expect_action_result(page, "Reverted zebulon's changes")
     assert (web_project.repo_root / "calc.py").read_text() == BUG
     assert (
         "reason: a value is required" in web_project.post("reject", {"key": "k2", "of": task}).text

@@ -74,8 +74,8 @@ def _to_sentence(clause: str) -> str:
 
 def _describe_wait_for_worker(submission: Submission) -> str:
     if submission.has_worker:
-        return "The task is back in the queue, and a worker is running."
-    return "The task is back in the queue, but no worker is running on this device."
+        return "The task is in the queue, and a worker is running."
+    return "The task is in the queue, but no worker is running on this device."
 
 
 # --- decisions on candidates ---------------------------------------------------------------------

@@ -30,7 +30,7 @@ from waggle.workqueue.records.branch import TreeTestResult
 COMMITS_MAX = 50
 
 
-class NewCommit(Struct, frozen=True):
+class UnrunCommit(Struct, frozen=True):
     """A commit that an effect has not run with yet."""
 
     title: str
@@ -43,7 +43,7 @@ class RunHistory(Struct, frozen=True, kw_only=True):
     """How a commit differs from the one on which an effect last succeeded."""
 
     last_run_ms: int
-    commits: Sequence[NewCommit] | None = None
+    commits: Sequence[UnrunCommit] | None = None
     """Newest first; None if this clone lacks one of the two commits."""
     omitted: int = 0
     dropped: int = 0
@@ -162,15 +162,15 @@ def _read_history(space: LocalSpace, effect: EffectTask, commit: str) -> RunHist
     )
 
 
-def _describe_commit(space: LocalSpace, message: str) -> NewCommit:
+def _describe_commit(space: LocalSpace, message: str) -> UnrunCommit:
     db = space.refresh_view()
     candidates = parse_landed_candidates([message])
     tasks = list_tasks_of(db, candidates)
     # One grade would not describe a commit that squashes several changes.
     if len(candidates) != 1 or not tasks:
-        return NewCommit(message.partition("\n")[0])
+        return UnrunCommit(message.partition("\n")[0])
     task = find_task(db, tasks.pop())
-    return NewCommit(task.body.title, task.id, load_briefing(space, candidates[0]).risk)
+    return UnrunCommit(task.body.title, task.id, load_briefing(space, candidates[0]).risk)
 
 
 def _list_test_runs(space: LocalSpace, commit: str) -> list[TreeTestResult]:
