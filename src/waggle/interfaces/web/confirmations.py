@@ -46,7 +46,7 @@ NAMES_MAX = 5
 _UNSENT = "Other devices learn of this only when this one syncs."
 
 
-class Submission(Struct, frozen=True, kw_only=True):
+class SubmittedForm(Struct, frozen=True, kw_only=True):
     """What is known about a form besides the result of its command."""
 
     item: AttentionItem | None = None
@@ -56,7 +56,7 @@ class Submission(Struct, frozen=True, kw_only=True):
     """The result as the terminal prints it."""
 
 
-def describe_result(command: str, result: Struct, submission: Submission) -> tuple[str, ...]:
+def describe_result(command: str, result: Struct, submission: SubmittedForm) -> tuple[str, ...]:
     """Return the sentences about the `result` of `command`. The first says what happened."""
     describe = _DESCRIBERS.get(command)
     if describe is None:
@@ -72,7 +72,7 @@ def _to_sentence(clause: str) -> str:
     return f"{clause[:1].upper()}{clause[1:].removesuffix('.')}."
 
 
-def _describe_wait_for_worker(submission: Submission) -> str:
+def _describe_wait_for_worker(submission: SubmittedForm) -> str:
     if submission.has_worker:
         return "The task is in the queue, and a worker is running."
     return "The task is in the queue, but no worker is running on this device."
@@ -81,7 +81,7 @@ def _describe_wait_for_worker(submission: Submission) -> str:
 # --- decisions on candidates ---------------------------------------------------------------------
 
 
-def _describe_approvals(result: Approvals, _submission: Submission) -> Iterator[str]:
+def _describe_approvals(result: Approvals, _submission: SubmittedForm) -> Iterator[str]:
     first, *others = result.approved
     if others:
         sentence = f"Approved {format_count(len(result.approved), 'candidate')}."
@@ -136,7 +136,7 @@ def _describe_consequences(decision: Decision) -> Iterator[str]:
         yield answer.conflict
 
 
-def _describe_rejections(result: Rejected, submission: Submission) -> Iterator[str]:
+def _describe_rejections(result: Rejected, submission: SubmittedForm) -> Iterator[str]:
     for decision in result.rejected:
         sentence = f"Rejected {_name_candidate(decision)}."
         if decision.answer:
@@ -154,7 +154,7 @@ def _describe_rejections(result: Rejected, submission: Submission) -> Iterator[s
 
 
 def _describe_task_after_rejection(
-    decision: Decision, leader: str | None, submission: Submission
+    decision: Decision, leader: str | None, submission: SubmittedForm
 ) -> str:
     if decision.state == "failed":
         return "The task has no attempts left."
@@ -169,7 +169,7 @@ def _describe_task_after_rejection(
     return "No passing candidate is left."
 
 
-def _describe_applied(result: AppliedShape, _submission: Submission) -> Iterator[str]:
+def _describe_applied(result: AppliedShape, _submission: SubmittedForm) -> Iterator[str]:
     changes = f"{label_agent(result.author)}'s changes"
     paths = format_truncated_list(result.paths, NAMES_MAX) or "no files"
     if result.undone:
@@ -195,7 +195,7 @@ def _describe_applied(result: AppliedShape, _submission: Submission) -> Iterator
         yield f"The submodule {path} was not updated: the candidate uses another commit."
 
 
-def _describe_combined(result: Combined, _submission: Submission) -> Iterator[str]:
+def _describe_combined(result: Combined, _submission: SubmittedForm) -> Iterator[str]:
     outcome = "passes its tests" if result.passed else "did not pass"
     if result.failing:
         outcome = f"fails {format_truncated_list(result.failing, NAMES_MAX)}"
@@ -205,7 +205,7 @@ def _describe_combined(result: Combined, _submission: Submission) -> Iterator[st
     yield from format_idle_files(result.verdict)
 
 
-def _describe_tie_break(result: Asked, _submission: Submission) -> Iterator[str]:
+def _describe_tie_break(result: Asked, _submission: SubmittedForm) -> Iterator[str]:
     if not result.questions:
         yield "No input was found on which the candidates differ."
     for asked in result.questions:
@@ -224,7 +224,7 @@ def _describe_tie_break(result: Asked, _submission: Submission) -> Iterator[str]
 # --- landing -------------------------------------------------------------------------------------
 
 
-def _describe_landed(result: Landed, submission: Submission) -> Iterator[str]:
+def _describe_landed(result: Landed, submission: SubmittedForm) -> Iterator[str]:
     if result.text:  # it went to another branch, with a text for a pull request
         yield from submission.terminal_lines
         return
@@ -273,7 +273,7 @@ def _iter_left_out(result: Landed) -> Iterator[str]:
 # --- tasks and agents ----------------------------------------------------------------------------
 
 
-def _describe_written_task(result: TaskWritten, submission: Submission) -> Iterator[str]:
+def _describe_written_task(result: TaskWritten, submission: SubmittedForm) -> Iterator[str]:
     task = result.task
     title = _quote(task.title)
     if submission.item and submission.item.goal:  # its task is only the question of a round
@@ -300,7 +300,7 @@ def _describe_written_task(result: TaskWritten, submission: Submission) -> Itera
         yield f"It is in a dependency cycle: {' → '.join(map(shorten_id, result.cycle))}."
 
 
-def _describe_removed_task(result: TaskWritten, _submission: Submission) -> Iterator[str]:
+def _describe_removed_task(result: TaskWritten, _submission: SubmittedForm) -> Iterator[str]:
     title = _quote(result.task.title)
     if result.task.removed:
         yield f"{title} is removed."
@@ -308,7 +308,7 @@ def _describe_removed_task(result: TaskWritten, _submission: Submission) -> Iter
         yield f"{title} was not removed, because it was edited meanwhile. Read it, and try again."
 
 
-def _describe_answered(result: Answered, submission: Submission) -> Iterator[str]:
+def _describe_answered(result: Answered, submission: SubmittedForm) -> Iterator[str]:
     sentence = f"Replied to {format_count(len(result.questions), 'request')} for input"
     if submission.item:
         sentence += f" on {_quote(submission.item.title)}"
@@ -326,7 +326,7 @@ def _describe_answered(result: Answered, submission: Submission) -> Iterator[str
 
 
 def _describe_revision(
-    result: RevisionResult | SentMessage, _submission: Submission
+    result: RevisionResult | SentMessage, _submission: SubmittedForm
 ) -> Iterator[str]:
     if isinstance(result, SentMessage):
         yield from map(_to_sentence, format_sent_message(result))
@@ -343,7 +343,7 @@ def _describe_revision(
         yield "It replaces the old candidate only if you approve it."
 
 
-def _describe_race(result: RaceResult, submission: Submission) -> Iterator[str]:
+def _describe_race(result: RaceResult, submission: SubmittedForm) -> Iterator[str]:
     # Answers, landings and repairs have details that only the full report gives.
     is_unusual = result.answers or result.landed or result.not_landed
     if is_unusual or result.touched or result.kept or result.unfinished:
@@ -357,14 +357,14 @@ def _describe_race(result: RaceResult, submission: Submission) -> Iterator[str]:
         yield "The race has ended. The task's page has its results."
 
 
-def _describe_stopped(result: StoppedRace, submission: Submission) -> Iterator[str]:
+def _describe_stopped(result: StoppedRace, submission: SubmittedForm) -> Iterator[str]:
     if result.agent is None and not result.notes:
         yield "Stopped the race; the agents' work was saved. You can continue it from the inbox."
     else:
         yield from submission.terminal_lines
 
 
-def _describe_pause(result: Paused, _submission: Submission) -> Iterator[str]:
+def _describe_pause(result: Paused, _submission: SubmittedForm) -> Iterator[str]:
     if result.paused:
         yield "Work is paused. Devices that trust this one as an operator stop when they next sync."
     else:
@@ -374,7 +374,7 @@ def _describe_pause(result: Paused, _submission: Submission) -> Iterator[str]:
 # --- effects, facts and devices ------------------------------------------------------------------
 
 
-def _describe_effect_decision(result: Approved, submission: Submission) -> Iterator[str]:
+def _describe_effect_decision(result: Approved, submission: SubmittedForm) -> Iterator[str]:
     name = f"Request {shorten_id(result.request)}"
     if submission.item:
         name = _quote(submission.item.title)
@@ -388,7 +388,7 @@ def _describe_effect_decision(result: Approved, submission: Submission) -> Itera
         yield _UNSENT
 
 
-def _describe_resolution(result: Resolved, submission: Submission) -> Iterator[str]:
+def _describe_resolution(result: Resolved, submission: SubmittedForm) -> Iterator[str]:
     name = _quote(submission.item.title if submission.item else result.key)
     if result.state == "done":
         yield f"Recorded that {name} happened, so it does not run again."
@@ -398,7 +398,7 @@ def _describe_resolution(result: Resolved, submission: Submission) -> Iterator[s
         yield f"{name} is now {result.state}."
 
 
-def _describe_fact(result: FactWritten, submission: Submission) -> Iterator[str]:
+def _describe_fact(result: FactWritten, submission: SubmittedForm) -> Iterator[str]:
     fact = result.fact
     if result.similar_keys:
         yield from submission.terminal_lines
@@ -410,11 +410,11 @@ def _describe_fact(result: FactWritten, submission: Submission) -> Iterator[str]
     yield from result.notes
 
 
-def _describe_release(_result: Struct, _submission: Submission) -> Iterator[str]:
+def _describe_release(_result: Struct, _submission: SubmittedForm) -> Iterator[str]:
     yield "Released the entry. It is now in the log, and other devices get it when they sync."
 
 
-def _describe_sync(result: Synced, submission: Submission) -> Iterator[str]:
+def _describe_sync(result: Synced, submission: SubmittedForm) -> Iterator[str]:
     remotes = [remote for space in result.spaces for remote in space.report.remotes]
     names = ", ".join(dict.fromkeys(remote.remote for remote in remotes))
     if not result.whole:
@@ -437,7 +437,7 @@ def _is_routine_sync(space: SpaceSynced) -> bool:
     )
 
 
-def _describe_trust(result: TrustDecisionRecorded, _submission: Submission) -> Iterator[str]:
+def _describe_trust(result: TrustDecisionRecorded, _submission: SubmittedForm) -> Iterator[str]:
     for member in (result.member, *result.others):
         entries = format_count(member.entries, "entry")
         yield (
@@ -453,7 +453,7 @@ def _describe_trust(result: TrustDecisionRecorded, _submission: Submission) -> I
         yield f"To be trusted in return, run `{result.trust_command}` there, unless you have."
 
 
-_DESCRIBERS: Mapping[str, Callable[[Any, Submission], Iterator[str]]] = {
+_DESCRIBERS: Mapping[str, Callable[[Any, SubmittedForm], Iterator[str]]] = {
     "answer": _describe_answered,
     "apply": _describe_applied,
     "approve": _describe_approvals,

@@ -28,7 +28,7 @@ from waggle.interfaces.commands.named_output import format_result
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.table_lookup import require_table
-from waggle.interfaces.web.confirmations import Submission, describe_result
+from waggle.interfaces.web.confirmations import SubmittedForm, describe_result
 from waggle.interfaces.web.item_forms import (
     FORM_COMMANDS,
     ITEM_COMMANDS,
@@ -163,7 +163,7 @@ class ActionRunner:
             if passphrase:
                 self._failed_attempts = 0
             self._actions[key].is_partial = operation.status(result) != 0
-            submission = Submission(
+            submission = SubmittedForm(
                 item=item,
                 has_worker=is_worker_running(context.space.store_dir),
                 terminal_lines=tuple(format_result(context, operation, result)),

@@ -7,11 +7,11 @@ from waggle.interfaces.commands.effects.effects import Approved
 from waggle.interfaces.commands.landing.land import Landed
 from waggle.interfaces.commands.results.approve import Decision, Rejected
 from waggle.interfaces.commands.worker.answer import Answered
-from waggle.interfaces.web.confirmations import Submission, describe_result
+from waggle.interfaces.web.confirmations import SubmittedForm, describe_result
 
 
 def describe(command, result, **known) -> str:
-    text = "\n".join(describe_result(command, result, Submission(**known)))
+    text = "\n".join(describe_result(command, result, SubmittedForm(**known)))
     assert "waggle" not in text
     return text
 
