@@ -9,4 +9,5 @@ membership  trusting, inviting and retiring devices
 files       text files that several devices edit, merged without a lock
 ledger      effects, locks and final choices, which do need agreement
 events      the progress that an operation reports to its caller
+task_actions  what a person can do about a task or a candidate
 """

@@ -15,7 +15,7 @@ from waggle.base.actions import UserAction
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.core.log.format.entry import Body
-from waggle.core.state.task_actions import build_reject_action
+from waggle.core.task_actions import build_reject_action
 from waggle.forge.errors import ForgeError
 from waggle.forge.model import Comment, Issue, PullRequest
 from waggle.forge.round import Round, format_marker

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from waggle.base.actions import UserAction
 from waggle.base.utils.markdown import escape_markdown
 from waggle.base.utils.text import format_truncated_list, shorten_id
-from waggle.core.state.task_actions import (
+from waggle.core.task_actions import (
     build_approve_action,
     build_reject_action,
     build_show_action,

@@ -13,8 +13,8 @@ from waggle.core.log.format.entry import Body, Entry, Id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables
 from waggle.core.state.fields import get_task_state_candidate
-from waggle.core.state.task_actions import build_accept_action
 from waggle.core.state.tasks import read_task_fields
+from waggle.core.task_actions import build_accept_action
 
 QUESTION_CHARS_MAX = 8000
 ANSWER_CHARS_MAX = 8000

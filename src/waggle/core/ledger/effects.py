@@ -20,7 +20,7 @@ import msgspec
 from waggle.base.actions import format_command_line
 from waggle.base.utils.parsing import prepare_type
 from waggle.core.state.effects import EffectOutcome, LoggedAttempt, State
-from waggle.core.state.task_actions import list_doubt_actions
+from waggle.core.task_actions import list_doubt_actions
 
 EXIT_NOTHING_HAPPENED = 75
 """The exit status by which a command reports that it had no effect (EX_TEMPFAIL in sysexits.h)."""

@@ -41,7 +41,6 @@ effect_tasks.py      who ordered a task's effect, and what it waits for
 prompts.py           prompts of any length, and the trusted note on a task
 entry_files.py       the files that are attached to an entry
 deliveries.py        which candidates have been delivered
-task_actions.py      what a person can do about a task or a candidate
 task_stage.py        the one state of a task that every view shows
 effect_shapes.py     a task that is an effect, as commands return it
 idempotency.py       whether a repeated key asks for the same write

@@ -18,7 +18,7 @@ from waggle.base.actions import Reason, TextChoice, TextInput, UserAction, forma
 from waggle.base.utils.clock import SAMPLES_MAX, timestamp_to_millis
 from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.text import shorten_id
-from waggle.core.state.task_actions import (
+from waggle.core.task_actions import (
     build_approve_action,
     build_note_action,
     build_own_answer_action,
@@ -280,7 +280,7 @@ def _build_resume_action(task: str, label: str, option: str, outcome: str) -> Us
         label=label,
         command="race",
         options=(("resume", ""), ("task", shorten_id(task))),
-        text=TextInput(caption="Which client, such as claude?", option=option, placeholder="CMD"),
+        text=TextInput(caption="Which client?", option=option, placeholder="CMD"),
         outcome=outcome,
     )
 

@@ -39,14 +39,14 @@ VerdictKind = Literal[
 Names = Annotated[
     tuple[Annotated[str, Meta(max_length=NAME_CHARS_MAX)], ...], Meta(max_length=NAMES_MAX)
 ]
-Reason = Annotated[str, Meta(max_length=REASON_CHARS_MAX)]
+_ReasonText = Annotated[str, Meta(max_length=REASON_CHARS_MAX)]
 
 
 class Verdict(Model, frozen=True, kw_only=True):
     """Whether a candidate does its task, and the evidence for that."""
 
     kind: VerdictKind
-    reason: Reason = ""
+    reason: _ReasonText = ""
     """One sentence that explains `kind`."""
     proving_tests: Names = ()
     """Tests that pass with the change, and fail or do not build without it."""
@@ -66,9 +66,9 @@ class Verdict(Model, frozen=True, kw_only=True):
     """New files that look like leftovers, such as backups, scratch scripts and logs."""
     test_count_change: Annotated[int, Meta(ge=-(2**31), le=2**31)] | None = None
     """How many more tests run than on the start commit; None if that was not measured."""
-    counted_with: Reason = ""
+    counted_with: _ReasonText = ""
     """The digest of the queue's test commands, if that number was measured with them."""
-    approved_by: Reason = ""
+    approved_by: _ReasonText = ""
     """The reviewer agent that approved it, or `--work` if the task allows these edits."""
     flaky_tests: Names = ()
     """Tests that failed and then passed on the same tree. They neither prove nor fail a change."""

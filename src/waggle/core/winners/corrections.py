@@ -10,12 +10,12 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.answers import EffectUse, list_effect_uses
-from waggle.core.state.task_actions import (
+from waggle.core.state.tasks import Task
+from waggle.core.task_actions import (
     build_approve_action,
     build_own_answer_action,
     list_dispute_actions,
 )
-from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.ballot import Ballot, BallotCandidate
 from waggle.core.votes.rulings import PastDecision

@@ -12,8 +12,8 @@ from msgspec import Struct
 
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import get_task_state_candidate
-from waggle.core.state.task_actions import TaskNotice
 from waggle.core.state.tasks import Task, read_question_states, read_task_fields
+from waggle.core.task_actions import TaskNotice
 from waggle.core.winners.chosen_answers import AnswerReader
 
 if TYPE_CHECKING:

@@ -82,9 +82,7 @@ def _iter_line_parts(item: AttentionItem) -> Iterator[str]:
     if item.kind == "review" and format_line_counts(item.briefing):
         yield format_line_counts(item.briefing).replace("-", "\N{MINUS SIGN}")
     review = item.briefing.review
-    if item.offered_answers:
-        yield f"an agent answered: {item.offered_answers[0].text}"
-    elif review and review.check and not item.finding.needs_person:
+    if review and review.check and not item.finding.needs_person:
         yield f"check: {review.check}"
     else:
         yield item.cause

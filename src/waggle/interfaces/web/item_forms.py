@@ -57,6 +57,8 @@ def build_form(action: UserAction) -> ItemForm | None:
     """Return the form for `action`, or None if only a terminal can run it."""
     if action.is_reading or action.command not in FORM_COMMANDS | ITEM_COMMANDS:
         return None
+    if action.command == "race" and action.text:  # no page may name a program to run as an agent
+        return None
     parameters = list_request_parameters(load_command(action.command))
     positionals = [parameter.name for parameter in parameters if not parameter.flag]
     by_flag = {flag: parameter.name for parameter in parameters for flag in parameter.flags}
@@ -101,7 +103,7 @@ def build_binding(space: LocalSpace, item: AttentionItem, action: UserAction) ->
         questions = shown.list_answerable_questions(space, item.task)
         fields["shown"] = shown.digest_subject(question.id for question in questions)
     elif action.command == "question" and item.call:
-        fields["shown"] = shown.digest_item(item)
+        fields["shown"] = shown.digest_tie_break(item)
     elif action.command == "land":
         fields["shown"] = shown.digest_landing(item.to_land, item.has_revert)
     return fields

@@ -50,14 +50,14 @@ def digest_landing(candidates: Iterable[str], reverts: object) -> str:
 
 
 def digest_item(item: AttentionItem) -> str:
-    """Return the `shown` field for an `item` such as a tie-break or an effect in doubt."""
-    return digest_subject(_describe_item(item))
+    """Return a value that changes with anything on which a decision about `item` is based."""
+    texts = [item.id, item.cause, str(item.since_ms), item.action]
+    return digest_subject([*texts, *item.to_land, digest_tie_break(item)])
 
 
-def _describe_item(item: AttentionItem) -> list[str]:
-    if item.kind == "tie-break":
-        return [item.call, *(option.value or "" for option in item.options)]
-    return [item.id, item.cause, str(item.since_ms), item.action, *item.to_land]
+def digest_tie_break(item: AttentionItem) -> str:
+    """Return the `shown` field for the question and the answers of the tie-break `item`."""
+    return digest_subject([item.call, *(option.value or "" for option in item.options)])
 
 
 def digest_row(space: LocalSpace, task_id: str) -> str:
@@ -84,6 +84,17 @@ def list_answerable_questions(space: LocalSpace, task: str) -> list[AgentQuestio
         return select_answerable_questions(space, find_task(space.refresh_view(), task), None)
     except WaggleError:  # the command explains why there are none
         return []
+
+
+def list_later_questions(space: LocalSpace, item: AttentionItem) -> list[AgentQuestion]:
+    """Return the questions that a reply to `item` would also answer, and that it does not quote."""
+    offered = {answer.text for answer in item.offered_answers}
+    later = []
+    for question in list_answerable_questions(space, item.task) if item.task else ():
+        is_offered = question.is_answer and question.offered_text in offered
+        if not is_offered and question.text not in item.cause:
+            later.append(question)
+    return later
 
 
 def bind_to_shown(context: Context, command: str, fields: Mapping[str, Sequence[str]]) -> None:

@@ -140,7 +140,7 @@ class Site:
             digest_subject=shown.digest_subject,
             digest_landing=shown.digest_landing,
             digest_item=shown.digest_item,
-            list_answerable_questions=self._list_answerable_questions,
+            list_later_questions=self._list_later_questions,
             list_item_forms=item_forms.list_forms,
             list_item_instructions=item_forms.list_instructions,
             bind_action=self._bind_action,
@@ -187,9 +187,9 @@ class Site:
             ballot = read_ballot(local_space.read_snapshot(), task, with_track_records=False)
         return any(item.id == candidate and fails_other_tests(item) for item in ballot.candidates)
 
-    def _list_answerable_questions(self, task: str) -> list[AgentQuestion]:
+    def _list_later_questions(self, item: AttentionItem) -> list[AgentQuestion]:
         with self.space.stored() as local_space:
-            return shown.list_answerable_questions(local_space, task)
+            return shown.list_later_questions(local_space, item)
 
     def _bind_action(self, item: AttentionItem, action: UserAction) -> dict[str, str]:
         with self.space.stored() as local_space:

@@ -109,7 +109,7 @@ def _list_task_actions(conflict: TaskConflict, replica: str) -> tuple[UserAction
 
 def _select_values(conflict: TaskConflict, edit: FieldWrite) -> dict[str, object]:
     """Return the value of each field from `edit`, or else from its writer, or else the latest."""
-    values = {}
+    values: dict[str, object] = {}
     for name, field in conflict.fields.items():
         best = max(field.heads, key=lambda head: (head.id == edit.id, head.by == edit.by, head))
         values[name] = best.decoded_value
@@ -134,11 +134,11 @@ def _list_field_options(field: str, value: object) -> _Options | None:  # noqa: 
         case "review", True:
             return [(field, "")]
         case "labels", [*labels]:
-            return [("label", label) for label in labels]
+            return [("label", str(label)) for label in labels]
         case "depends", [*tasks]:
-            return [(field, shorten_id(task)) for task in tasks]
+            return [(field, shorten_id(str(task))) for task in tasks]
         case "state", [state, None]:  # otherwise it names a result, which an edit cannot
-            return [(field, state)]
+            return [(field, str(state))]
         case ("title" | "prompt" | "note" | "assignee" | "priority", _) if value != "":
             return [(field, str(value))]
     return None

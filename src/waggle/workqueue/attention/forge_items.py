@@ -67,7 +67,7 @@ def build_wait_item(wait: ForgeWait, titles: Mapping[str, str], replica: str) ->
     else:
         # The title of an issue without a task may be unapproved, or hold a secret.
         title = wait.subject.capitalize()
-        if wait.task in titles:
+        if wait.task and wait.task in titles:
             title, cause = titles[wait.task], f"{wait.subject}: {cause}"
         item = build_item("pull request", wait.subject, title, Reason(cause, actions))
     device = replica if wait.is_failure else None

@@ -20,9 +20,9 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.cycles import find_cycles
 from waggle.core.state.effect_tasks import list_current_reports
 from waggle.core.state.retirement import get_retired_replicas
-from waggle.core.state.task_actions import TaskNotice, build_depends_action
 from waggle.core.state.task_lists import list_open_assigned_tasks
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.task_actions import TaskNotice, build_depends_action
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.finished_questions import QuestionState

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from waggle.base.actions import Reason, TextInput, UserAction
 from waggle.base.utils.text import sanitize_line, shorten_id
-from waggle.core.state.task_actions import build_drop_action
+from waggle.core.task_actions import build_drop_action
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.workqueue.attention.device_items import list_device_items
 from waggle.workqueue.attention.facts import AttentionFacts

@@ -12,7 +12,7 @@ from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.base.utils.text import format_epoch_ms, format_truncated_list, shorten_id
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state.fields import WORKER_NAME_PREFIX
-from waggle.core.state.task_actions import (
+from waggle.core.task_actions import (
     SUPERSEDE_ALL,
     build_accept_action,
     build_approve_action,
@@ -161,11 +161,15 @@ def _build_question_item(task: WaitingTask) -> AttentionItem:
         operands=(name,),
         text=TextInput(caption="Your reply", placeholder='"TEXT"'),
     )
+    cause, lead = task.why, "the agent asks: "
     if task.offered_answers:
         reply = replace(reply, label="Insist on a change")
+        # `why` starts with the command that accepts them, for the sake of older versions.
+        texts = "\n\n".join(offered.text for offered in task.offered_answers)
+        cause, lead = f"the agent answered instead of changing files: {texts}", ""
     actions += [reply, build_drop_action(task.task)]
-    item = build_item("question", task.task, task.title, Reason(task.why, tuple(actions)))
-    return _add_details(replace(item, summary=f"the agent asks: {task.why}; {item.action}"), task)
+    item = build_item("question", task.task, task.title, Reason(cause, tuple(actions)))
+    return _add_details(replace(item, summary=f"{lead}{cause}; {item.action}"), task)
 
 
 def _build_review_item(task: WaitingTask, candidate: str) -> AttentionItem:

@@ -14,8 +14,8 @@ from waggle.base.utils.text import quote_untrusted, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_shapes import CoveredAnswer
 from waggle.core.state.fields import get_task_state_candidate
-from waggle.core.state.task_actions import build_approve_action
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
+from waggle.core.task_actions import build_approve_action
 from waggle.core.votes import rulings
 from waggle.core.votes.ballot import read_ballot
 from waggle.core.winners.chosen_answers import read_answer_text

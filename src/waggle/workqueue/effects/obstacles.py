@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from waggle.base.actions import UserAction
 from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.core.state.effects import TaskEffectState
-from waggle.core.state.task_actions import (
+from waggle.core.task_actions import (
     SUPERSEDE_ALL,
     build_continue_action,
     build_depends_action,

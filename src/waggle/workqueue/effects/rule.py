@@ -13,7 +13,7 @@ from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.core.ledger.effects import Effect
 from waggle.core.state.effects import TaskEffectState
 from waggle.core.state.start_gate import StartBlock
-from waggle.core.state.task_actions import build_drop_action
+from waggle.core.task_actions import build_drop_action
 from waggle.workqueue.effects.obstacles import Obstacle, list_request_actions
 
 DependencyState = Literal[

@@ -8,7 +8,7 @@ from waggle.base.actions import TextInput, UserAction, format_actions
 from waggle.base.utils.clock import GOAL_ROUNDS_MAX
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.task_actions import (
+from waggle.core.task_actions import (
     SUPERSEDE_ALL,
     build_continue_action,
     build_done_action,

@@ -22,8 +22,8 @@ from waggle.base.utils.parsing import decode_json
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.effect_tasks import is_foreign_write
 from waggle.core.state.fields import get_task_state_candidate, is_bookkeeping, list_field_history
-from waggle.core.state.task_actions import build_continue_action
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
+from waggle.core.task_actions import build_continue_action
 from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.integration.surplus_sets import find_surplus_sets
 from waggle.workqueue.records import goals, task_sets

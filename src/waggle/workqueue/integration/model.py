@@ -17,7 +17,7 @@ from waggle.agents.runs.endpoint_faults import RunResponse
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.state.fields import WORKER_NAME_PREFIX
-from waggle.core.state.task_actions import TaskNotice
+from waggle.core.task_actions import TaskNotice
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.briefings import Risk
 from waggle.core.votes.findings import RankingFinding

@@ -22,7 +22,7 @@ FEEDBACK_PER_REVISION_MAX = 64
 Number = Annotated[int, Meta(ge=1, le=2**53)]
 Resets = Annotated[int, Meta(ge=0, le=2**53)]
 Url = Annotated[str, Meta(max_length=URL_CHARS_MAX)]
-Reason = Annotated[str, Meta(max_length=REASON_CHARS_MAX)]
+_ReasonText = Annotated[str, Meta(max_length=REASON_CHARS_MAX)]
 Path = Annotated[str, Meta(min_length=1, max_length=PATH_CHARS_MAX)]
 TextHash = Annotated[str, Meta(max_length=128)]
 RepositoryId = Annotated[str, Meta(max_length=128)]
@@ -57,7 +57,7 @@ class ForgeTask(TaskAdd, frozen=True, kw_only=True, omit_defaults=True):
     """The hash of the issue's text as it was approved."""
     approval: TextHash = field(default="", name="label_event")
     """The forge's id of the event that approved it. Stored under a name that sorts after `at`."""
-    hold: Reason = ""
+    hold: _ReasonText = ""
     """Why the task must not start, or empty if it may."""
     generation: Annotated[int, Meta(ge=0, le=9999)] = 0
     """How many finished tasks its issue had before it was reopened."""
@@ -73,7 +73,7 @@ class ForgeLink(Body, frozen=True, kw_only=True, omit_defaults=True):
     url: Url = ""
     text_hash: TextHash = ""
     approval: TextHash = field(default="", name="label_event")
-    hold: Reason = ""
+    hold: _ReasonText = ""
     repository_id: RepositoryId = ""
     """For a task that was made without one. Unlike the other values, an empty one is ignored."""
 
@@ -100,7 +100,7 @@ class ForgePull(Body, frozen=True, kw_only=True, omit_defaults=True):
     review: ReviewState = "none"
     review_answered: bool = False
     """With `changes_requested`: whether its head has a revision for every such review."""
-    needs_human: Reason = ""
+    needs_human: _ReasonText = ""
     """What waggle leaves to a person at present, or empty."""
     labeled: bool = False
     """Whether the label that says so has been seen, so that its absence means its removal."""

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from waggle.agents.records.query_costs import FailedReview
 from waggle.base.actions import Reason, TextChoice, TextInput, UserAction
 from waggle.base.utils.text import shorten_id
-from waggle.core.state.task_actions import TaskNotice, build_approve_action, build_choose_action
+from waggle.core.task_actions import TaskNotice, build_approve_action, build_choose_action
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.model import QueueState
 

@@ -12,13 +12,13 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.fields import FieldWrite, is_bookkeeping
-from waggle.core.state.task_actions import (
+from waggle.core.state.tasks import read_latest_edits
+from waggle.core.task_actions import (
     TaskNotice,
     build_choose_action,
     build_note_action,
     build_remove_action,
 )
-from waggle.core.state.tasks import read_latest_edits
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from waggle.base.actions import format_action, format_reason
 from waggle.base.utils.grouping import group_by, group_pairs
 from waggle.base.utils.text import format_count
-from waggle.core.state.task_actions import TaskNotice, build_continue_action
+from waggle.core.task_actions import TaskNotice, build_continue_action
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.merge_order import list_prerequisites
 from waggle.workqueue.integration.model import (

@@ -13,8 +13,8 @@ from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.task_actions import TaskNotice
 from waggle.core.state.task_lists import add_all_dependents
+from waggle.core.task_actions import TaskNotice
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.isolation.merge.tree_merge import MergeCache

@@ -18,7 +18,7 @@ from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.journal.wakeup import is_lock_held
 from waggle.core.state.fields import WORKER_NAME_PREFIX
-from waggle.core.state.task_actions import TaskNotice
+from waggle.core.task_actions import TaskNotice
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.workqueue.integration.target_files import get_target_file, list_further_targets
 from waggle.workqueue.scheduling.snapshot_basis import SnapshotBasis

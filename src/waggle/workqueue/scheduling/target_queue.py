@@ -16,7 +16,7 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Body
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.state.task_actions import (
+from waggle.core.task_actions import (
     TaskNotice,
     build_approve_action,
     build_drop_action,

@@ -1,234 +1,177 @@
-"""Each command that an item's action offers runs as it is written, and removes the item."""
+"""The first action of every kind of item removes that item, as a command and from its page."""
 
 from __future__ import annotations
 
+import html
 import shlex
-import sys
+import subprocess
 
+import msgspec
 import pytest
-from tests.conftest import Forger, git
+from tests.support import item_causes as causes
+from tests.support.forge import item_causes as forge_causes
 from tests.support.hints import list_unexplained_ids
-from tests.support.race.fixtures import workspace
-from tests.support.race.tied_candidates import BASE, FIRST, LAST, TESTS, build_writer_script
-from tests.support.race.workspace import FIX, TEST
+from tests.support.item_causes import list_items
+from tests.support.race.workspace import InProcessWorkspace, wait_until
+from tests.support.web.fixtures import PASSPHRASE, WebProject
+from tests.support.web.page_forms import list_item_forms
 
-from waggle.core.log.format.entry import Agent
-from waggle.core.log.space import Draft
-from waggle.core.state.facts import FactAssert
-from waggle.core.state.tasks import TaskAdd
+from waggle.base.actions import UserAction, format_command_line
+from waggle.workqueue.attention.items import KINDS
 
-__all__ = ["workspace"]
-
-EXPLAINING = ("waggle show ", "waggle task show ", "waggle held", "waggle verify")
-PLACEHOLDERS = {"TEXT": "Use addition.", "VALUE": "12", "NUMBER": "1"}
-
-
-def add_task(workspace, *options):
-    return workspace.json("task", "add", "Fix the sum", *options)["task"]["id"]
-
-
-def work(workspace, script, *options, **where):
-    agent = workspace.write_agent("ant", script)
-    workspace.waggle("work", "--agent", agent, "--test", TEST, "--no-reviewer", *options, **where)
-
-
-def fix_in_queue(workspace, *options, **where):
-    work(workspace, f"open('calc.py', 'w').write({FIX!r})\n", *options, **where)
-
-
-def add_remote(workspace):
-    git(workspace.directory, "clone", "-q", "--bare", "project", "hub.git")
-    workspace.git("remote", "add", "origin", str(workspace.directory / "hub.git"))
-    workspace.git("fetch", "-q")
-
-
-# --- tasks ---------------------------------------------------------------------------------------
-
-
-def pause_work(workspace):
-    workspace.json("pause", "--reason", "a freeze")
-
-
-def leave_change_in_review(workspace):
-    add_task(workspace, "--review")
-    fix_in_queue(workspace)
-
-
-def let_agent_ask(workspace):
-    add_task(workspace)
-    work(workspace, "print('QUESTION: Which operator is meant?')\n")
-
-
-def fail_task(workspace):
-    add_task(workspace)
-    work(workspace, "open('calc.py', 'w').write('add = None\\n')\n")
-
-
-def stop_task(workspace):
-    task = add_task(workspace)
-    script = workspace.wait_script("never")
-    agent = workspace.write_agent("ant", script)
-    worker = workspace.start("work", "--agent", agent, "--test", TEST, "--no-reviewer")
-    worker.wait_for_event("started")
-    workspace.json("stop", task)
-    worker.finish()
-
-
-def drop_dependency(workspace):
-    needed = add_task(workspace)
-    workspace.json("task", "add", "Use the sum", "--depends", needed)
-    workspace.json("task", "edit", needed, "--state", "dropped")
-
-
-def offer_effect(workspace):
-    (workspace.repo_root / ".git/waggle/effects.toml").write_text('[deploy]\nrun = ["true"]\n')
-
-
-def request_effect(workspace):
-    offer_effect(workspace)
-    workspace.json("task", "add", "Go live", "--assignee", "deploy")
-    workspace.waggle("work")
-
-
-def let_effect_wait_for_landing(workspace):
-    offer_effect(workspace)
-    needed = add_task(workspace)
-    workspace.json("task", "add", "Go live", "--assignee", "deploy", "--depends", needed)
-    fix_in_queue(workspace)
-
-
-# --- races ---------------------------------------------------------------------------------------
-
-
-def win_race(workspace):
-    workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
-
-
-def object_to_winner(workspace):
-    win_race(workspace)
-    (item,) = list_items(workspace)
-    workspace.json("vote", item["candidate"], "--down", "--reason", "too short", "--as", "bee")
-
-
-def lose_race(workspace):
-    lazy = workspace.write_agent("lazy", "open('notes.txt', 'w').write('later')")
-    workspace.race("--agent", lazy, "--test", TEST, status=10)
-
-
-def interrupt_race(workspace):
-    script = workspace.wait_script("go") + f"open('calc.py', 'w').write({FIX!r})\n"
-    agent = workspace.write_agent("ant", script)
-    race = workspace.start("race", "Fix the sum", "--agent", agent, "--test", TEST)
-    race.wait_for_event("started")
-    race.process.terminate()
-    race.finish()
-    workspace.unblock("go")
-
-
-def tie_race(workspace):
-    workspace.commit({"shares.py": BASE, "tests/test_shares.py": TESTS, "conftest.py": ""})
-    arguments = []
-    for name, body in (("ant", FIRST), ("bee", LAST)):
-        arguments += ["--agent", workspace.write_agent(name, build_writer_script(body))]
-    workspace.race(*arguments, "--test", f"{sys.executable} -m pytest -q")
-
-
-# --- data and devices ----------------------------------------------------------------------------
-
-
-def record_conflicting_facts(workspace):
-    with workspace.space() as space:
-        for author, value in (("ant", "20"), ("bee", "12")):
-            fact = FactAssert(entity="the ferry", attribute="cars", value=value)
-            space.append(Draft(body=fact), Agent(name=author))
-
-
-def record_secret(workspace):
-    key = "ghp_" + "a8Zk2Lq9Xw7Rt5Yb3Nc1Vd6Mf4Gh0Js2Kp8Q"
-    workspace.expect_error("fact", "add", "github", "token", key)
-
-
-def publish_on_unpushed_commit(workspace):
-    add_remote(workspace)
-    workspace.commit({"private.txt": "a draft"})
-    task = add_task(workspace)
-    workspace.write({"calc.py": FIX})
-    workspace.json("publish", task)
-    workspace.json("sync")
-
-
-def work_on_untrusted_device(workspace):
-    add_remote(workspace)
-    add_task(workspace)
-    workspace.json("sync")
-    git(workspace.directory, "clone", "-q", "hub.git", "second")
-    second = workspace.directory / "second"
-    workspace.json("init", cwd=second)
-    workspace.json("sync", cwd=second)
-    workspace.json("task", "add", "Fix it here", cwd=second)
-    fix_in_queue(workspace, cwd=second)
-    workspace.json("sync")
-
-
-def fork_log(workspace):
-    with workspace.space() as space:
-        forger = Forger(space.objects)
-        first = forger.make_line(TaskAdd(title="first"))
-        root, (before,) = forger.write_segment([first]), forger.compute_ids([first])
-        for title in ("left", "right"):
-            line = forger.make_line(TaskAdd(title=title))
-            forger.set_ref(forger.write_segment([line], first=2, before=before, parents=(root,)))
-            workspace.waggle("rebuild")
-
-
-CASES = [
-    (pause_work, "paused", "resume"),
-    (leave_change_in_review, "review", "approve"),
-    (leave_change_in_review, "review", "reject"),
-    (let_agent_ask, "question", "answer"),
-    (fail_task, "failed", "task edit"),
-    (stop_task, "stopped", "remark"),
-    (drop_dependency, "dependency", "task edit"),
-    (request_effect, "effect", "effects approve"),
-    (let_effect_wait_for_landing, "landing", "land"),
-    (win_race, "winner", "apply"),
-    (object_to_winner, "objection", "apply"),
-    (lose_race, "failed", "task edit"),
-    (interrupt_race, "stopped", "race --resume"),
-    (tie_race, "tie-break", "question"),
-    (record_conflicting_facts, "fact conflict", "fact add"),
-    (record_secret, "secret", "release"),
-    (publish_on_unpushed_commit, "unpushed", "sync"),
-    (work_on_untrusted_device, "untrusted", "members trust"),
-    (fork_log, "fork", "members admit"),
+PLACEHOLDERS = {"TEXT": "Use addition.", "VALUE": "12", "NUMBER": "1", "ANSWER": "pear"}
+COMMAND_CASES = [
+    (causes.pause_work, "paused", "resume"),
+    (causes.set_clock_of_device_ahead, "blocked", "members admit"),
+    (causes.refuse_sync_once, "sync", "sync"),
+    (causes.stop_goal, "goal", "task edit"),
+    (causes.let_agent_ask, "question", "answer"),
+    (causes.answer_instead_of_changing, "question", "task done"),
+    (causes.tie_race, "tie-break", "question"),
+    (causes.tie_race_without_difference, "tie", "apply"),
+    (causes.fail_task, "failed", "task edit"),
+    (causes.lose_race, "failed", "task edit"),
+    (causes.stop_task, "stopped", "remark"),
+    (causes.interrupt_race, "stopped", "race"),
+    (causes.leave_change_in_review, "review", "approve"),
+    (causes.leave_answer_in_review, "answer", "approve"),
+    (causes.let_answers_differ, "answer", "approve"),
+    (causes.close_dependency_cycle, "on hold", "task edit"),
+    (causes.deny_effect, "on hold", "task edit"),
+    (causes.drop_dependency_of_effect, "on hold", "task edit"),
+    (causes.correct_answer_after_payment, "answer conflict", "approve"),
+    (causes.drop_dependency, "dependency", "task edit"),
+    (causes.request_effect, "effect", "effects approve"),
+    (causes.ask_for_effect, "effect", "effects approve"),
+    (causes.leave_effect_in_doubt, "in doubt", "effects resolve"),
+    (causes.leave_command_in_doubt, "in doubt", "effects resolve"),
+    (causes.let_effect_wait_for_landing, "landing", "land"),
+    (causes.object_to_winner, "objection", "apply"),
+    (causes.win_race, "winner", "apply"),
+    (causes.overwrite_shared_file, "file conflict", "files restore"),
+    (causes.edit_task_twice, "task conflict", "task edit"),
+    (causes.record_conflicting_facts, "fact conflict", "fact add"),
+    (causes.let_agent_fall_silent, "unresponsive", "task take"),
+    (causes.fork_log, "fork", "members admit"),
+    (causes.write_invalid_log, "invalid log", "members distrust"),
+    (causes.work_on_untrusted_device, "untrusted", "members trust"),
+    (causes.decide_as_passed_on_operator, "ignored decision", "members trust"),
+    (causes.record_secret, "secret", "release"),
+    (causes.publish_on_unpushed_commit, "unpushed", "sync"),
 ]
+"""What brings an item about, its kind, and the command of its first action."""
+INSTRUCTION_CASES = [
+    (causes.break_settings, "worker"),
+    (causes.kill_worker, "no worker"),
+    (causes.log_agent_out, "agent"),
+    (causes.leave_endpoint_uncounted, "budget"),
+    (forge_causes.revoke_forge_token, "forge"),
+    (forge_causes.fail_revision_of_pull_request, "pull request"),
+    (forge_causes.protect_target, "landing"),
+    (causes.misspell_routine, "routine"),
+    (causes.run_older_version, "upgrade"),
+]
+"""The items that no button can remove."""
 
 
-def list_items(workspace):
-    return workspace.json("status")["attention"]
+class InboxProject(WebProject):
+    """A project whose operator key gets its passphrase only when a page is opened."""
+
+    def __init__(self, directory, monkeypatch, capfd):
+        InProcessWorkspace.__init__(self, directory, monkeypatch, capfd)
+        self.env["WAGGLE_OPERATOR_KEY"] = str(directory / "operator.key")
+        self.json("init")
+
+    def open_item(self, item):
+        key = self.env["WAGGLE_OPERATOR_KEY"]
+        command = ["ssh-keygen", "-q", "-p", "-a", "1", "-P", "", "-N", PASSPHRASE, "-f", key]
+        subprocess.run(command, check=True)
+        self.start_web_ui()
+        return self.read_item_page(item)
+
+    def read_item_page(self, item):
+        response = self.get(f"item/{item['id']}")
+        assert response.status == 200, response.text
+        return response.text
+
+    def submit(self, form, *more_fields):
+        """Fill in `form` and submit it, and return the notice with its result."""
+        typed = [(name, PASSPHRASE if name == "passphrase" else "12") for name in form.blanks]
+        assert self.post(form.command, [*form.fields, *typed, *more_fields]).status == 303
+        return self.wait_for_action(dict(form.fields)["key"])
 
 
-def run_as_written(workspace, command):
-    _, *words = shlex.split(command)
-    return workspace.waggle(*(PLACEHOLDERS.get(word, word) for word in words))
+@pytest.fixture
+def project(tmp_path, monkeypatch, capfd):
+    created = InboxProject(tmp_path, monkeypatch, capfd)
+    yield created
+    created.close()
 
 
-@pytest.mark.parametrize(("cause", "kind", "remedy"), CASES)
-def test_the_action_removes_its_item(workspace, cause, kind, remedy):
-    workspace.json("init")
-    cause(workspace)
-    items = list_items(workspace)
-    assert kind in [item["kind"] for item in items], items
-    (item,) = (item for item in items if item["kind"] == kind)
-    status = workspace.waggle("status").out
+def find_item(project, kind):
+    items = list_items(project)
+    assert [item["kind"] for item in items].count(kind) == 1, items
+    return next(item for item in items if item["kind"] == kind)
+
+
+def run_as_written(project, action):
+    _, *words = shlex.split(format_command_line(action))
+    return project.waggle(*(PLACEHOLDERS.get(word, word) for word in words))
+
+
+def test_every_kind_has_a_case():
+    assert {case[1] for case in (*COMMAND_CASES, *INSTRUCTION_CASES)} == set(KINDS)
+
+
+@pytest.mark.parametrize(("cause", "kind", "command"), COMMAND_CASES)
+def test_the_first_command_removes_its_item(project, cause, kind, command):
+    cause(project)
+    item = find_item(project, kind)
+    status = project.waggle("status").out
     assert list_unexplained_ids(status) == [], status
-    commands = item["action"].split("`")[1::2]
-    for command in commands:
-        if command.startswith(EXPLAINING):
-            outcome = run_as_written(workspace, command)
-            assert outcome.out, outcome
-    remedies = [command for command in commands if command.startswith(f"waggle {remedy}")]
-    assert remedies, item["action"]
-    outcome = run_as_written(workspace, remedies[0])
+    assert "`waggle" not in item["cause"]
+    actions = msgspec.convert(item["actions"], list[UserAction])
+    assert actions[0].command == command
+    assert f"`{format_command_line(actions[0])}`" in item["action"]
+    for action in actions:
+        if action.is_reading:
+            assert run_as_written(project, action).out, action
+    outcome = run_as_written(project, actions[0])
     assert outcome.status == 0, outcome
-    assert kind not in [item["kind"] for item in list_items(workspace)], outcome
+    assert list_items(project, kind) == [], outcome
+
+
+@pytest.mark.parametrize(("cause", "kind", "command"), COMMAND_CASES)
+def test_the_first_button_removes_its_item(project, cause, kind, command):
+    cause(project)
+    forms = list_item_forms(project.open_item(find_item(project, kind)))
+    assert forms[0].command == command
+    notice = project.submit(forms[0])
+    assert notice.startswith("done"), notice
+    assert list_items(project, kind) == [], notice
+    for other in forms[1:]:  # the page is now out of date
+        assert "nothing was done" in project.submit(other).lower()
+
+
+@pytest.mark.parametrize(("cause", "kind"), INSTRUCTION_CASES)
+def test_following_the_instruction_removes_its_item(project, cause, kind):
+    follow_instruction = cause(project)
+    item = find_item(project, kind)
+    instruction = item["actions"][0]["label"][1:20]
+    assert instruction in project.waggle("status").out
+    project.start_web_ui()
+    assert instruction in html.unescape(project.read_item_page(item))
+    follow_instruction()
+    wait_until(lambda: not list_items(project, kind), "the item is gone")
+
+
+def test_a_button_runs_only_what_its_item_offers(project):
+    causes.interrupt_race(project)
+    item = find_item(project, "stopped")
+    resume, *_ = list_item_forms(project.open_item(item))
+    mark = project.marks / "ran"
+    assert "does not offer" in project.submit(resume, ("agent", f"touch {mark}"))
+    without_item = [("key", "another"), ("resume", "true")]
+    assert project.post("race", without_item).status == 400
+    assert not mark.exists()
+    assert list_items(project) == [item]

@@ -19,9 +19,10 @@ from waggle.core.state.task_entries import TaskAdd
 from waggle.core.sync.git_sync import GitSync
 from waggle.core.sync.last_sync import CURRENT_MS_MAX, LastSync
 from waggle.core.sync.replication_status import record_live_contact
+from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output.last_sync import find_last_sync
-from waggle.interfaces.web.site import describe_outdated_data
+from waggle.interfaces.web.header_state import read_header_state
 
 VIEWS = ("status", "members", "task list", "task ready", "task show", "choose")
 NEVER = LastSync(at=None, is_connected=False, is_current=False)
@@ -57,21 +58,24 @@ def test_every_view_ends_with_the_last_sync(workspace: Workspace) -> None:
     assert list_last_lines() == {f"last synced {at}"}
 
 
+def read_header(context: Context) -> str:
+    return read_header_state(context, read_attention(context)).text
+
+
 def test_only_a_recent_sync_that_received_makes_the_data_current(
     world: World, space: LocalSpace, context: Context
 ) -> None:
-    assert describe_outdated_data(context) == ""
+    assert read_header(context) == "no worker here"
     hub = add_remote(world, space)
     exchange = GitSync(space, Transport(space.repository.common_dir, os.environ, 60))
     space.append(Draft(body=TaskAdd(title="one")), Agent(name="ann"))
     exchange.send([hub])
     assert find_last_sync(context) == NEVER
     exchange.sync([hub])
-    at = format_epoch_ms(world.clock())
-    assert describe_outdated_data(context) == ""
+    assert read_header(context) == "no worker here"
     world.clock.advance_ms(CURRENT_MS_MAX)
     exchange.send([hub])
-    assert describe_outdated_data(context) == f"last synced {at}"
+    assert read_header(context).startswith("last synced ")
 
 
 def test_a_live_connection_counts_while_the_daemon_confirms_it(

@@ -23,7 +23,6 @@ from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.claims import TaskClaim
 from waggle.core.state.facts import FactAssert
 from waggle.core.state.members import Join, Leave
-from waggle.core.state.task_actions import build_drop_action, build_show_action
 from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.task_lists import Counts
 from waggle.core.state.tasks import TaskAdd
@@ -37,6 +36,7 @@ from waggle.core.sync.replication_status import (
     read_raw_remote_statuses,
     save_remote_statuses,
 )
+from waggle.core.task_actions import build_drop_action, build_show_action
 from waggle.core.votes.candidates import RECENT_CANDIDATES, Candidate
 from waggle.core.votes.votes import Vote
 from waggle.interfaces.cli import click_app

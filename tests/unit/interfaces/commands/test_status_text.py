@@ -11,7 +11,7 @@ from tests.support.hints import list_unexplained_ids
 from waggle.agents.races.running import RunningAgent
 from waggle.base.actions import Reason, TextInput, UserAction, format_command_line
 from waggle.base.utils.text import count_columns, wrap_line
-from waggle.core.state import task_actions
+from waggle.core import task_actions
 from waggle.core.state.effect_shapes import CoveredAnswer, EffectTask
 from waggle.core.state.task_lists import Counts
 from waggle.core.sync.last_sync import LastSync

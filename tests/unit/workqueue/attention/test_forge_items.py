@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from waggle.base.actions import Reason
-from waggle.core.state.task_actions import build_approve_action
+from waggle.core.task_actions import build_approve_action
 from waggle.workqueue.attention.forge_items import OUTAGE_MS_MAX, merge_forge_items, needs_person
 from waggle.workqueue.attention.forge_waits import ForgeWait, RoundFindings, merge_waits
 from waggle.workqueue.attention.items import build_item

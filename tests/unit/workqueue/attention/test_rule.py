@@ -11,8 +11,8 @@ from waggle.agents.runs.paused_agents import ClientBackoff
 from waggle.base.actions import Reason, UserAction
 from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.state.start_gate import StartBlock
-from waggle.core.state.task_actions import build_drop_action
 from waggle.core.sync.replication_status import RemoteStatus
+from waggle.core.task_actions import build_drop_action
 from waggle.workqueue.attention import notifications
 from waggle.workqueue.attention.facts import Activity, AttentionFacts
 from waggle.workqueue.attention.items import build_item, build_item_id

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from waggle.base.actions import UserAction, format_actions, format_command_line
 from waggle.base.utils.text import ELLIPSIS, count_columns, sanitize_line, shorten_id
-from waggle.core.state.task_actions import build_show_action
+from waggle.core.task_actions import build_show_action
 from waggle.core.votes.finding_text import list_choices
 from waggle.interfaces.commands.output.briefing_lines import shorten_outside_commands
 from waggle.workqueue.attention.items import AttentionItem

@@ -83,6 +83,7 @@ class ForgePoller:
     def _forget_waits(self, onto: str) -> None:
         """Forget what waited for a forge that is gone, so that it is news if that returns."""
         if self._may_have_waits:
+            # Without a forge they are not listed, so a record that stays does no harm.
             with suppress(WaggleError), self._context.open_space() as space:
                 forget_waits(space, onto)
         self._may_have_waits = False

@@ -24,8 +24,8 @@ from waggle.base.utils.text import (
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.task_actions import list_failure_actions
 from waggle.core.state.task_stage import TaskStage, count_stages
+from waggle.core.task_actions import list_failure_actions
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.finding_text import format_choices, list_choices

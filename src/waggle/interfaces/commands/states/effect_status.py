@@ -15,8 +15,8 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state import effect_tasks
 from waggle.core.state.effect_shapes import CoveredAnswer, EffectTask
 from waggle.core.state.effects import RecordedReport, TaskEffectState, iter_unexpired_requests
-from waggle.core.state.task_actions import build_drop_action
 from waggle.core.state.tasks import Task, find_task
+from waggle.core.task_actions import build_drop_action
 from waggle.interfaces.commands.states.effect_answers import format_covered_answers, read_coverage
 
 

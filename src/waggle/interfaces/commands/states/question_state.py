@@ -8,8 +8,8 @@ from waggle.base.actions import Reason, UserAction
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.claims import find_working_claim
-from waggle.core.state.task_actions import TaskNotice, build_drop_action
 from waggle.core.state.tasks import Task, list_tasks_by_id
+from waggle.core.task_actions import TaskNotice, build_drop_action
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.winners.chosen_answers import AnswerReader

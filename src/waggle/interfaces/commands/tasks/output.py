@@ -36,11 +36,11 @@ from waggle.core.state.fields import (
     list_field_history,
 )
 from waggle.core.state.registers import Register
-from waggle.core.state.task_actions import build_drop_action, build_rewire_action
 from waggle.core.state.task_entries import Field, State, TaskTerms, get_terms
 from waggle.core.state.task_lists import TaskDependency
 from waggle.core.state.task_stage import FINISHED_STAGES, TaskStage
 from waggle.core.state.tasks import Task
+from waggle.core.task_actions import build_drop_action, build_rewire_action
 from waggle.core.votes import candidates
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.states.forge_links import (
