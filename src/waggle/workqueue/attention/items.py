@@ -7,6 +7,7 @@ from hashlib import blake2b
 from typing import Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.actions import Reason, UserAction, format_actions, format_reason
 from waggle.base.shared_types import OfferedAnswer
@@ -188,6 +189,16 @@ def build_item(kind: AttentionKind, subject: str, title: str, reason: Reason) ->
         blocks=0,
         actions=reason.actions,
     )
+
+
+def add_onset_to_id(item: AttentionItem) -> AttentionItem:
+    """Return `item` with an id that tells it from earlier items about the same thing."""
+    if item.since_ms is None or KINDS[item.kind].has_moving_time:
+        return item
+    parts = [item.id]
+    if item.id == build_item_id(item.kind, item.subject, ""):
+        parts = [item.kind, item.subject]  # as earlier versions identify a failed task
+    return replace(item, id=build_item_id(*parts, item.since_ms))
 
 
 def sort_for_inbox(items: Iterable[AttentionItem]) -> list[AttentionItem]:

@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 from msgspec import Struct
 
 from waggle.base.utils.text import sanitize_line
-from waggle.workqueue.attention.items import KINDS, AttentionItem, build_item_id
+from waggle.workqueue.attention.items import AttentionItem
 from waggle.workqueue.monitoring.notifier import (
     MESSAGE_CHARS_MAX,
     PROJECT_CHARS_MAX,
@@ -28,8 +28,6 @@ SEPARATE_MAX = 3
 """More items than this are sent as one summary."""
 _TITLE_CHARS_MAX = 120
 _INSTRUCTION_CHARS_MAX = 300
-_KINDS_WITH_TIMED_IDS = frozenset({"failed", "stopped", "agent"})
-"""Earlier versions have the time in the ids of these. Sharing their subjects avoids repeats."""
 _EVENTS_BY_KIND: dict[str, NotificationEvent] = {
     "question": "question",
     "review": "review",
@@ -54,16 +52,10 @@ class NoticeHistory(Struct, frozen=True, kw_only=True):
 def build_notice_subject(item: AttentionItem) -> str:
     """Return the subject under which the log records that `item` was sent since it arose.
 
-    It includes the time at which the item arose, so no two clocks are ever compared. An item
+    An id includes the time at which its item arose, so no two clocks are ever compared. An item
     without such a time arises again when it returns after it was gone (sightings.py).
     """
-    if item.notice_id:
-        return f"item {item.notice_id}"
-    if item.since_ms is None or KINDS[item.kind].has_moving_time:
-        return f"item {item.id}"
-    if item.kind in _KINDS_WITH_TIMED_IDS:
-        return f"item {build_item_id(item.kind, item.subject, item.since_ms)}"
-    return f"item {item.id} {item.since_ms}"
+    return f"item {item.notice_id or item.id}"
 
 
 def compute_due_ms(

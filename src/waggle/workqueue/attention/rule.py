@@ -19,6 +19,7 @@ from waggle.workqueue.attention.facts import AttentionFacts
 from waggle.workqueue.attention.forge_items import merge_forge_items
 from waggle.workqueue.attention.items import (
     AttentionItem,
+    add_onset_to_id,
     build_item,
     build_item_id,
 )
@@ -43,7 +44,7 @@ def list_attention_items(facts: AttentionFacts) -> tuple[AttentionItem, ...]:
     for routine in facts.routines:
         items = _add_routine(items, routine)
     items.sort(key=lambda item: -item.blocks)
-    return tuple(sort_riskiest_first(items))
+    return tuple(map(add_onset_to_id, sort_riskiest_first(items)))
 
 
 def _list_one_per_task(facts: AttentionFacts) -> list[AttentionItem]:

@@ -15,7 +15,7 @@ from waggle.core.sync.replication_status import RemoteStatus
 from waggle.core.task_actions import build_drop_action
 from waggle.workqueue.attention import notifications
 from waggle.workqueue.attention.facts import Activity, AttentionFacts
-from waggle.workqueue.attention.items import build_item, build_item_id
+from waggle.workqueue.attention.items import add_onset_to_id, build_item, build_item_id
 from waggle.workqueue.attention.next_actors import list_next_actors
 from waggle.workqueue.attention.notifications import NoticeHistory
 from waggle.workqueue.attention.queue_notices import QueueNotice
@@ -152,7 +152,7 @@ def test_a_spent_budget_is_no_news_after_a_restart():
 def test_notices_keep_the_subjects_that_version_0_27_has_recorded():
     review = build_item("review", B, "", Reason("asked for"))
     assert notifications.build_notice_subject(review) == f"item {build_item_id('review', B, '')}"
-    failure = replace(ITEM, since_ms=7)
+    failure = add_onset_to_id(replace(ITEM, since_ms=7))
     assert notifications.build_notice_subject(failure) == f"item {build_item_id('failed', A, 7)}"
 
 
