@@ -31,7 +31,7 @@ OFFSET_MAX = 1 << 62
 def add_running_agents(
     build_page: Callable[[Context, PageRequest], PageView], context: Context, request: PageRequest
 ) -> PageView:
-    """Build the page of a task, with the values that running.html needs."""
+    """Build the page of a task, with the values that running.html and item_links.html need."""
     view = build_page(context, request)
     if request.get_query_param("names") == "no":
         return view
@@ -43,6 +43,7 @@ def add_running_agents(
         "wants_answer": task.body.wants_answer,
         "running_details": _describe_agents(agents),
         "read_news": lambda slot: _read_news(context, task, runs[slot], 0, ""),
+        "task_items": [item for item in request.attention.items if item.task == task.id],
         "is_stopped": steering.list_stops(context.space.read_snapshot(), task.id),
     }
     live = f"?race={task.id}" if agents else view.live

@@ -165,6 +165,13 @@ def test_following_the_instruction_removes_its_item(project, cause, kind):
     wait_until(lambda: not list_items(project, kind), "the item is gone")
 
 
+def test_the_page_of_a_task_leads_to_its_item(project):
+    causes.request_effect(project)
+    item = find_item(project, "effect")
+    project.start_web_ui()
+    assert f'/item/{item["id"]}"' in project.get(f"task/{item['task']}").text
+
+
 def test_a_button_runs_only_what_its_item_offers(project):
     causes.interrupt_race(project)
     item = find_item(project, "stopped")
