@@ -302,7 +302,8 @@ def _iter_requests(
 ) -> Iterator[RecordedRequest]:
     columns = "id, by, at_ms, until_ms, body"
     query = f"SELECT {columns} FROM effect_request WHERE {condition} ORDER BY at_ms, id"
-    rows = db.execute(query, (parameter,))
+    # A caller that stopped early would keep the query open, and with it an old state of the view.
+    rows = db.execute(query, (parameter,)).fetchall()
     for request_id, by, requested_ms, until_ms, body in rows:
         request = decode_json(body, EffectRequest)
         yield RecordedRequest(

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, TypeAlias
 from starlette.applications import Starlette
 from starlette.concurrency import run_in_threadpool
 from starlette.middleware import Middleware
-from starlette.responses import HTMLResponse, RedirectResponse, Response
+from starlette.responses import HTMLResponse, PlainTextResponse, RedirectResponse, Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
@@ -121,10 +121,13 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
         actions = site.actions.list_running_and_recent(request.query_params.get("action", ""))
         render_page = partial(site.render_page, is_public="public_origin" in request.scope)
         with site.open_context() as context, use_cached_names(context):
+            try:
+                attention = site.get_attention(context)
+            except WaggleError as error:  # every template needs it, even that for errors
+                message = f"This page could not be read: {error.message}. Reload it to try again."
+                return PlainTextResponse(site.hide_secret(message), 500)
             page_request = PageRequest(
-                path=request.path_params,
-                query=request.query_params,
-                attention=site.get_attention(context),
+                path=request.path_params, query=request.query_params, attention=attention
             )
             try:
                 view = page(context, page_request)

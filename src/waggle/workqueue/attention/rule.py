@@ -103,10 +103,11 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             land = replace(land, options=(("onto", queue.onto),))
         title = f"The merge queue for {queue.onto}"
         to_land = {result.task for result in queue.results}
+        has_revert = queue.to_land > len(queue.results)  # no effect runs before it has landed
         waiting = [
             effect.task
             for effect in facts.effects
-            if effect.state == "waiting" and to_land.intersection(effect.needs)
+            if effect.state == "waiting" and (has_revert or to_land.intersection(effect.needs))
         ]
         is_landed_by_worker = any(
             note.plans.lands and note.branch == queue.onto for note in facts.workers

@@ -11,8 +11,10 @@ from waggle.base.actions import Reason, TextInput, UserAction, format_command_li
 from waggle.base.errors import NotFoundError
 from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.text import quote_untrusted, shorten_id
+from waggle.core.ledger.requests import is_approved
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_shapes import CoveredAnswer
+from waggle.core.state.effect_tasks import list_task_requests
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.task_actions import build_approve_action
@@ -45,6 +47,12 @@ def list_doubtful_replies(
     copies = list_decided_copies(space.read_snapshot(), members)
     doubts += [Reason(describe_decided_copy(copy)) for copy in copies]
     return doubts
+
+
+def has_refused_request(space: LocalSpace, key: str) -> bool:
+    """Return whether the operator's last word on some request for the effect `key` is a refusal."""
+    history = list_task_requests(space.read_snapshot(), key)
+    return any(is_approved(space, request.id) is False for request in history)
 
 
 def explain_warnings(space: LocalSpace, task: Task, doubts: Sequence[Reason]) -> Reason:

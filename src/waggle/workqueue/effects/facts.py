@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -35,7 +36,11 @@ from waggle.workqueue.effects.answers import (
     read_effect_answers,
 )
 from waggle.workqueue.effects.dependency_holds import explain_unclear_dependencies
-from waggle.workqueue.effects.doubtful_replies import explain_warnings, list_doubtful_replies
+from waggle.workqueue.effects.doubtful_replies import (
+    explain_warnings,
+    has_refused_request,
+    list_doubtful_replies,
+)
 from waggle.workqueue.effects.obstacles import Obstacle
 from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
 from waggle.workqueue.effects.routine_holds import find_routine_hold
@@ -117,6 +122,10 @@ def list_needed_tasks(space: LocalSpace, effects: Sequence[Task]) -> set[str]:
     return {*(task.id for task in effects), *dependencies, *questions, *rejected}
 
 
+def _has_terms(request: RecordedRequest, terms: str) -> bool:
+    return request.body.values[1:2] == (f"terms={terms}",)
+
+
 class FactReader:
     """Reads the facts about the effect tasks of one target."""
 
@@ -149,15 +158,26 @@ class FactReader:
         dependencies += tuple(Dependency(question, "goal_unmet") for question in unmet)
         answers = read_effect_answers(self._space, task)
         dependencies = tuple(self._check_answer(item, task, answers) for item in dependencies)
-        terms = self._compute_terms(key, dependencies, records)
+        other_runs = {
+            other: record
+            for other, record in records.items()
+            if other != key and record.state != "open"
+        }
+        compute_terms = partial(self._compute_terms, dependencies)
+        terms = compute_terms(other_runs)
         dependencies += self._list_disputes(answers)
         history = effect_tasks.list_task_requests(self._view, key)
-        was_refused = any(requests.is_approved(self._space, item.id) is False for item in history)
+        was_refused = has_refused_request(self._space, key)
         doubts = list_doubtful_replies(self._space, task, answers)
         needs_approval = offer.approve or task.body.review or was_refused or bool(doubts)
         if needs_approval:
             # A request of an older version names no answers, so its approval covers none.
             history = [item for item in history if covers_answers(item.body, answers)]
+        history = [
+            item
+            for item in history
+            if _has_terms(item, terms) or self._is_still_refused(item, compute_terms, other_runs)
+        ]
         running = (other for other, record in records.items() if record.state == "running")
         goals = list_guarding_goals(self._view, task.id, needed)
         facts = EffectFacts(
@@ -179,7 +199,7 @@ class FactReader:
             failure=failure,
             running_key=next(running, ""),
             terms=terms,
-            request=self._find_current_request(history, terms, offer, goals),
+            request=self._find_current_request(history, offer, goals),
             needs_approval=needs_approval,
             warning=explain_warnings(self._space, task, doubts) if needs_approval else Reason(""),
         )
@@ -330,22 +350,38 @@ class FactReader:
 
     # --- requests --------------------------------------------------------------------------------
 
-    def _compute_terms(
-        self, key: str, dependencies: Sequence[Dependency], records: Mapping[str, Effect]
-    ) -> str:
+    def _compute_terms(self, dependencies: Sequence[Dependency], other_runs: Iterable[str]) -> str:
         """Return a digest of what must stay the same for a request's commit to remain right."""
         parts = [f"{item.task} {item.change} {item.answer}" for item in dependencies]
         # An older commit would undo a later run, or bring back a change that was rejected since.
-        parts += [other for other in records if other != key and records[other].state != "open"]
+        parts += other_runs
         landed = read_landing_records(self._view)
         candidates = self._snapshot.queue.candidates.values()
         parts += [item.id for item in candidates if item.rejected and item.id in landed]
         return compute_command_digest(self._snapshot.target.name, *sorted(parts))[:16]
 
+    def _is_still_refused(
+        self,
+        request: RecordedRequest,
+        compute_terms: Callable[[Iterable[str]], str],
+        other_runs: Mapping[str, Effect],
+    ) -> bool:
+        """Return whether `request` is refused, and only later runs have changed its terms.
+
+        That the effect has run for another task is no reason to ask about this one again.
+        """
+        if requests.is_approved(self._space, request.id) is not False:
+            return False
+        earlier_runs = [
+            key
+            for key, record in other_runs.items()
+            if max(record.first_ms, record.ended_ms) <= request.requested_ms
+        ]
+        return _has_terms(request, compute_terms(earlier_runs))
+
     def _find_current_request(
         self,
         history: Sequence[RecordedRequest],
-        terms: str,
         offer: OfferedEffect,
         goals: Sequence[Goal],
     ) -> CommitRequest | None:
@@ -355,7 +391,7 @@ class FactReader:
         decided_ms = {item.id: requests.get_last_decision_ms(space, item.id) for item in history}
         for request in sorted(history, key=lambda item: -decided_ms[item.id]):
             values = request.body.values
-            if values[1:2] != (f"terms={terms}",) or request.until_ms <= space.runtime.now_ms():
+            if request.until_ms <= space.runtime.now_ms():
                 continue
             commit = git.find_commit(values[0].removeprefix("commit="))
             guards = self._list_goal_guards(goals, commit) if commit else ()
@@ -369,6 +405,7 @@ class FactReader:
                     answers=request.body.candidates,
                     is_approved=requests.is_approved(space, request.id),
                     is_approved_unread=requests.is_approved_unread(space, request),
+                    follows_refusal=has_refused_request(space, request.body.effect),
                     due_ms=since_ms + offer.after * 1000 if offer.after else 0,
                 )
         return None

@@ -93,6 +93,8 @@ class CommitRequest(Struct, frozen=True, kw_only=True):
     is_approved: bool | None = None
     is_approved_unread: bool = False
     """Whether its approval does not apply, because it was given without seeing `answers`."""
+    follows_refusal: bool = False
+    """Whether the operator has refused a request for the same task."""
     due_ms: int = 0
     """When other devices have had their time to go first."""
 
@@ -315,6 +317,8 @@ def explain_missing_approval(task: str, request: CommitRequest, warning: Reason)
         cause = "the operator refused it"
         actions = (build_drop_action(task), replace(approve, label="Approve after all"))
         actions += warning.actions
+    elif request.follows_refusal:
+        cause = "the operator refused an earlier request for it, which has lapsed"
     return Reason("; ".join(filter(None, (cause, warning.cause))), actions)
 
 

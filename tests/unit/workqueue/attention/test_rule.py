@@ -116,6 +116,16 @@ def test_a_change_that_an_effect_waits_for_needs_landing(lands, kinds):
     assert list_kinds(replace(facts, effects=(effect,))) == kinds
 
 
+def test_a_revert_needs_landing_while_any_effect_waits():
+    effect = EffectTask(
+        task=B, title="Pay", offer="pay", key="k", state="waiting", why="", request=None,
+        device=HERE, since="",
+    )  # fmt: skip
+    facts = replace(FACTS, queue=replace(QUEUE, to_land=1))
+    assert list_kinds(facts) == []
+    assert list_kinds(replace(facts, effects=(effect,))) == ["landing"]
+
+
 def test_what_only_a_worker_knows_is_listed_also_while_it_exits():
     facts = with_worker(FACTS, is_exiting=True, routine_problems={"brief": "it is too long"})
     (item,) = list_attention_items(facts)

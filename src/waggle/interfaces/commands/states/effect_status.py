@@ -112,7 +112,11 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
     # These are slow to load, and `status` rarely needs them.
     from waggle.core.ledger.requests import get_last_decision_ms, is_approved, is_approved_unread
     from waggle.workqueue.effects import rule
-    from waggle.workqueue.effects.doubtful_replies import explain_warnings, list_doubtful_replies
+    from waggle.workqueue.effects.doubtful_replies import (
+        explain_warnings,
+        has_refused_request,
+        list_doubtful_replies,
+    )
 
     body = report.body
     runner = _name_runner(report)
@@ -126,6 +130,7 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
         answers=recorded.body.candidates,
         is_approved=is_approved(space, recorded.id),
         is_approved_unread=is_approved_unread(space, recorded),
+        follows_refusal=has_refused_request(space, recorded.body.effect),
     )
     coverage = read_coverage(space, recorded, report)
     if coverage.is_outdated:
