@@ -97,7 +97,8 @@ def describe_needs_human(key: str, head: str, reason: str, details: str = "") ->
     """Say what waggle leaves to a person at commit `head`. `details` is already Markdown."""
     advice = (
         "You can push a fix, run a flaky check again, merge it as it is, or close it. To have the "
-        f"agent try again, remove the label `{NEEDS_HUMAN_LABEL}`."
+        f"agent try again, remove the label `{NEEDS_HUMAN_LABEL}`. If the limit is 0 revisions, "
+        "first raise `ci_rounds` or `review_rounds` in `.waggle.toml`."
     )
     opening = f"This pull request needs a person at {head[:10]}: {escape_markdown(reason)}."
     text = "\n\n".join(filter(None, (opening, details, advice)))

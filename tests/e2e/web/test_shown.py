@@ -5,12 +5,16 @@ from __future__ import annotations
 import json
 import sys
 
+from tests.conftest import ANN
+from tests.support.item_causes import list_items, offer_effect
 from tests.support.race.tied_candidates import BASE, FIRST, LAST, TESTS, build_writer_script
 from tests.support.race.workspace import wait_until
 from tests.support.web.fixtures import WebProject
 from tests.support.web.public import PublicClient, find_form, list_forms, start_signed_in
 
+from waggle.core.log.space import Draft
 from waggle.workqueue.decisions.tie_breaks import QUESTION_FILE
+from waggle.workqueue.records.forge_entries import ForgeTask
 
 CHANGED = "has changed since the page showed it"
 
@@ -82,6 +86,32 @@ def test_tie_break_number_means_the_value_that_was_shown(web_project: WebProject
     assert web_project.entries("question.answer") == []
     path.write_text(asked)
     assert client.submit_form(web_project, "question", forms[0]).startswith("done")
+
+
+def test_pages_leave_out_what_needs_a_pull_request(web_project: WebProject) -> None:
+    script = "import os, re; open(re.search(r'\\w+\\.txt', os.environ['WAGGLE_PROMPT'])[0], 'w')"
+    with web_project.space() as space:
+        added = ForgeTask(title="write forge.txt", forge="gitea", repository="o/r", number=1)
+        issue = space.append(Draft(body=added), ANN).id
+    local = web_project.json("task", "add", "write local.txt")["task"]["id"]
+    web_project.json("task", "add", "write later.txt", "--depends", issue)
+    offer_effect(web_project)
+    web_project.json("task", "add", "Go live", "--assignee", "deploy", "--depends", local)
+    writer = web_project.write_agent("writer", script)
+    web_project.waggle("work", "--agent", writer, "--test", "true")
+    client = start_signed_in(web_project)
+    assert "1 change for main" in client.get("/").text
+    landing, _, others = client.get("/next").text.partition("2 changes through pull requests")
+    assert "1 change would land" in landing
+    assert ("write later.txt" in landing, "write later.txt" in others) == (False, True)
+    (item,) = list_items(web_project, "landing")
+    page = client.get(f"/item/{item['id']}").text
+    assert "1 change would land" in page
+    assert "write forge.txt" not in page
+    fields = find_form(page, "land")
+    assert fields["shown"] == read_form(client, "land", "/next")["shown"]
+    assert "Landed 1 change on" in client.submit_form(web_project, "land", fields)
+    assert "Nothing to land without a pull request" in client.get("/next").text
 
 
 def test_old_page_does_not_undo_a_denial(web_project: WebProject) -> None:

@@ -48,6 +48,7 @@ _LINK_PATTERN = r"https?://[^\s'\"<>`]*[^\s'\"<>`.,;:)]"
 _PROGRESS_PATTERN = (
     r"(?i)(Resolving deltas|Processing changes|Analyzing objects|Validating commits|Storing \w+"
     r"|Counting objects|Checking connectivity)\b|hint: |To \S+\Z|error: failed to push some refs"
+    r"|error:\Z"  # Gitea puts this on the empty lines around its message
 )
 _DECORATION = " \t-=*_#!|—─"
 

@@ -46,6 +46,23 @@ STDERR_CHARS_MAX = 16_384
 LINE_CHARS_MAX = 1000
 WAIT_S_MAX = 3600
 """The longest delay that a host can request."""
+FAILURE_MEANINGS: dict[str, str] = {
+    "slow": "the remote took too long",
+    "limited": "the host is rate limiting requests",
+    "hostile": "the remote has objects that are corrupt or that git rejects",
+    "large": "the remote has more data than this device accepts",
+    "rewound": "the remote has a version of a ref that this device cannot replace",
+    "layout": "the host does not accept the names of waggle's refs",
+    "shallow": "this clone is shallow, and lacks history that the sync needs",
+    "full": "a disk is full, or a size limit or quota is exceeded",
+    "readonly": "the remote cannot be written to",
+    "busy": "the remote could not update a ref for the moment",
+    "denied": "access was refused, because of credentials, a certificate or a rule of the host",
+    "absent": "the repository was not found, or this device may not see it",
+    "offline": "the remote could not be reached",
+    "broken": "git reported an unexpected error",
+}
+"""Each `FailureKind` in plain words."""
 _NEXT_STEPS: dict[FailureKind, str] = {
     "slow": "Try again later or with a longer --timeout; your entries are safe on this device.",
     "limited": "Wait a minute before syncing again; the host is rate limiting requests.",

@@ -81,7 +81,7 @@ def _describe_wait_for_worker(submission: SubmittedForm) -> str:
 # --- decisions on candidates ---------------------------------------------------------------------
 
 
-def _describe_approvals(result: Approvals, _submission: SubmittedForm) -> Iterator[str]:
+def _describe_approvals(result: Approvals, submission: SubmittedForm) -> Iterator[str]:
     first, *others = result.approved
     if others:
         sentence = f"Approved {format_count(len(result.approved), 'candidate')}."
@@ -95,7 +95,7 @@ def _describe_approvals(result: Approvals, _submission: SubmittedForm) -> Iterat
     for decision in result.approved:
         yield from _describe_approval_warnings(decision)
         yield from _describe_consequences(decision)
-    if result.needs_sync:
+    if result.needs_sync and not submission.has_worker:  # a worker syncs by itself
         yield _UNSENT
 
 
@@ -149,7 +149,7 @@ def _describe_rejections(result: Rejected, submission: SubmittedForm) -> Iterato
         changes = format_count(len(result.landed), "rejected change")
         yield f"The next landing reverts {changes} that had already landed."
     yield from result.deployed
-    if result.needs_sync:
+    if result.needs_sync and not submission.has_worker:  # a worker syncs by itself
         yield _UNSENT
 
 
@@ -224,11 +224,10 @@ def _describe_tie_break(result: Asked, _submission: SubmittedForm) -> Iterator[s
 # --- landing -------------------------------------------------------------------------------------
 
 
-def _describe_landed(result: Landed, submission: SubmittedForm) -> Iterator[str]:
+def _describe_landed(result: Landed, _submission: SubmittedForm) -> Iterator[str]:
     if result.text:  # it went to another branch, with a text for a pull request
-        yield from submission.terminal_lines
-        return
-    if result.before == result.commit:
+        yield _describe_pull_request_branch(result)
+    elif result.before == result.commit:
         yield f"Nothing to land: {result.branch} is up to date."
     else:
         yield _describe_moved_branch(result)
@@ -242,6 +241,13 @@ def _describe_landed(result: Landed, submission: SubmittedForm) -> Iterator[str]
         yield f"Warning: {result.stale_log}"
     if left_out := list(_iter_left_out(result)):
         yield f"Not landed: {'; '.join(left_out)}."
+
+
+def _describe_pull_request_branch(result: Landed) -> str:
+    branch = f"The branch {result.branch}, with {format_count(len(result.results), 'change')},"
+    if result.pushed:
+        return f"{branch} was pushed to {result.remote}. Open a pull request from it, and merge it."
+    return f"{branch} is only in this clone. Push it, and open a pull request from it."
 
 
 def _describe_moved_branch(result: Landed) -> str:
@@ -380,11 +386,13 @@ def _describe_effect_decision(result: Approved, submission: SubmittedForm) -> It
         name = _quote(submission.item.title)
     if result.allowed:
         yield f"{name} is approved, and may now run on a device that offers it."
-    else:
+    elif submission.item:
         yield f"{name} is denied."
+    else:  # it may have been approved before
+        yield f"{name} is denied. A device that has not synced since may still act on an approval."
     if result.warning:
         yield _to_sentence(result.warning)
-    if result.needs_sync:
+    if result.needs_sync and not submission.has_worker:  # a worker syncs by itself
         yield _UNSENT
 
 

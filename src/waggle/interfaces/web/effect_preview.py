@@ -21,7 +21,9 @@ from waggle.core.winners.leaderboard import load_briefing
 from waggle.interfaces.cli import verbose
 from waggle.interfaces.commands.context import Context
 from waggle.isolation.worktree.commits import get_tree_id, open_common_git
+from waggle.workqueue.effects.answers import read_requested_answers
 from waggle.workqueue.effects.deployments import list_started_effects
+from waggle.workqueue.effects.rule import EffectAnswer
 from waggle.workqueue.integration.branch import parse_landed_candidates
 from waggle.workqueue.integration.loader import compute_tests_digest
 from waggle.workqueue.records import branch
@@ -66,6 +68,8 @@ class EffectPreview(Struct, frozen=True, kw_only=True):
     """None if the log shows no earlier success."""
     test_runs: Sequence[TreeTestResult] = ()
     attempt: LoggedAttempt | None = None
+    given_answers: Sequence[EffectAnswer] | None = ()
+    """The texts that an attempt in doubt got; None if this device cannot tell."""
 
 
 def preview_task_effect(context: Context, effect: EffectTask) -> EffectPreview:
@@ -84,7 +88,28 @@ def preview_task_effect(context: Context, effect: EffectTask) -> EffectPreview:
         history=_read_history(space, effect, commit) if commit else None,
         test_runs=_list_test_runs(space, commit) if commit else (),
         attempt=find_last_attempt(space, effect.key),
+        given_answers=_read_given_answers(space, effect) if effect.state == "in doubt" else (),
     )
+
+
+def _read_given_answers(space: LocalSpace, effect: EffectTask) -> Sequence[EffectAnswer] | None:
+    """Return the answers in the request under which `effect` was last started."""
+    db = space.refresh_view()
+    starts = (start.body for start, _ in list_started_effects(space))
+    started = next((start.request for start in starts if start.task == effect.task), None)
+    for request in effects.iter_requests_for_key(db, effect.key):
+        if request.id == started:
+            return read_requested_answers(space, find_task(db, effect.task), request.body)
+    return None
+
+
+def preview_doubt(space: LocalSpace, key: str) -> EffectPreview:
+    """Return what is known about the effect `key`, which is in doubt and belongs to no task."""
+    recorded = effects.iter_requests_for_key(space.refresh_view(), key)
+    # An attempt does not name its request, so the values are known only if all requests agree.
+    values = {request.body.values for request in recorded}
+    agreed = values.pop() if len(values) == 1 else ()
+    return EffectPreview(values=agreed, attempt=find_last_attempt(space, key))
 
 
 def preview_request(context: Context, request: RecordedRequest) -> EffectPreview:

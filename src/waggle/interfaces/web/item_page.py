@@ -158,7 +158,7 @@ def _preview_effect(
     if item.effect:
         return effect_preview.preview_task_effect(context, item.effect)
     if item.kind == "in doubt":
-        return EffectPreview(attempt=effect_preview.find_last_attempt(context.space, item.subject))
+        return effect_preview.preview_doubt(context.space, item.subject)
     for request in facts.requests:
         if request.id == item.subject:
             return effect_preview.preview_request(context, request)

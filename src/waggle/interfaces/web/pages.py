@@ -32,8 +32,12 @@ from waggle.core.winners.answer_news import list_latest_answers
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.facts.facts import fact_conflicts
 from waggle.interfaces.commands.facts.search import fact_search
-from waggle.interfaces.commands.landing.land import next_
-from waggle.interfaces.commands.landing.output import QueuedTaskState, list_unfinished_tasks
+from waggle.interfaces.commands.landing.land import refresh_queue_snapshot
+from waggle.interfaces.commands.landing.output import (
+    QueuedTaskState,
+    build_branch_model,
+    list_unfinished_tasks,
+)
 from waggle.interfaces.commands.members.trust import describe_name, members
 from waggle.interfaces.commands.output.queue_summary import DAY_MS
 from waggle.interfaces.commands.output.table_status import format_row_counts, list_table_summaries
@@ -170,7 +174,8 @@ def _list_task_cards(context: Context, request: PageRequest) -> list[TaskCard]:
     cached_tasks = read_queue_tasks(context.space)
     rows = _list_task_rows(context, request.attention.items)
     titles = {row.id: row.title for row in rows}
-    notes = {item.task: _describe_item(item) for item in request.attention.items}
+    notes = {effect.task: effect.why for effect in request.attention.facts.effects}
+    notes |= {item.task: _describe_item(item) for item in request.attention.items if item.task}
     running = describe_running_tasks(list_running_agents(context.space))
     cards = []
     for row in rows:
@@ -260,10 +265,18 @@ def build_merge_queue_page(context: Context, _request: PageRequest) -> PageView:
     """Build the page that shows what would land, its test status and its dependencies."""
     values: dict[str, object] = {"branch": None}
     if load_settings(context.space.store_dir) is not None:  # otherwise the queue never ran here
-        integration_branch = next_(context)
-        results = integration_branch.results
+        snapshot = refresh_queue_snapshot(context, "", is_complete=False)
+        integration_branch = build_branch_model(context.space, snapshot)
+        landing = integration_branch
+        if snapshot.local:  # that is another branch, with other files and its own test run
+            landing = build_branch_model(context.space, snapshot.local)
+        taken = {entry.result for entry in landing.results}
+        left_out = [entry for entry in integration_branch.results if entry.result not in taken]
+        results = [*landing.results, *left_out]
         values = {
             "branch": integration_branch,
+            "landing": landing,
+            "via_pull_requests": left_out,
             "titles": {entry.task: entry.title for entry in results},
             "dependents": _find_dependents(results),
             "replacements": {

@@ -17,6 +17,7 @@ from waggle.agents.runs.checkpointer import find_unfinished_work
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.web.race_page import find_requested_run
+from waggle.interfaces.web.shown import can_withdraw_approval
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.isolation.clients.output.transcript_render import select_transcript_page
 from waggle.isolation.worktree.diff import build_patch
@@ -31,14 +32,17 @@ OFFSET_MAX = 1 << 62
 def add_running_agents(
     build_page: Callable[[Context, PageRequest], PageView], context: Context, request: PageRequest
 ) -> PageView:
-    """Build the page of a task, with the values that running.html and item_links.html need."""
+    """Build the page of a task, with the values for its agents, its items and its effect."""
     view = build_page(context, request)
     if request.get_query_param("names") == "no":
         return view
     task, db = context.resolve_task(request.path["task"]), context.space.refresh_view()
     runs = {run.slot: run for run in list_runs(db, task.id, context.space.replica)}
     agents = list_running_agents(context.space, task.id)
+    effect = next((row for row in request.attention.facts.effects if row.task == task.id), None)
     values = {
+        "effect": effect,
+        "can_deny": effect and can_withdraw_approval(context.space, effect.request or ""),
         "running_agents": agents,
         "wants_answer": task.body.wants_answer,
         "running_details": _describe_agents(agents),

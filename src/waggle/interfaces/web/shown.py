@@ -16,11 +16,14 @@ from waggle.agents.races.open_questions import select_answerable_questions
 from waggle.base.errors import NotFoundError, WaggleError
 from waggle.core.ledger import requests
 from waggle.core.ledger.effect_doubts import reread_ledger
+from waggle.core.log.format.device_labels import format_device
+from waggle.core.state.effect_tasks import list_current_reports
 from waggle.core.state.tasks import find_task
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.landing.land import describe_landing
 from waggle.workqueue.attention.items import AttentionItem
+from waggle.workqueue.effects.deployments import list_started_effects
 
 if TYPE_CHECKING:
     from waggle.agents.records.agent_questions import AgentQuestion
@@ -109,7 +112,11 @@ def bind_to_shown(context: Context, command: str, fields: Mapping[str, Sequence[
     if command in {"effects resolve", "resume"} and shown:
         require_shown_item(context, command, shown)
     elif command == "effects approve" and "item" not in fields:
-        _require_undecided_request(context, fields.get("request", [""])[0])
+        request = fields.get("request", [""])[0]
+        is_denial = list(fields.get("refuse", ())) == ["true"]
+        if not (is_denial and can_withdraw_approval(context.space, request)):
+            _require_unstarted_request(context.space, request)
+            _require_undecided_request(context, request)
     elif command == "approve" and shown and "table" not in fields:
         _require_shown_reviews(context, fields.get("of", ()), fields["shown"])
 
@@ -132,6 +139,27 @@ def require_shown_item(context: Context, command: str, digest: str) -> Attention
         if digest_item(item) == digest:
             return item
     raise _build_changed_error(command)
+
+
+def can_withdraw_approval(space: LocalSpace, request: str) -> bool:
+    """Return whether `request` is approved, and every report on its task says that it waits."""
+    is_open = any(other.id == request for other in requests.iter_open_requests(space))
+    if not is_open or not requests.is_approved(space, request):
+        return False
+    reports = [report.body for report in list_current_reports(space.read_snapshot())]
+    tasks = {report.task for report in reports if report.request == request}
+    states = {report.state for report in reports if report.task in tasks}
+    # A device that has not seen the approval yet still reports the state before it.
+    return bool(states) and states <= {"waiting", "needs approval", "refused"}
+
+
+def _require_unstarted_request(space: LocalSpace, request: str) -> None:
+    """Raise `busy` if the log shows a start under `request`, which no decision takes back."""
+    for start, is_done in list_started_effects(space):
+        if start.body.request == request:
+            event = "has already run" if is_done else "was already started"
+            detail = f": its effect {event} on device {format_device(start.replica)}"
+            raise _build_changed_error("effects approve", detail)
 
 
 def _require_undecided_request(context: Context, name: str) -> None:

@@ -142,17 +142,18 @@ def _explain_failed_sync(name: str, remote: RemoteStatus, replica: str) -> Reaso
     """Return why the remote `name` needs a person, or None if it does not."""
     if not remote.trouble:
         return None
-    from waggle.base.git.remote_errors import TRANSIENT_KINDS  # slow to load
+    from waggle.base.git.remote_errors import FAILURE_MEANINGS, TRANSIENT_KINDS  # slow to load
 
+    meaning = FAILURE_MEANINGS.get(remote.trouble, remote.trouble)
     retry = replace(_SYNC, outcome="tries again, and says how to correct it")
     if name != "origin" and "@" not in name:  # a URL is stored without its credentials
         retry = replace(retry, operands=(name,))
     if remote.trouble not in TRANSIENT_KINDS:
-        return Reason(f"sync failed ({remote.trouble})", (retry,))
+        return Reason(f"sync failed: {meaning}", (retry,))
     # Working offline is normal. Only failed attempts count, since a device may also have been off.
     if not remote.failing_ms or remote.tried_ms - remote.failing_ms < UNREACHABLE_MS_MAX:
         return None
-    cause = f"every sync since {format_epoch_ms(remote.failing_ms)} has failed ({remote.trouble})"
+    cause = f"every sync since {format_epoch_ms(remote.failing_ms)} has failed: {meaning}"
     check = UserAction(label=f"Check that device {format_device(replica)} can reach it")
     return Reason(cause, (retry, check))
 

@@ -29,8 +29,11 @@ def list_stopped_pulls(pulls: Iterable[StoredPull]) -> list[ForgeWait]:
     from waggle.workqueue.settings.forge_settings import NEEDS_HUMAN_LABEL
 
     actions = (
-        UserAction(label=f"Remove the label {NEEDS_HUMAN_LABEL} to have the agent try again"),
-        UserAction(label="Or push a fix, rerun a flaky check, or merge or close the pull request"),
+        UserAction(label="Push a fix, rerun a flaky check, or merge or close the pull request"),
+        UserAction(
+            label=f"Or remove the label {NEEDS_HUMAN_LABEL} to have the agent try again; if the "
+            "limit is 0 revisions, first raise ci_rounds or review_rounds in .waggle.toml"
+        ),
     )
     waits: dict[int, ForgeWait] = {}
     for stored in pulls:
@@ -107,7 +110,7 @@ def build_refusal_item(
         id=build_item_id("landing", refusal.onto, replica),
         device=replica,
         since_ms=refusal.since_ms,
-        to_land=status.results,
+        to_land=status.landing_results,
         has_revert=len(status.tips) > len(status.results),
     )
 

@@ -48,7 +48,7 @@ KINDS: dict[str, KindTraits] = {
     "budget": KindTraits("Not in budget"),
     "sync": KindTraits("Sync failed", is_problem=True),
     "forge": KindTraits("Forge", is_problem=True),
-    "pull request": KindTraits("Pull request", has_moving_time=True),
+    "pull request": KindTraits("Issue or pull request", has_moving_time=True),
     "goal": KindTraits("Goal", is_problem=True),
     "routine": KindTraits("Routine", is_problem=True),
     "question": KindTraits("Needs input"),

@@ -90,6 +90,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """Whether what would land was tested, and tests fail that do not fail on the target."""
     unreviewed: tuple[UnreviewedChange, ...] = ()
     """The changes without an agent's review that would land, or landed in the last 24 hours."""
+    landing_results: tuple[str, ...] = ()
+    """The candidates that `waggle land` takes. It leaves out what needs a pull request."""
     stages: dict[str, int] = msgspec.field(default_factory=dict)
     """The queue's tasks without those of races, counted by the state that every view shows."""
     skipped_tests: SkippedTests | None = None

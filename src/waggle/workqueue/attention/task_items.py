@@ -117,8 +117,8 @@ def _identify_by_remedy(item: AttentionItem) -> AttentionItem:
 
 def add_landing_changes(item: AttentionItem, queue: QueueSummary) -> AttentionItem:
     """Return `item` with the changes that landing `queue` would include."""
-    candidates = tuple(task.result for task in queue.results if task.result)
-    return replace(item, to_land=candidates, has_revert=queue.to_land > len(candidates))
+    has_revert = queue.to_land > len(queue.results)
+    return replace(item, to_land=queue.landing_results, has_revert=has_revert)
 
 
 # --- the queue -----------------------------------------------------------------------------------

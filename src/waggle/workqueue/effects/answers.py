@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from itertools import pairwise
 
+from msgspec.structs import replace
+
 from waggle.base.errors import NotFoundError
 from waggle.base.utils.text import shorten_id
 from waggle.core.ledger.once import compute_command_digest
@@ -14,8 +16,8 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import EffectRequest
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes import answer_schemas, conclusions, json_values
-from waggle.core.votes.ballot import BallotCandidate
-from waggle.core.votes.candidates import list_tasks_of
+from waggle.core.votes.ballot import BallotCandidate, read_ballot
+from waggle.core.votes.candidates import get_task_id, list_tasks_of
 from waggle.core.votes.markers import find_marker_end, locate_answer, locate_markers
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.samples import format_conclusion
@@ -31,26 +33,48 @@ def read_effect_answers(space: LocalSpace, task: Task) -> tuple[EffectAnswer, ..
     for dependency, given in AnswerReader(space).list_given_answers(task):
         verdict = _find_last_goal_answer(space, dependency)
         question, candidate = verdict or (dependency, given)
-        text: str | None
-        whole_reply = ""
-        try:
-            stored = read_answer_text(space, candidate)
-        except NotFoundError:  # the callers say that it has not arrived
-            text = None
-        else:
-            text = extract_effect_text(stored, candidate.conclusion)
-            if question.body.schema:
-                with suppress(ValueError):  # a person has approved an answer that does not fit
-                    text = format_conclusion(question, candidate, stored)
-            text = text.rstrip() + "\n"
-            is_cut = loses_earlier_answers(stored, candidate.conclusion, question.body.schema)
-            if is_cut and verdict is None:  # a goal asks for yes or no, so that is a correction
-                whole_reply = stored
-        title = question.body.title
-        answers.append(
-            EffectAnswer(dependency.id, title, candidate.id, text, question.id, whole_reply)
-        )
+        answer = _read_answer(space, dependency.id, question, candidate)
+        if verdict:  # a goal asks for yes or no, so a later answer in a reply is a correction
+            answer = replace(answer, whole_reply="")
+        answers.append(answer)
     return tuple(sorted(answers, key=lambda answer: answer.task))
+
+
+def read_requested_answers(
+    space: LocalSpace, task: Task, request: EffectRequest
+) -> tuple[EffectAnswer, ...] | None:
+    """Return the answers that `request` for `task` has recorded, even if others are chosen now.
+
+    Return None unless this device has exactly those texts.
+    """
+    chosen = read_effect_answers(space, task)
+    if covers_answers(request, chosen):
+        return chosen
+    if find_missing_answer(space, request, ()):
+        return None
+    db = space.refresh_view()
+    answers = []
+    for name in request.candidates:
+        question = find_task(db, get_task_id(db, name))
+        ballot = read_ballot(space.read_snapshot(), question.id, with_track_records=False)
+        answers.append(_read_answer(space, question.id, question, ballot.get_candidate(name)))
+    return tuple(answers) if covers_answers(request, answers) else None
+
+
+def _read_answer(
+    space: LocalSpace, dependency: str, question: Task, candidate: BallotCandidate
+) -> EffectAnswer:
+    answer = EffectAnswer(dependency, question.body.title, candidate.id, None, question.id)
+    try:
+        stored = read_answer_text(space, candidate)
+    except NotFoundError:  # the callers say that it has not arrived
+        return answer
+    text = extract_effect_text(stored, candidate.conclusion)
+    if question.body.schema:
+        with suppress(ValueError):  # a person has approved an answer that does not fit
+            text = format_conclusion(question, candidate, stored)
+    is_cut = loses_earlier_answers(stored, candidate.conclusion, question.body.schema)
+    return replace(answer, text=text.rstrip() + "\n", whole_reply=stored if is_cut else "")
 
 
 def _find_last_goal_answer(space: LocalSpace, task: Task) -> tuple[Task, BallotCandidate] | None:

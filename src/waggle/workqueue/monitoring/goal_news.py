@@ -31,8 +31,8 @@ class MetGoal(Struct, frozen=True, kw_only=True):
     at_ms: int
 
 
-def iter_met_goals(space: LocalSpace) -> Iterator[MetGoal]:
-    """Yield the news of each goal that was met recently."""
+def iter_met_goals(space: LocalSpace, public_url: str | None) -> Iterator[MetGoal]:
+    """Yield the news of each goal that was met recently, with a link below `public_url`."""
     view, now_ms = space.read_snapshot(), space.runtime.now_ms()
     for goal in list_goals(view):
         latest = find_latest_report(view, goal.question)
@@ -52,6 +52,7 @@ def iter_met_goals(space: LocalSpace) -> Iterator[MetGoal]:
             title=title,
             text=end,
             state=report.state,
+            url=f"{public_url}/task/{goal.question}" if public_url else None,
         )
         yield MetGoal(
             subject=f"goal {goal.question} {report.state} {report.limit} {report.chosen}",

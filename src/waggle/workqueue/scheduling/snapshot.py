@@ -356,6 +356,7 @@ def build_status(
         tested=snapshot.has_passing_tip,
         tests_fail=snapshot.trees[-1] in snapshot.queue.failing,
         results=branch.candidates,
+        local_results=snapshot.local.branch.candidates if snapshot.local else None,
         landed=len(branch.landed) + sum(item.landed for item in working_set.settled.values()),
         excluded=snapshot.review_branch.excluded,
         stuck=branch.blocked_reason,

@@ -101,6 +101,13 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     """Whether it withholds tasks only because the target was not fetched after they landed."""
     other_targets: tuple[str, ...] = ()
     """The other branches that tasks have yet to land on."""
+    local_results: tuple[str, ...] | None = None
+    """What lands without a pull request, if `results` has tasks from a forge."""
+
+    @property
+    def landing_results(self) -> tuple[str, ...]:
+        """The candidates that `waggle land` takes."""
+        return self.results if self.local_results is None else self.local_results
 
 
 def select_races_outside_queue(

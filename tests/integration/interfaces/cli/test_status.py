@@ -327,4 +327,4 @@ def test_remotes_are_shown_as_of_last_sync(world: World, space: LocalSpace) -> N
     exchange.sync([hub])
     after = run_status(world, space)
     assert [(item.own, item.synced) for item in after.remotes] == [(1, before.remotes[0].synced)]
-    assert "Remote hub: sync failed (absent)\n  `waggle sync" in "\n".join(status.show(after))
+    assert "Remote hub: sync failed: the repository was not found" in "\n".join(status.show(after))

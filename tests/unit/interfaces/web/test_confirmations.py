@@ -51,3 +51,14 @@ def test_a_reply_promises_a_worker_only_if_one_runs() -> None:
 def test_the_approval_of_an_effect_keeps_its_warning() -> None:
     result = Approved(request="r", allowed=True, warning="nobody has read it", needs_sync=True)
     assert len(describe("effects approve", result).splitlines()) == 3
+    assert "syncs" not in describe("effects approve", result, has_worker=True)
+
+
+def test_a_branch_for_a_pull_request_is_confirmed_without_its_markdown() -> None:
+    result = Landed(
+        branch="fix", commit="b", before=None, results=["c"], text="## Tax", pushed=True,
+        remote="origin",
+    )  # fmt: skip
+    text = describe("land", result)
+    assert text.startswith("The branch fix, with 1 change, was pushed to origin. Open a pull")
+    assert "##" not in text

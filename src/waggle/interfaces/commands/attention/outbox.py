@@ -116,7 +116,7 @@ class Outbox:
                     item, public_url, is_reminder=is_reminder
                 )
                 pending.append(_Pending(subject, message, due_ms))
-        for goal in () if space.is_enrolled else iter_met_goals(space):
+        for goal in () if space.is_enrolled else iter_met_goals(space, public_url):
             history = histories[goal.subject] = self._read_history(space, goal.subject, Sighting())
             turn = notifications.count_devices_before(space.replica, goal.device, senders)
             due_ms = notifications.compute_news_due_ms(goal.at_ms, history, turn)

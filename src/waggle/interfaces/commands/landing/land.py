@@ -403,10 +403,10 @@ def _take_tested_snapshot(
     context: Context, onto: str, sync: Callable[[], None], *, moves_target: bool = False
 ) -> Snapshot:
     def refresh() -> Snapshot:
-        snapshot = refresh_queue_snapshot(context, onto)
+        snapshot = refresh_queue_snapshot(context, onto).for_landing()
         branch = snapshot.branch
         context.require_shown(describe_landing(branch.candidates, reverts=bool(branch.reverted)))
-        return snapshot.for_landing()
+        return snapshot
 
     def may_be_behind(tested: str, current: str) -> bool:
         return not moves_target and Git(context.repository.git_dir).is_ancestor(tested, current)

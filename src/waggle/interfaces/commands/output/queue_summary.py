@@ -89,6 +89,8 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
     )
     ready = [task for task, state in states.items() if state == "ready"]
     deferred = {task for task, item in cached.tasks.items() if item.is_deferred_retry}
+    linked = read_forge_links(context.space)
+    landing_results = frozenset(cached.landing_results)
     tested_on = cached.tested_on if cached.tested and cached.tips else ()
 
     def select_by_state(state: str) -> list[WaitingTask]:
@@ -127,9 +129,10 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
         flaky_tests=cached.flaky_tests,
         held=[task for task in select_by_state("waiting") if task.result],
         questions=select_by_state("needs_input"),
-        via_pull_requests=len(
-            read_forge_links(context.space).keys() & {task.task for task in results}
+        via_pull_requests=sum(
+            task.task in linked or task.result not in landing_results for task in results
         ),
+        landing_results=cached.landing_results,
     )
 
 
