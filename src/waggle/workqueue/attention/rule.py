@@ -102,7 +102,7 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         if queue is not facts.queue:
             land = replace(land, options=(("onto", queue.onto),))
         title = f"The merge queue for {queue.onto}"
-        to_land = {result.task for result in queue.results}
+        to_land = {item.task for item in queue.results if item.result in queue.landing_results}
         has_revert = queue.to_land > len(queue.results)  # no effect runs before it has landed
         waiting = [
             effect.task

@@ -110,7 +110,8 @@ def test_a_change_that_an_effect_waits_for_needs_landing(lands, kinds):
         task=B, title="Deploy", offer="deploy", key="k", state="waiting", why="", request=None,
         device=HERE, since="", needs=(A,),
     )  # fmt: skip
-    queue = replace(QUEUE, to_land=1, results=[WaitingTask(task=A, title="", why="")])
+    change = WaitingTask(task=A, title="", why="", result=C)
+    queue = replace(QUEUE, to_land=1, results=[change], landing_results=(C,))
     facts = with_worker(replace(FACTS, queue=queue), lands=lands)
     assert list_kinds(facts) == []
     assert list_kinds(replace(facts, effects=(effect,))) == kinds
