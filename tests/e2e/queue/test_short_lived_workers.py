@@ -192,7 +192,7 @@ def test_missing_trust_is_explained_in_both_directions_with_working_commands(
     run_suggested_command(refused.out, clones.other)
     assert clones.waggle(*clones.work, cwd=clones.other).status == 0
     outputs = [clones.waggle(command).out for command in ("land", "next", "status")]
-    assert all("1 candidate from 1 untrusted device" in output for output in outputs), outputs
+    assert all("1 candidate" in output and "members trust" in output for output in outputs), outputs
     run_suggested_command(outputs[0])
     landed = clones.json("land")
     assert (len(landed["results"]), landed["untrusted"]) == (1, {})

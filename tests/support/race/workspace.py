@@ -336,6 +336,7 @@ class InProcessWorkspace(Workspace):
             if is_package_present("testrunner"):
                 patch.setattr("waggle.testrunner.suites.flaky.SELECTED_RERUNS_MAX", 1)
             _remove_fork_guard(patch)
+            patch.setattr("waggle.base.utils.debug._logger", None)  # `--verbose` ends with it
             for name in [name for name in os.environ if name.startswith("WAGGLE_")]:
                 patch.delenv(name)
             for name, text in {**self.env, **(env or {})}.items():
