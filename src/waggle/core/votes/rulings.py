@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Annotated, ClassVar
 
 import msgspec
@@ -33,7 +33,7 @@ class Ruling(SignedStatement, frozen=True, kw_only=True, omit_defaults=True):
     """None means that no candidate so far is good enough."""
     reason: Text = ""
     seen: Annotated[tuple[Count, ...], Meta(max_length=SEEN_DECISIONS_MAX)] | None = None
-    """For a question, the `made` of the latest decisions that its device had. None means all."""
+    """The `made` of the latest decisions on the task that its device had. None means all."""
     confirms: TextHash | None = None
     """A hash of the effects that its device had reported to have used another answer."""
 
@@ -240,6 +240,14 @@ def get_rejections(db: sqlite3.Connection, task: str) -> dict[str, RulingInForce
     }
 
 
+def find_last_rejection_reason(db: sqlite3.Connection, task: str, candidate: str) -> str:
+    """Return why `candidate` was rejected by an operator who has not approved it since, or ""."""
+    query = """SELECT reason FROM verdict WHERE task = ? AND candidate = ? AND rejects
+        ORDER BY made DESC LIMIT 1"""
+    row = db.execute(query, (task, candidate)).fetchone()
+    return row[0] if row else ""
+
+
 def get_rejection_times(
     db: sqlite3.Connection, tasks: Iterable[str] | None = None
 ) -> dict[str, int]:
@@ -342,6 +350,23 @@ def list_past_decisions(db: sqlite3.Connection, tasks: Iterable[str]) -> list[Pa
         seen_times = msgspec.json.decode(seen, type=tuple[int, ...] | None)
         decisions.append(PastDecision(candidate, rejects, made, seen_times, confirms))
     return decisions
+
+
+def has_unseen_rejection(decisions: Sequence[PastDecision], candidate: str, at_ms: int) -> bool:
+    """Return whether no approval of `candidate` knew of one of its rejections. It is from `at_ms`.
+
+    Such a rejection has lost only by the clock. `decisions` are all those on its task.
+    """
+    on_candidate = [decision for decision in decisions if decision.candidate == candidate]
+    approvals = [decision for decision in on_candidate if not decision.rejects]
+    rejections = [decision for decision in on_candidate if decision.rejects]
+    rejections += [item for item in decisions if item.candidate is None and item.made >= at_ms]
+    # A ruling has room for only so many, and the next approval must be able to settle it.
+    recent = decisions[-SEEN_DECISIONS_MAX:]
+    return any(
+        rejection in recent and not any(approval.has_seen(rejection) for approval in approvals)
+        for rejection in rejections
+    )
 
 
 def filter_tasks_decided_since(

@@ -49,15 +49,19 @@ def sign_ruling(
 
 
 def _add_basis(space: LocalSpace, ruling: Ruling) -> Ruling:
-    """Return `ruling` with what this device knows about its task, if that is a question."""
+    """Return `ruling` with what this device knows about its task."""
     db = space.refresh_view()
     task = find_task(db, ruling.task)
-    if not task.body.wants_answer:
-        return ruling
     reader = AnswerReader(space)
-    times = {decision.made for decision in reader.list_past_decisions(task)}
+    if task.body.wants_answer:
+        past = reader.list_past_decisions(task)
+    else:
+        past = rulings.list_past_decisions(db, [task.id])
+    times = {decision.made for decision in past}
     times.update(rulings.list_ignored_times(db, add_twins(db, [task.id])))
     ruling = replace(ruling, seen=tuple(sorted(times)[-rulings.SEEN_DECISIONS_MAX :]))
+    if not task.body.wants_answer:
+        return ruling
     decision = reader.read_decision(task)
     # The ruling that overrules an effect's answer cannot also acknowledge that it has done so.
     if decision.chosen and decision.chosen.id == ruling.candidate:

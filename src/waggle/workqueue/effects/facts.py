@@ -176,7 +176,7 @@ class FactReader:
         history = [
             item
             for item in history
-            if _has_terms(item, terms) or self._is_still_refused(item, compute_terms, other_runs)
+            if _has_terms(item, terms) or self._outlasts_later_runs(item, compute_terms, other_runs)
         ]
         running = (other for other, record in records.items() if record.state == "running")
         goals = list_guarding_goals(self._view, task.id, needed)
@@ -360,23 +360,27 @@ class FactReader:
         parts += [item.id for item in candidates if item.rejected and item.id in landed]
         return compute_command_digest(self._snapshot.target.name, *sorted(parts))[:16]
 
-    def _is_still_refused(
+    def _outlasts_later_runs(
         self,
         request: RecordedRequest,
         compute_terms: Callable[[Iterable[str]], str],
         other_runs: Mapping[str, Effect],
     ) -> bool:
-        """Return whether `request` is refused, and only later runs have changed its terms.
+        """Return whether only later runs have changed the terms of `request`, and do not end it.
 
-        That the effect has run for another task is no reason to ask about this one again.
+        That the effect has run for another task is no reason to ask about a refused one again. Nor
+        does it end an approval that came afterwards, unless the target has a newer commit.
         """
-        if requests.is_approved(self._space, request.id) is not False:
+        is_approved = requests.is_approved(self._space, request.id)
+        if is_approved is None:
             return False
-        earlier_runs = [
-            key
-            for key, record in other_runs.items()
-            if max(record.first_ms, record.ended_ms) <= request.requested_ms
-        ]
+        ran_ms = {key: max(run.first_ms, run.ended_ms) for key, run in other_runs.items()}
+        if is_approved:
+            decided_ms = requests.get_last_decision_ms(self._space, request.id)
+            is_on_tip = request.body.values[:1] == (f"commit={self._snapshot.target.commit}",)
+            if not is_on_tip or max(ran_ms.values(), default=0) >= decided_ms:
+                return False
+        earlier_runs = [key for key, at_ms in ran_ms.items() if at_ms <= request.requested_ms]
         return _has_terms(request, compute_terms(earlier_runs))
 
     def _find_current_request(

@@ -19,7 +19,7 @@ from waggle.agents.runs.endpoint_faults import read_outcome
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_replica
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import format_count, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.pools import filter_enrolled
 from waggle.core.log.view.snapshot import ViewSnapshot
@@ -287,6 +287,9 @@ def _load_candidates(
     for row in landable:
         approved_at, rejected_at = decisions.get_decision_times(row)
         review = "" if row.review in _VERSION_MARKERS else row.review
+        if approved_at > rejected_at and decisions.has_unseen_rejection(row):
+            # Two people disagree without knowing it, so neither decision applies.
+            approved_at, rejected_at, review = 0, 0, decisions.describe_unseen_rejection(row)
         is_from_invited = get_writer_replica(row.author) in enrolled
         verdict = verdicts.get(row.id)
         needs_choice = row.worker_status == WorkerStatus.AWAITS_CHOICE
@@ -377,6 +380,18 @@ class _OperatorDecisions:
         """Return the operator's reason for rejecting `candidate`, or all candidates of its task."""
         ruling = rulings.find_rejection(self._db, candidate.task, candidate.id)
         return ruling.reason if ruling else ""
+
+    def has_unseen_rejection(self, candidate: LandableCandidate) -> bool:
+        """Return whether `candidate` was approved only on devices that lacked its rejection."""
+        past = rulings.list_past_decisions(self._db, [candidate.task])
+        return rulings.has_unseen_rejection(past, candidate.id, timestamp_to_millis(candidate.at))
+
+    def describe_unseen_rejection(self, candidate: LandableCandidate) -> str:
+        """Return why `candidate`, which has such a rejection, waits for another decision."""
+        cause = "it was approved on a device that had not received its rejection"
+        if reason := rulings.find_last_rejection_reason(self._db, candidate.task, candidate.id):
+            return f"{cause}: {sanitize_line(reason, 200)}"
+        return cause
 
     def get_decision_times(self, candidate: LandableCandidate) -> tuple[int, int]:
         """Return when a candidate was last approved and last rejected, with 0 for never."""

@@ -11,7 +11,7 @@ import pytest
 from tests.conftest import Forger, git
 from tests.support.logstore.trust_decisions import deliver_log
 from tests.support.properties.worlds import key
-from tests.support.race.workspace import FIX, Workspace
+from tests.support.race.workspace import FIX, TEST, Workspace
 from tests.support.web.fixtures import WebProject, web_project
 
 import waggle
@@ -139,6 +139,28 @@ def test_ignored_rejection_is_not_shown_after_a_later_approval(workspace: Worksp
     devices.sync()
     devices.json("server", "approve", step.candidate)
     assert devices.decide("server", 10)[1] == []
+
+
+@pytest.mark.parametrize("last_word", ["approve", "reject"])
+def test_an_approval_does_not_lift_a_rejection_that_it_has_not_seen(workspace, last_word):
+    devices = Devices(workspace, [("server", "laptop")])
+    devices.json("server", "task", "add", "Fix the sum", "--review")
+    agent = workspace.write_fixer()
+    devices.read("server", "work", "--agent", agent, "--test", TEST, "--no-reviewer")
+    devices.sync()
+    (change,) = devices.json("server", "status")["attention"]
+    devices.json("laptop", "reject", change["candidate"], "--reason", "it loses data")
+    devices.json("server", "approve", change["candidate"])
+    devices.sync()
+
+    assert devices.json("server", "land")["results"] == []
+    (item,) = devices.json("server", "status")["attention"]
+    assert (item["kind"], item["candidate"]) == ("review", change["candidate"])
+    assert "it loses data" in item["cause"]
+
+    devices.json("server", last_word, change["candidate"], "--reason", "we have talked")
+    assert devices.json("server", "status")["attention"] == []
+    assert len(devices.json("server", "land")["results"]) == (last_word == "approve")
 
 
 def test_other_decisions_of_a_passed_on_operator_are_only_shown(workspace: Workspace) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from tests.support.item_causes import list_items, offer_effect
 from tests.support.race.fixtures import workspace
 
@@ -23,22 +24,27 @@ def request_payments(workspace, count):
     return list_items(workspace)
 
 
-def test_a_denial_outlasts_runs_for_other_tasks(workspace):
+@pytest.mark.parametrize("has_newer_commit", [False, True])
+def test_a_denial_outlasts_runs_for_other_tasks(workspace, has_newer_commit):
     denied, *_ = request_payments(workspace, 3)
     workspace.json("effects", "approve", denied["subject"], "--refuse")
     for _ in range(2):
         workspace.json("effects", "approve", list_items(workspace, "effect")[0]["subject"])
-        workspace.commit({"notes.txt": workspace.git("rev-parse", "HEAD")})
+        if has_newer_commit:
+            workspace.commit({"notes.txt": workspace.git("rev-parse", "HEAD")})
         workspace.waggle("work")
     (item,) = list_items(workspace)
     assert (item["task"], item["effect"]["state"]) == (denied["task"], "refused")
     assert item["is_own_decision"]
 
-    # The approval would be for a commit that is older than those of the other runs.
     workspace.json("effects", "approve", item["effect"]["request"])
     workspace.waggle("work")
-    assert [item["kind"] for item in list_items(workspace)] == ["effect"]
-    assert workspace.json("effects")["done"] == 2
+    if has_newer_commit:  # a run on the older one would undo the others
+        assert [item["kind"] for item in list_items(workspace)] == ["effect"]
+        assert workspace.json("effects")["done"] == 2
+    else:
+        assert list_items(workspace) == []
+        assert workspace.json("effects")["done"] == 3
 
 
 def test_the_request_after_a_lapsed_denial_mentions_it(workspace):
