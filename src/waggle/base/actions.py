@@ -60,6 +60,8 @@ class Reason(Struct, frozen=True):
     cause: str
     """It names no command."""
     actions: tuple[UserAction, ...] = ()
+    code: str = ""
+    """Tells it from other reasons for the same wait, whatever times and errors `cause` quotes."""
 
 
 def format_command_line(action: UserAction) -> str:

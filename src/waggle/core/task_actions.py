@@ -24,6 +24,8 @@ class TaskNotice(Struct, frozen=True, omit_defaults=True):
     """The candidate that the first action decides on, if any."""
     is_own_decision: bool = False
     """Whether a person has brought it about."""
+    landing_device: str = ""
+    """The device whose landing of its change has no outcome yet, if that is the reason."""
 
 
 def build_edit_action(

@@ -8,10 +8,11 @@ from collections.abc import Collection, Sequence
 from waggle.agents.races.race_status import is_race_running
 from waggle.agents.records import runs
 from waggle.agents.records.agent_questions import AgentQuestion, list_questions
+from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import task_lists
 from waggle.core.state.fields import get_task_state_candidate
-from waggle.core.state.tasks import list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import find_task, list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates
 from waggle.core.votes.candidates import RECENT_CANDIDATES
 
@@ -48,6 +49,14 @@ def is_raced_candidate(db: sqlite3.Connection, candidate: str) -> bool:
         return False
     task = candidates.get_task_id(db, candidate)
     return any(run.base is None for run in runs.list_runs(db, task))
+
+
+def is_local_race(space: LocalSpace, task_id: str) -> bool:
+    """Return whether this device has added the task `task_id`, and has run agents on it."""
+    db = space.refresh_view()
+    if get_writer_replica(find_task(db, task_id).by) != space.replica:
+        return False
+    return bool(runs.list_runs(db, task_id, space.replica))
 
 
 def list_unanswered_race_questions(space: LocalSpace) -> list[AgentQuestion]:

@@ -22,6 +22,7 @@ from waggle.core.votes.rulings import SignedRuling
 
 DECISIONS_SHOWN_MAX = 3
 OPERATORS_SHOWN_MAX = 5
+_OPERATOR_CONSEQUENCE = "so that its approvals and other decisions count"
 
 
 class IgnoredOperator(Struct, frozen=True):
@@ -57,14 +58,22 @@ def list_passed_on_operators(space: LocalSpace) -> list[IgnoredOperator]:
     return _group_by_operator(space, [item for item in decisions if item.operator in keys])
 
 
-def build_own_device_action(device: str) -> UserAction:
-    """Return the action that trusts `device` and its operator, as one of the user's own."""
-    return UserAction(
-        label=f"If {device[:12]} is yours, trust it",
+def list_trust_actions(device: str) -> tuple[UserAction, UserAction]:
+    """Return the actions that trust `device` with its operator, and without."""
+    name = device[:12]
+    own = UserAction(
+        label=f"If {name} is yours, trust it, {_OPERATOR_CONSEQUENCE}",
         command="members trust",
-        operands=(device[:12],),
+        operands=(name,),
         options=(("operator", ""), ("reason", "mine")),
     )
+    colleague = UserAction(
+        label=f"If {name} is a colleague's, trust only its tasks, changes and test results",
+        command="members trust",
+        operands=(name,),
+        options=(("reason", "colleague"),),
+    )
+    return own, colleague
 
 
 def _list_ignored_decisions(
@@ -124,7 +133,7 @@ def _build_trust_action(space: LocalSpace, decision: IgnoredDecision) -> UserAct
     if space.name != DEFAULT_SPACE:  # trust holds only within a space
         options.append(("space", space.name))
     return UserAction(
-        label="If that is you, trust it",
+        label=f"If that is you, trust {decision.replica[:12]}, {_OPERATOR_CONSEQUENCE}",
         command="members trust",
         operands=(decision.replica,),
         options=tuple(options),

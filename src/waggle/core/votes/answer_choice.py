@@ -32,7 +32,7 @@ from waggle.core.votes.candidate_entries import is_answer_content
 from waggle.core.votes.wordings import adopt_conclusions
 
 VOTE_CHOICES_MAX = 3
-"""How many answers get a button for a vote."""
+"""How many answers get a button that accepts them, or one for a vote."""
 
 
 class AnswerEvidence(Struct, frozen=True, kw_only=True):
@@ -233,12 +233,11 @@ def _list_hold_actions(decision: AnswerDecision, needed: QuestionAction) -> tupl
     """Return how a person can decide a question that needs a judge or a person."""
     tally = decision.tally
     actions = []
-    if options := tally.viable or tally.conclusions:
-        # The ranking may show another as leading, so say whose answer this is.
-        answer = options[0].first
+    for option in (tally.viable or tally.conclusions)[:VOTE_CHOICES_MAX]:
+        answer = option.first
         name = _name_answer(answer)
         actions.append(build_approve_action(answer.id, f"Accept {name}", f"accepts {name} anyway"))
-    else:
+    if not actions:
         actions.append(build_own_answer_action(decision.task))
     if decision.terms.margin and tally.viable:
         actions.append(

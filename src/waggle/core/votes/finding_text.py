@@ -48,17 +48,22 @@ def list_choices(finding: RankingFinding) -> dict[str, str]:
     return failing | {failure.test_candidate: failure.test_author for failure in finding.failures}
 
 
-def list_choice_actions(finding: RankingFinding, *, queued: bool) -> tuple[UserAction, ...]:
-    """Return the action that makes each possible decision, in the queue or else in a race."""
+def list_choice_actions(
+    finding: RankingFinding, *, queued: bool, label: str = "Take {}"
+) -> tuple[UserAction, ...]:
+    """Return the action that makes each possible decision, in the queue or else in a race.
+
+    `label` has a placeholder for the candidate.
+    """
     command = "approve" if queued else "apply"
     actions = []
     for candidate, agent in list_choices(finding).items():
         name = shorten_id(candidate)
-        label = f"Take {name} by {label_agent(sanitize_line(agent, 40))}"
-        actions.append(UserAction(label=label, command=command, operands=(name,)))
+        text = label.format(f"{name} by {label_agent(sanitize_line(agent, 40))}")
+        actions.append(UserAction(label=text, command=command, operands=(name,)))
     if finding.kind == "outdated_test" and finding.needs_person:
         name = shorten_id(finding.candidates[0])
-        take = UserAction(label=f"Take {name}", command=command, operands=(name,))
+        take = UserAction(label=label.format(name), command=command, operands=(name,))
         actions.append(replace(take, outcome="takes it, if the test is outdated"))
         actions.append(replace(take, label="See the change", command="diff", is_reading=True))
     return tuple(actions)

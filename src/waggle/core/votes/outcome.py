@@ -50,7 +50,7 @@ REJECTED = "rejected"
 NEXT_REJECTED = "left"
 ON_BRANCH = "branch"
 LISTED_NAMES_MAX = 6
-_ON_BRANCH_REASON = "the merge queue has accepted it, and other changes may be based on it"
+_ON_BRANCH_REASON = "it is in the merge queue, and other changes may be based on it"
 _DECIDED_REASON = "the task's designated voters approved it"
 _TRUST_REASON = "the next candidate is from a device that is not trusted here"
 _STAGE = re.compile(r"([a-z_]+)(?:\(([0-9]{1,6})\))?")
@@ -463,7 +463,7 @@ def _explain_why_no_winner(places: Sequence[Place]) -> str:
 _UNCONTESTED_LABELS = {
     "only": "The only candidate",
     NEXT_REJECTED: "The only candidate that is not rejected",
-    ON_BRANCH: "Already accepted",
+    ON_BRANCH: "Already in the merge queue",
 }
 
 

@@ -50,6 +50,8 @@ class SubmittedForm(Struct, frozen=True, kw_only=True):
     """What is known about a form besides the result of its command."""
 
     item: AttentionItem | None = None
+    has_note: bool = False
+    """Whether it gives a task a note, with which that is attempted again."""
     has_worker: bool = False
     """Whether a worker is running in this clone."""
     terminal_lines: tuple[str, ...] = ()
@@ -295,8 +297,8 @@ def _describe_written_task(result: TaskWritten, submission: SubmittedForm) -> It
     else:
         yield f"Saved {title}. Its state is “{task.stage or task.state}”."
     yield from map(_to_sentence, task.notes)
-    # That a retry outdates the failed work is its purpose, and no warning.
-    is_retry = submission.item is not None and submission.item.kind == "failed"
+    # That a retry outdates the earlier work is its purpose, and no warning.
+    is_retry = submission.item is not None and submission.has_note
     if result.effect and not is_retry:
         yield _to_sentence(result.effect)
     if result.conflicts:

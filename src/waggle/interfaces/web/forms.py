@@ -35,6 +35,7 @@ from waggle.interfaces.web.item_forms import (
     ITEM_FIELD,
     RESERVED_FIELDS,
     require_offered_action,
+    strip_typed_text,
 )
 from waggle.interfaces.web.shown import bind_to_shown, digest_row, require_shown_row
 from waggle.workqueue.scheduling.status_cache import is_worker_running
@@ -155,16 +156,19 @@ class ActionRunner:
         def run_command(context: Context) -> Sequence[str]:
             context.ask_secret = self._create_passphrase_prompt(context, passphrase)
             item = None
+            arguments = request
             if has_item:
                 item, offered = require_offered_action(context, name, fields)
                 self._actions[key].label = offered.label
+                arguments = parse_form(operation, strip_typed_text(offered, fields))
             bind_to_shown(context, name, fields)
-            result = context.execute(operation, _inline_schema(request))
+            result = context.execute(operation, _inline_schema(arguments))
             if passphrase:
                 self._failed_attempts = 0
             self._actions[key].is_partial = operation.status(result) != 0
             submission = SubmittedForm(
                 item=item,
+                has_note="note" in fields,
                 has_worker=is_worker_running(context.space.store_dir),
                 terminal_lines=tuple(format_result(context, operation, result)),
             )

@@ -9,7 +9,7 @@ from msgspec import Struct
 from waggle.base.utils.text import format_count, format_dollars, truncate_at_word
 from waggle.core.votes.briefing_text import format_line_counts
 from waggle.core.votes.finding_text import list_choices
-from waggle.workqueue.attention.items import AttentionItem, sort_for_inbox
+from waggle.workqueue.attention.items import AttentionItem, format_full_title, sort_for_inbox
 from waggle.workqueue.attention.next_actors import NextActor
 
 LINE_CHARS_MAX = 200
@@ -59,7 +59,7 @@ def list_rows(items: Iterable[AttentionItem], now_ms: int) -> list[InboxRow]:
     return [
         InboxRow(
             item=item,
-            title=_format_title(item),
+            title=format_full_title(item),
             line=truncate_at_word(" · ".join(_iter_line_parts(item)), LINE_CHARS_MAX),
             age=format_age(item.since_ms, now_ms),
             has_buttons=not _approves_unseen_effect(item),
@@ -67,12 +67,6 @@ def list_rows(items: Iterable[AttentionItem], now_ms: int) -> list[InboxRow]:
         )
         for item in sort_for_inbox(items)
     ]
-
-
-def _format_title(item: AttentionItem) -> str:
-    if item.kind == "fact conflict":  # its title is only the attribute
-        return f"{item.subject}: {item.title}"
-    return item.title
 
 
 def _iter_line_parts(item: AttentionItem) -> Iterator[str]:

@@ -133,6 +133,17 @@ def require_offered_action(
     )
 
 
+def strip_typed_text(
+    action: UserAction, fields: Mapping[str, Sequence[str]]
+) -> Mapping[str, Sequence[str]]:
+    """Return `fields` without the line breaks that a phone's keyboard leaves after a text."""
+    form = build_form(action)
+    if form is None or action.text is None or action.text.choices:
+        return fields
+    texts = [text.rstrip("\r\n") for text in fields.get(form.text_field, ())]
+    return {**fields, form.text_field: texts}
+
+
 def _is_submission_of(form: ItemForm, submitted: Mapping[str, list[str]]) -> bool:
     fixed = {name: values for name, values in submitted.items() if name != form.text_field}
     if fixed != form.arguments:

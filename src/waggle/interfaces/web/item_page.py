@@ -26,6 +26,7 @@ from waggle.interfaces.web import diff_view, effect_preview
 from waggle.interfaces.web.compare_page import decode_candidate_text
 from waggle.interfaces.web.diff_view import SideBySide
 from waggle.interfaces.web.effect_preview import EffectPreview
+from waggle.interfaces.web.inbox import describe_progress
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.task_attempts import list_attempts
 from waggle.testrunner.changes.path_classifier import is_test_path
@@ -82,7 +83,7 @@ def build_item_page(context: Context, request: PageRequest) -> PageView:
             title="No longer waiting",
             nav="overview",
             status=404,
-            values={"items": items},
+            values={"items": items, "progress": describe_progress(request.attention.next_actors)},
         )
     subject = _find_subject(item, items)
     tasks = list_tasks_by_id(context.space.refresh_view(), [subject.task or ""])

@@ -14,6 +14,8 @@ from waggle.agents.races.transcripts import hide_earlier_end, read_new_passages
 from waggle.agents.records import steering
 from waggle.agents.records.runs import Run, list_runs
 from waggle.agents.runs.checkpointer import find_unfinished_work
+from waggle.core.state.effect_tasks import build_effect_key
+from waggle.core.state.effects import list_logged_attempts
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.web.race_page import find_requested_run
@@ -42,6 +44,7 @@ def add_running_agents(
     effect = next((row for row in request.attention.facts.effects if row.task == task.id), None)
     values = {
         "effect": effect,
+        "has_effect_run": _has_effect_run(context, task),
         "can_deny": effect and can_withdraw_approval(context.space, effect.request or ""),
         "running_agents": agents,
         "wants_answer": task.body.wants_answer,
@@ -66,6 +69,12 @@ def describe_running_tasks(agents: Sequence[RunningAgent]) -> dict[str, str]:
         task: "; ".join(format_running_details(item) for item in agents if item.task == task)
         for task in {item.task for item in agents}
     }
+
+
+def _has_effect_run(context: Context, task: Task) -> bool:
+    """Return whether `task` is an effect that has happened, and so can never run again."""
+    attempts = list_logged_attempts(context.space.refresh_view(), build_effect_key(task))
+    return any(attempt.outcome and attempt.outcome.state == "done" for attempt in attempts)
 
 
 def _describe_agents(agents: Iterable[RunningAgent]) -> dict[str, str]:

@@ -12,7 +12,7 @@ from waggle.base.utils.ids import get_writer_name
 from waggle.base.utils.text import format_count, format_epoch_ms, format_truncated_list, shorten_id
 from waggle.core.log.format.device_labels import format_device, label_agent
 from waggle.core.log.format.entry import format_writer
-from waggle.core.state.ignored_decisions import build_own_device_action
+from waggle.core.state.ignored_decisions import list_trust_actions
 from waggle.core.state.start_gate import StartBlock, list_fork_actions
 from waggle.workqueue.attention.conflict_items import iter_conflict_items
 from waggle.workqueue.attention.facts import AttentionFacts, InvalidLog
@@ -65,7 +65,8 @@ def _iter_start_obstacles(facts: AttentionFacts) -> Iterator[AttentionItem]:
         actions = reason.actions or (UserAction(label="Remove that cause, and the worker goes on"),)
         title = f"The worker on device {format_device(facts.replica)}"
         item = build_item("worker", facts.replica, title, Reason(reason.cause, actions))
-        yield replace(item, since_ms=plans.obstacle_ms, device=facts.replica)
+        identity = build_item_id(item.kind, facts.replica, reason.code)
+        yield replace(item, id=identity, since_ms=plans.obstacle_ms, device=facts.replica)
     for agent in facts.queue.resting if facts.queue else ():
         if item_for_agent := _find_agent_item(agent):
             yield item_for_agent
@@ -134,7 +135,8 @@ def _iter_sync_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         publish = UserAction(
             label="Publish those commits", command="sync", options=(("unpushed", ""),)
         )
-        reason = Reason(cause, (publish, UserAction(label="Or push them yourself")))
+        push = UserAction(label="To do that by hand, push those commits with git")
+        reason = Reason(cause, (publish, push))
         yield build_item("unpushed", facts.replica, "Candidates that are not sent", reason)
 
 
@@ -191,7 +193,7 @@ def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         yield build_item("invalid log", device, _name_device(device), reason)
     for device, count in facts.untrusted.items():
         cause = f"{format_count(count, 'candidate')} ignored, because it is not trusted"
-        reason = Reason(cause, (build_own_device_action(device),))
+        reason = Reason(cause, list_trust_actions(device))
         item = build_item("untrusted", device, _name_device(device), reason)
         yield replace(item, ignored_candidates=count)
     for ignored in facts.ignored_operators:
@@ -235,7 +237,8 @@ def _iter_unresponsive_agents(facts: AttentionFacts) -> Iterator[AttentionItem]:
         take = UserAction(
             label="Take over", command="task take", operands=(name,), options=(("anyway", ""),)
         )
-        reason = Reason(cause, (take, UserAction(label="Or restart the agent")))
+        restart = UserAction(label="To let the agent keep the task, restart it")
+        reason = Reason(cause, (take, restart))
         title = label_agent(format_writer(writer, facts.replica))
         item = build_item("unresponsive", writer, title, reason)
         yield replace(item, task=task, device=agent.replica)

@@ -54,6 +54,10 @@ class OpenRace(Struct, frozen=True, kw_only=True):
     has_ruling: bool = False
     is_raced: bool = True
     """False if agents have published the candidates on their own."""
+    is_local: bool = True
+    """Whether it ran on this device. Only then does applying a candidate finish its task."""
+    has_queue: bool = False
+    """Whether the project uses the merge queue, which takes an approved candidate."""
     objections: Sequence[tuple[str, str]] = ()
     """Who has voted against the winner, and why."""
     call: str = ""
@@ -129,6 +133,8 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     synced_ms: int = 0
     """When this device last received everything that a remote or a connected device had."""
     has_daemon: bool = False
+    is_landing: bool = False
+    """Whether a landing was under way in this clone while the queues were read."""
 
     block: StartBlock | None = None
     queue: QueueSummary | None = None

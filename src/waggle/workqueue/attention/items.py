@@ -162,6 +162,13 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
         return KINDS[self.kind].is_problem
 
 
+def format_full_title(item: AttentionItem) -> str:
+    """Return the title of `item` for a place that does not show its subject."""
+    if item.kind == "fact conflict":  # its title is only the attribute
+        return f"{item.subject}: {item.title}"
+    return item.title
+
+
 def format_hinted_candidate(candidate: str | None, hint: str) -> str:
     """Return the end of a task's heading that introduces `candidate`, if `hint` names it."""
     if candidate and shorten_id(candidate) in hint:

@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 from msgspec import Struct
 
 from waggle.base.utils.text import sanitize_line
-from waggle.workqueue.attention.items import AttentionItem
+from waggle.workqueue.attention.items import AttentionItem, format_full_title
 from waggle.workqueue.monitoring.notifier import (
     MESSAGE_CHARS_MAX,
     PROJECT_CHARS_MAX,
@@ -165,7 +165,7 @@ def _build_message(item: AttentionItem, *, is_reminder: bool) -> str:
 
 
 def _build_heading(item: AttentionItem) -> str:
-    title = sanitize_line(item.title, _TITLE_CHARS_MAX)
+    title = sanitize_line(format_full_title(item), _TITLE_CHARS_MAX)
     if item.routine and item.task:
         return f"routine {item.routine} has failed: {title}: "
     if item.routine:  # the cause starts with the routine's name

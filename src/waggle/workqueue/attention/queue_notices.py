@@ -57,6 +57,8 @@ class QueueNotice(Model, frozen=True, kw_only=True):
     """The change that the first action decides on."""
     is_own_decision: bool = False
     """Whether a person has brought it about."""
+    landing_device: str = ""
+    """The device whose landing of its change has no outcome yet, if that is the reason."""
 
 
 def build_notices(space: LocalSpace, by_task: Mapping[str, TaskNotice]) -> tuple[QueueNotice, ...]:
@@ -81,6 +83,7 @@ def _build_notice(task: Task, notice: TaskNotice) -> QueueNotice:
         since_ms=notice.since_ms,
         candidate=notice.candidate or None,
         is_own_decision=notice.is_own_decision,
+        landing_device=notice.landing_device,
     )
 
 

@@ -5,7 +5,11 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from waggle.agents.races.offered_answers import list_offered_answers
-from waggle.agents.races.undecided import list_open_races, list_unanswered_race_questions
+from waggle.agents.races.undecided import (
+    is_local_race,
+    list_open_races,
+    list_unanswered_race_questions,
+)
 from waggle.agents.records.runs import list_race_tasks
 from waggle.base.utils.files import read_cache_file
 from waggle.base.utils.grouping import group_pairs
@@ -33,7 +37,7 @@ def list_race_questions(space: LocalSpace) -> list[WaitingTask]:
     return waiting
 
 
-def read_open_races(space: LocalSpace) -> list[OpenRace]:
+def read_open_races(space: LocalSpace, *, has_queue: bool) -> list[OpenRace]:
     """Return the finished races of which no candidate was taken, newest first."""
     titles = list_open_races(space, frozenset())
     with_rulings = rulings.filter_tasks_with_rulings(space.refresh_view(), titles)
@@ -41,7 +45,8 @@ def read_open_races(space: LocalSpace) -> list[OpenRace]:
     races = []
     for task, title in titles.items():
         race = _read_race(space, task, title, has_ruling=task in with_rulings)
-        races.append(replace(race, is_raced=task in raced))
+        is_local = is_local_race(space, task)
+        races.append(replace(race, is_raced=task in raced, is_local=is_local, has_queue=has_queue))
     return races
 
 

@@ -19,6 +19,7 @@ from waggle.core.task_actions import (
     build_choose_action,
     build_continue_action,
     build_depends_action,
+    build_done_action,
     build_drop_action,
     build_edit_action,
     build_reject_action,
@@ -48,6 +49,9 @@ if TYPE_CHECKING:
 
 WORKER_REACTION_MS = 30_000
 """How long a running worker may take to say whether it can get a question further."""
+LANDING_OUTCOME_MS = 120_000
+"""How long the outcome of another device's landing may take to be recorded and to arrive."""
+_APPLY_LABEL = "Apply {} to the files on this device"
 _KINDS_BY_EFFECT_STATE: dict[str, AttentionKind] = {
     "needs approval": "effect",
     "refused": "on hold",
@@ -66,7 +70,7 @@ def iter_task_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for queue in facts.queues:
         yield from _iter_queue_items(queue, facts)
     for notice in facts.notices:
-        if not is_left_to_worker(notice, facts):
+        if not (is_left_to_worker(notice, facts) or _is_being_landed(notice, facts)):
             yield _build_notice_item(notice, facts)
     yield from _iter_interrupted_races(facts)
     for race in facts.races:
@@ -87,6 +91,16 @@ def is_left_to_worker(notice: QueueNotice, facts: AttentionFacts) -> bool:
         return True
     is_recent = facts.now_ms < _get_ms(facts, task) + WORKER_REACTION_MS
     return is_recent and any(task not in plans.cannot_advance for plans in facts.plans)
+
+
+def _is_being_landed(notice: QueueNotice, facts: AttentionFacts) -> bool:
+    """Return whether `notice` is about a landing that lacks an outcome only for the moment."""
+    if not notice.landing_device:
+        return False
+    if notice.landing_device == facts.replica:
+        return facts.is_landing
+    # A clock that is far ahead must not hide it for long.
+    return abs(facts.now_ms - notice.since_ms) < LANDING_OUTCOME_MS
 
 
 def _is_planned_by_worker(task: str, facts: AttentionFacts) -> bool:
@@ -343,6 +357,8 @@ def _iter_interrupted_races(facts: AttentionFacts) -> Iterator[AttentionItem]:
 
 def _iter_race_items(race: OpenRace, facts: AttentionFacts) -> Iterator[AttentionItem]:
     task = race.outcome.task
+    if _is_approved(race) and _is_in_merge_queue(task, facts):
+        return
     item = _build_winner_item(race) if race.outcome.winner else _build_lost_race_item(race)
     if item is None:
         return
@@ -352,6 +368,14 @@ def _iter_race_items(race: OpenRace, facts: AttentionFacts) -> Iterator[Attentio
     yield replace(item, task=task, finding=race.finding, briefing=race.briefing, is_race=True)
 
 
+def _is_approved(race: OpenRace) -> bool:
+    return any(place.by == "ruling" for place in race.outcome.places[:1])
+
+
+def _is_in_merge_queue(task: str, facts: AttentionFacts) -> bool:
+    return any(result.task == task for queue in facts.queues for result in queue.results)
+
+
 def _build_lost_race_item(race: OpenRace) -> AttentionItem | None:
     outcome = race.outcome
     if race.has_ruling or not outcome.places:
@@ -359,7 +383,7 @@ def _build_lost_race_item(race: OpenRace) -> AttentionItem | None:
     best = outcome.places[0].candidate
     verdict = best.verdict if best.rejected is None else None
     if verdict and verdict.awaits_review:
-        actions = [_build_apply_action(best.id)]
+        actions = _list_take_actions(race, best.id)
         if race.is_raced:  # otherwise waggle has not started its agent, and cannot do so again
             actions.append(_build_change_request(best.id))
         actions += [build_reject_action(best.id), build_show_action(best.id, "See the change")]
@@ -372,9 +396,21 @@ def _build_lost_race_item(race: OpenRace) -> AttentionItem | None:
     return build_item("failed", outcome.task, race.title, Reason(outcome.said, tuple(remedies)))
 
 
-def _build_apply_action(candidate: str) -> UserAction:
-    operands = (shorten_id(candidate),)
-    return UserAction(label="Apply", command="apply", operands=operands, outcome="takes it")
+def _list_take_actions(race: OpenRace, candidate: str, name: str = "it") -> list[UserAction]:
+    """Return the ways to take `candidate`, which they call `name`. The first one settles `race`."""
+    apply = UserAction(
+        label=_APPLY_LABEL.format(name),
+        command="apply",
+        operands=(shorten_id(candidate),),
+        outcome=f"takes {name}",
+    )
+    if race.is_local:
+        return [apply]
+    apply = replace(apply, outcome=f"only writes {name} to your files")
+    if _is_approved(race) or not race.has_queue:  # an approval would leave the task open
+        done = build_done_action(race.outcome.task, f"Finish the task with {name}")
+        return [replace(done, options=(("result", shorten_id(candidate)),)), apply]
+    return [build_approve_action(candidate, f"Approve {name}", f"chooses {name}"), apply]
 
 
 def _build_winner_item(race: OpenRace) -> AttentionItem:
@@ -388,9 +424,11 @@ def _build_winner_item(race: OpenRace) -> AttentionItem:
         kind = "objection"
         reasons = [f"{voter}: {reason}" for voter, reason in race.objections if reason]
         cause = format_truncated_list(reasons, 2) or f"{len(race.objections)} voted against it"
-    actions = (_build_apply_action(leader.id), build_drop_action(outcome.task))
+    actions = (*_list_take_actions(race, leader.id), build_drop_action(outcome.task))
     item = build_item(kind, leader.id, race.title, Reason(cause, actions))
-    return replace(item, candidate=leader.id, verdict=leader.verdict)
+    return replace(
+        item, candidate=leader.id, verdict=leader.verdict, is_own_decision=_is_approved(race)
+    )
 
 
 def _build_tie_item(race: OpenRace, leader: str) -> AttentionItem:
@@ -402,12 +440,11 @@ def _build_tie_item(race: OpenRace, leader: str) -> AttentionItem:
         )
         item = build_item("tie-break", task, race.title, Reason(cause, _list_tie_breaks(race)))
         return replace(item, call=race.call, options=race.options)
-    actions = list_choice_actions(race.finding, queued=False)
+    label = _APPLY_LABEL if race.is_local else "Approve {}"
+    actions = list_choice_actions(race.finding, queued=not race.is_local, label=label)
     if not actions:
         actions = (
-            replace(
-                _build_apply_action(leader), label="Apply the first", outcome="takes the first"
-            ),
+            *_list_take_actions(race, leader, "the first"),
             UserAction(label="Break the tie", command="question", operands=(name,)),
             build_choose_action(task),
         )

@@ -406,6 +406,8 @@ class LandingDoubt(Struct, frozen=True):
     reason: str
     started_at: int = 0
     """The timestamp of the landing that has no outcome, if there is one."""
+    started_on: str = ""
+    """The device that has started it."""
 
 
 class QueueState(Struct, frozen=True, kw_only=True):

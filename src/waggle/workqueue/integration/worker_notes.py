@@ -28,7 +28,7 @@ class WorkerPlans(Struct, frozen=True, kw_only=True, omit_defaults=True):
     obstacle_reason: Reason | None = None
     """The same as data. An older version gives only the text."""
     obstacle_ms: int = 0
-    """Since when it has had an obstacle."""
+    """Since when it has had that obstacle."""
     resume_ms: int = 0
     """When the first of its agents can start again, if all of them are backing off."""
     ignored: tuple[str, ...] = ()

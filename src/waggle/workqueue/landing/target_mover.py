@@ -33,6 +33,7 @@ from waggle.workqueue.records.branch import (
     LandingStarted,
     ResultLanded,
 )
+from waggle.workqueue.scheduling.landing_locks import hold_landing_lock
 
 _REFUSAL_CODES = frozenset({"busy", "not_allowed", "would_lose"})
 """The errors after which the target is known not to have moved."""
@@ -56,7 +57,7 @@ class TargetMover(Struct, frozen=True, kw_only=True):
         Raise as `move_target` does, and if the log no longer allows the landing.
         """
         target = self.target
-        with self.open_space() as space:
+        with self.open_space() as space, hold_landing_lock(space.store_dir):
             if target.remote:
                 lfs.push_content_of_commits(
                     space.repository, target.remote, target.commit, commit, environ

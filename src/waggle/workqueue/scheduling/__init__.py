@@ -24,6 +24,7 @@ snapshot_basis     what a snapshot was built from, and whether it is still curre
 current_status     gives readers the stored status if it is current, and else a new one
 offline_status     derives that without a fetch and without a write
 lost_landings      which landings a target is known to have lost
+landing_locks      whether a landing is under way in this clone
 decision_log       explains a worker's decisions in the debug log
 attempt_planner    chooses the agent for a task's next attempt
 other_work         tells that agent about other tasks, and why it has to rebase

@@ -134,7 +134,11 @@ class Snapshot(Struct, frozen=True, kw_only=True):
         land = UserAction(label="Land", command="land", outcome="lands it")
         if self.target.selector:
             land = replace(land, options=(("onto", self.target.selector),))
-        return TaskNotice(Reason(cause, (land,)), since_ms=timestamp_to_millis(doubt.started_at))
+        return TaskNotice(
+            Reason(cause, (land,)),
+            since_ms=timestamp_to_millis(doubt.started_at),
+            landing_device=doubt.started_on,
+        )
 
     def for_review_branch(self) -> Snapshot:
         """Return this snapshot with `waggle/review` in place of `waggle/next`."""

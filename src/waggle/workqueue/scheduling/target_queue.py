@@ -122,7 +122,8 @@ class TargetQueueLoader(Struct, frozen=True):
                 candidate = queue.candidates[item]
                 if landing.state == "in_doubt":
                     if not candidate.rejected:
-                        in_doubt[item] = LandingDoubt(_NO_OUTCOME_REASON, landing.record.at)
+                        start = landing.record
+                        in_doubt[item] = LandingDoubt(_NO_OUTCOME_REASON, start.at, start.replica)
                     continue
                 absent[item] = landing.record
         tasks |= _withhold_reverted_races(space, replace(queue, tasks=tasks), on_target)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from msgspec.structs import replace
 
 from waggle.agents.command_lines import resolve_agent_spec
-from waggle.base.actions import format_reason
+from waggle.base.actions import Reason, format_reason
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.worker_notes import TASK_PREFIX_CHARS, WorkerPlans
 from waggle.workqueue.scheduling.budget import is_uncounted
@@ -87,12 +87,20 @@ def _build_plans(
         is_blocked=bool(blocked),
         obstacle=format_reason(obstacle) if obstacle else "",
         obstacle_reason=obstacle,
-        obstacle_ms=(previous.obstacle_ms or conditions.now_ms()) if obstacle else 0,
+        obstacle_ms=_find_onset_ms(obstacle, previous, conditions.now_ms()),
         resume_ms=conditions.find_resume_ms(snapshot.queue),
         ignored=tuple(task[:TASK_PREFIX_CHARS] for task in ignored),
         will_advance=tuple(task for task in held if task in advanced),
         cannot_advance=tuple(task for task in held if task not in advanced),
     )
+
+
+def _find_onset_ms(obstacle: Reason | None, previous: WorkerPlans, now_ms: int) -> int:
+    if obstacle is None:
+        return 0
+    if previous.obstacle_reason and previous.obstacle_reason.code == obstacle.code:
+        return previous.obstacle_ms
+    return now_ms
 
 
 def _list_uncounted(

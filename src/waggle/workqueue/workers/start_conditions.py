@@ -15,7 +15,7 @@ from waggle.base.actions import Reason, TextInput, UserAction, format_reason
 from waggle.base.utils.text import format_count, format_local_time, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.assignees import find_start_obstacle
-from waggle.core.state.ignored_decisions import build_own_device_action
+from waggle.core.state.ignored_decisions import list_trust_actions
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.model import QueuedTask, QueueState
 from waggle.workqueue.scheduling import budget
@@ -61,11 +61,11 @@ class StartConditions(Struct, frozen=True):
     def _find_halt(self, snapshot: Snapshot) -> Reason | None:
         space = self.space
         if self.policy_error:
-            return Reason(self.policy_error)
+            return Reason(self.policy_error, code="policy")
         if block := find_start_block(space):
             return Reason(block.cause, block.actions)
         if shutil.disk_usage(space.store_dir).free < DISK_BYTES_MIN:
-            return Reason("this disk has less than 1 GB free")
+            return Reason("this disk has less than 1 GB free", code="disk")
         return self.find_target_failure(snapshot)
 
     def find_target_failure(self, snapshot: Snapshot) -> Reason | None:
@@ -85,7 +85,7 @@ class StartConditions(Struct, frozen=True):
             text=TextInput(caption="The task's title", placeholder="TITLE"),
             outcome="adds a task that does, once you start the worker again",
         )
-        return Reason(cause, (UserAction(label=f"Fix {name}"), add_fix))
+        return Reason(cause, (UserAction(label=f"Fix {name}"), add_fix), code="target fails")
 
     def may_take_task(self, task: QueuedTask) -> bool:
         """Return whether `task` is for this worker, and its own budget lets an agent start."""
@@ -131,10 +131,10 @@ class StartConditions(Struct, frozen=True):
         origin = format_count(len(devices), "untrusted device")
         cause = f"{subject} from {origin if len(devices) > 1 else 'an untrusted device'}"
         invite = UserAction(
-            label="Or start this worker in a fresh clone, with WAGGLE_INVITE set to the output of "
-            "`waggle members invite` there"
+            label="To join by invitation, start this worker in a fresh clone, with WAGGLE_INVITE "
+            "set to the output of `waggle members invite` there"
         )
-        return Reason(cause, (build_own_device_action(devices[0]), invite))
+        return Reason(cause, (*list_trust_actions(devices[0]), invite), f"untrusted {devices[0]}")
 
     def _explain_skipped_changes(self, snapshot: Snapshot) -> str:
         if self.options.has_coding_agent or not self.options.agents:
@@ -215,7 +215,7 @@ class StartConditions(Struct, frozen=True):
             text += ", so only free agents start"
         show = UserAction(label="Costs", command="cost", outcome="has the details", is_reading=True)
         restart = UserAction(label="To go on sooner, start the worker again with another budget")
-        return Reason(text, (restart, show))
+        return Reason(text, (restart, show), code="budget")
 
     def is_task_budget_spent(self, task: QueuedTask) -> bool:
         """Return whether the cost of `task` has reached the budget for one task."""

@@ -55,7 +55,7 @@ class Devices:
             self.json(name, "sync")
 
     def follow_advice(self, name: str, text: str) -> None:
-        (arguments,) = set(re.findall("if that is you, trust it: `waggle (.*?)`", text))
+        (arguments,) = set(re.findall("if that is you, trust [^`]*: `waggle (.*?)`", text))
         self.json(name, *arguments.split())
 
     def decide(self, name: str, reply: int) -> tuple[waggle.DecidedStep, list[str]]:

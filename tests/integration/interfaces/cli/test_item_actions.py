@@ -182,3 +182,27 @@ def test_a_button_runs_only_what_its_item_offers(project):
     assert project.post("race", without_item).status == 400
     assert not mark.exists()
     assert list_items(project) == [item]
+
+
+def test_a_note_is_confirmed_without_commands_and_its_item_names_what_is_left(project):
+    causes.let_answers_differ(project)
+    item = find_item(project, "answer")
+    page = project.open_item(item)
+    assert '<summary class="button main"' not in page
+    (ask,) = (form for form in list_item_forms(page) if form.command == "task edit")
+    assert project.post(ask.command, [*ask.fields, ("note", "Think again\r\n")]).status == 303
+    notice = project.wait_for_action(dict(ask.fields)["key"])
+    assert notice.startswith("done"), notice
+    assert "waggle " not in notice
+    assert '"Think again"' in project.waggle("task", "show", item["task"], "--json").out
+    assert "1 task that no worker takes" in project.get(f"item/{item['id']}").text
+
+
+def test_an_effect_that_has_run_cannot_be_reopened(project):
+    causes.request_effect(project)
+    item = find_item(project, "effect")
+    project.json("effects", "approve", item["subject"])
+    causes.fix_in_queue(project)
+    assert project.json("task", "show", item["task"])["task"]["state"] == "done"
+    project.start_web_ui()
+    assert "Reopen" not in project.get(f"task/{item['task']}").text

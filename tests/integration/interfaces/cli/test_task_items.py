@@ -6,12 +6,16 @@ import json
 import shlex
 
 import msgspec
+import pytest
+from tests.conftest import git
 from tests.support import item_causes as causes
 from tests.support.item_causes import list_items
 from tests.support.race.fixtures import workspace
 from tests.support.race.workspace import FIX, TEST
 
 from waggle.base.actions import UserAction, format_command_line
+from waggle.base.errors import WaggleError
+from waggle.workqueue.landing import target_mover
 
 __all__ = ["workspace"]
 
@@ -132,3 +136,101 @@ def test_a_notice_that_an_older_worker_has_cached_is_only_a_cause(workspace):
 
     assert item["cause"] == "it is odd. `waggle land` lands it"
     assert [action["label"] for action in item["actions"]] == ["Give up"]
+
+
+def test_a_landing_is_an_item_only_once_it_has_ended_without_an_outcome(workspace, monkeypatch):
+    workspace.json("init")
+    causes.add_task(workspace)
+    causes.fix_in_queue(workspace)
+    meanwhile = []
+
+    def lose_connection(*_arguments):
+        status = json.loads(workspace.start("status").finish().out.splitlines()[-1])
+        meanwhile.append(status)
+        raise WaggleError("unreachable", "the connection was lost", "Try again.")
+
+    monkeypatch.setattr(target_mover, "move_target", lose_connection)
+    workspace.waggle("land")
+
+    (status,) = meanwhile
+    assert status["notices"]
+    assert status["attention"] == []
+    assert find_item(workspace)["kind"] == "on hold"
+
+
+@pytest.mark.parametrize(
+    ("cause", "command"),
+    [
+        (causes.win_race, "task done"),
+        (causes.win_race, "approve"),
+        (causes.tie_race_without_difference, "approve"),
+    ],
+)
+def test_a_race_of_another_device_is_settled_by_its_first_action(workspace, cause, command):
+    ours = workspace.json("init")
+    causes.add_remote(workspace)
+    cause(workspace)
+    workspace.json("sync")
+    git(workspace.directory, "clone", "-q", "hub.git", "second")
+    second = workspace.directory / "second"
+    workspace.json("init", cwd=second)
+    workspace.json("sync", cwd=second)
+    workspace.json("members", "trust", ours["replica"], "--reason", "colleague", cwd=second)
+    if command == "approve":
+        workspace.json("next", cwd=second)  # from now on, the project uses the merge queue
+    (item,) = workspace.json("status", cwd=second)["attention"]
+    first, apply, *_ = msgspec.convert(item["actions"], list[UserAction])
+    assert first.command == command
+    assert apply.label.endswith("to the files on this device")
+
+    workspace.json(*shlex.split(format_command_line(first))[1:], cwd=second)
+
+    assert workspace.json("status", cwd=second)["attention"] == []
+
+
+def test_an_approved_winner_is_left_to_the_merge_queue(workspace):
+    workspace.json("init")
+    causes.win_race(workspace)
+    workspace.json("approve", find_item(workspace)["candidate"])
+    assert find_item(workspace)["is_own_decision"]
+    workspace.json("next")
+    assert list_items(workspace) == []
+
+
+def test_a_review_on_top_of_a_rejected_change_still_counts_as_unfinished(workspace):
+    workspace.json("init")
+    causes.leave_change_in_review(workspace)
+    below = find_item(workspace)
+    workspace.json("task", "add", "Explain the sum", "--review")
+    causes.work(workspace, f"open('calc.py', 'w').write({FIX!r})\n")
+    (first,) = (item for item in list_items(workspace) if item["id"] != below["id"])
+    workspace.json("reject", first["candidate"], "--reason", "again")  # a retry builds on reviews
+    causes.work(workspace, "open('calc.py', 'a').write('MORE = 1')\n")
+    (above,) = (item for item in list_items(workspace) if item["id"] != below["id"])
+
+    workspace.json("reject", below["candidate"], "--reason", "too short")
+
+    status = workspace.json("status")
+    assert status["attention"] == []
+    (actor,) = status["next_actors"]
+    assert (actor["who"], set(actor["tasks"])) == ("nobody", {below["task"], above["task"]})
+
+
+def test_a_colleagues_worker_is_trusted_without_its_operator(workspace):
+    workspace.json("init")
+    causes.work_on_untrusted_device(workspace)
+    (item,) = list_items(workspace, "untrusted")
+    own, colleague = msgspec.convert(item["actions"], list[UserAction])
+    assert "approvals and other decisions count" in own.label
+    assert "operator" not in dict(colleague.options)
+
+    workspace.json(*shlex.split(format_command_line(colleague))[1:])
+
+    assert list_items(workspace, "untrusted") == []
+
+
+def test_each_differing_answer_can_be_accepted(workspace):
+    workspace.json("init")
+    causes.let_answers_differ(workspace)
+    actions = find_item(workspace)["actions"]
+    assert len({action["operands"][0] for action in actions if action["command"] == "approve"}) == 2

@@ -21,7 +21,7 @@ from waggle.workqueue.attention.notifications import NoticeHistory
 from waggle.workqueue.attention.queue_notices import QueueNotice
 from waggle.workqueue.attention.rule import list_attention_items
 from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
-from waggle.workqueue.attention.task_items import WORKER_REACTION_MS
+from waggle.workqueue.attention.task_items import LANDING_OUTCOME_MS, WORKER_REACTION_MS
 from waggle.workqueue.integration.worker_notes import WorkerNote, WorkerPlans
 from waggle.workqueue.monitoring.notifier import MESSAGE_CHARS_MAX
 
@@ -251,3 +251,28 @@ def test_a_message_has_no_command_and_a_long_cause_gives_way_to_an_instruction()
     message = notifications.build_notification(item, None).message
     assert len(message) <= MESSAGE_CHARS_MAX
     assert message.endswith(". Log in")
+
+
+@pytest.mark.parametrize(
+    ("device", "is_landing", "age_ms", "is_listed"),
+    [
+        (HERE, True, HOUR_MS, False),
+        (HERE, False, 0, True),
+        (THERE, False, 0, False),
+        (THERE, True, LANDING_OUTCOME_MS, True),
+        (THERE, False, -HOUR_MS, True),
+    ],
+)
+def test_a_landing_needs_a_person_only_once_it_is_over(device, is_landing, age_ms, is_listed):
+    notice = QueueNotice(task=A, title="", why="", since_ms=NOW_MS - age_ms, landing_device=device)
+    facts = replace(FACTS, notices=(notice,), is_landing=is_landing)
+    assert list_kinds(facts) == (["on hold"] if is_listed else [])
+
+
+def test_the_obstacles_of_a_worker_are_told_apart_by_their_codes():
+    def find_subject(cause, code):
+        reason = Reason(cause, code=code)
+        return find_notice_subject(with_worker(FACTS, obstacle=cause, obstacle_reason=reason))
+
+    assert find_subject("until 7:00", "budget") == find_subject("until 8:00", "budget")
+    assert find_subject("until 7:00", "budget") != find_subject("until 7:00", "disk")

@@ -55,7 +55,8 @@ def format_hint_lines(
         return []
     required = _select_required_actions(item, actions)
     line = _fill_line(required, actions, columns)
-    if _fits(line, columns):
+    # Trust is never advised without its condition and its consequence, even if the line wraps.
+    if _fits(line, columns) or required[0].command == "members trust":
         return [line]
     # A label is shorter than the sentence about a command's outcome.
     labeled = [replace(action, outcome="") for action in required]

@@ -67,6 +67,7 @@ from waggle.workqueue.goals.goal_status import list_goal_statuses, list_goal_tas
 from waggle.workqueue.integration.worker_notes import read_worker_notes
 from waggle.workqueue.integration.worker_records import read_worker_records
 from waggle.workqueue.routines.routine_status import list_routine_statuses
+from waggle.workqueue.scheduling.landing_locks import is_landing_under_way
 from waggle.workqueue.scheduling.status_cache import is_worker_running
 
 if TYPE_CHECKING:
@@ -99,9 +100,12 @@ def list_fact_conflict_items(space: LocalSpace) -> tuple[AttentionItem, ...]:
 
 def _read_facts(context: Context) -> AttentionFacts:
     space = context.space
+    # A landing can begin or end while the queues are read.
+    was_landing = is_landing_under_way(space.store_dir)
     queues = read_queues(space)
+    is_landing = was_landing or is_landing_under_way(space.store_dir)
     questions = read_question_states(space)
-    facts = _read_device_facts(context)
+    facts = replace(_read_device_facts(context), is_landing=is_landing)
     facts = _add_decisions(facts, context, queues, questions)
     facts = _add_progress(facts, space, queues, questions)
     return replace(facts, activity=_read_activity(space, _list_waiting_tasks(facts)))
@@ -301,7 +305,7 @@ def _add_decisions(
         notices=list_queue_notices(space, queues.merge_tasks(), questions),
         stops=read_stops(space, context.environ),
         race_questions=list_race_questions(space),
-        races=read_open_races(space),
+        races=read_open_races(space, has_queue=bool(queues.statuses)),
         effects=list_effect_tasks(space),
         requests=list(_iter_undecided_requests(space, facts.now_ms)),
         doubts=list_doubts(space),
