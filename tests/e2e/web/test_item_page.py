@@ -84,7 +84,7 @@ def test_a_review_shows_its_diff_and_says_what_is_cut(web_project: WebProject, p
     expect_action_result(page, "Approved ann's change for “Raise the price”. Ready to land: 1")
     expect(page.locator(".notice.done")).not_to_contain_text("waggle")
     assert page.goto(url).status == 404
-    expect(page.locator("h1")).to_have_text("This item no longer waits for you")
+    expect(page.locator("h1")).to_have_text("This link matches no item")
 
     web_project.json("land")
     page.goto(f"{web_project.url}task/{web_project.json('choose')['task']}")

@@ -80,7 +80,7 @@ def build_item_page(context: Context, request: PageRequest) -> PageView:
     if item is None:
         return PageView(
             template="item_gone.html",
-            title="No longer waiting",
+            title="No such item",
             nav="overview",
             status=404,
             values={"items": items, "progress": describe_progress(request.attention.next_actors)},

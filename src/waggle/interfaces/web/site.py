@@ -137,7 +137,6 @@ class Site:
             is_public=is_public,
             project=self.name,
             fresh_key=self._generate_idempotency_key,
-            digest_subject=shown.digest_subject,
             digest_landing=shown.digest_landing,
             digest_item=shown.digest_item,
             list_later_questions=self._list_later_questions,

@@ -6,13 +6,11 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
-from waggle.agents.races.undecided import is_raced_candidate
-from waggle.agents.records.runs import list_runs
+from waggle.agents.races.undecided import is_local_race, is_raced_candidate
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import EMPTY_TREE
 from waggle.base.shared_types import SensitiveFile
-from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import tasks
@@ -85,10 +83,7 @@ def close_race_task(
         return False
     db = space.refresh_view()
     task = tasks.find_task(db, applied.task)
-    is_local_race = get_writer_replica(task.by) == space.replica and list_runs(
-        db, task.id, space.replica
-    )
-    if not is_local_race or task.state != "open":
+    if not is_local_race(space, task.id) or task.state != "open":
         return False
     mark_done(task.id)
     undo_log.record_task_done_entry(record_dir, _read_state_entry(space, task.id))

@@ -186,6 +186,9 @@ def test_a_race_of_another_device_is_settled_by_its_first_action(workspace, caus
     workspace.json(*shlex.split(format_command_line(first))[1:], cwd=second)
 
     assert workspace.json("status", cwd=second)["attention"] == []
+    if command == "approve":
+        assert workspace.json("land", cwd=second)["results"]
+        assert workspace.json("status", cwd=second)["attention"] == []
 
 
 def test_an_approved_winner_is_left_to_the_merge_queue(workspace):
