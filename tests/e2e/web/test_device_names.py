@@ -29,14 +29,15 @@ def test_no_view_shows_a_bare_id_of_a_named_device(web_project: WebProject) -> N
     )
     assert notice.startswith("done"), notice
 
-    commands = [("status",), ("prime",)]
+    commands = [("status",), ("status", "--verbose"), ("prime",)]
     commands += [(name, task) for name in ("choose", "show") for task in (race, question)]
     pages = ["", *(f"{name}/{task}" for name in ("task", "race") for task in (race, question))]
     views = {" ".join(command): project.waggle(*command).out for command in commands}
     views |= {f"/{path}": project.get(path).text for path in pages}
     device = replica[:8]
     for view, text in views.items():
-        assert f"@{device} [attic]" in text, view
+        if view != "status":  # which may cut a cause before it names an agent
+            assert f"@{device} [attic]" in text, view
         assert re.findall(rf".*@{device}(?! \[attic\]|…).*", text) == [], view
     # What another device has written reaches an agent only as quoted data.
     assert f'"bee@{device} [attic]"' in views["prime"]

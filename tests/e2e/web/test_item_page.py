@@ -78,6 +78,7 @@ def test_a_review_shows_its_diff_and_says_what_is_cut(web_project: WebProject, p
     page.get_by_role("link", name="7 more changed lines").click()
     expect(page.locator(".lines .new").last).to_contain_text(f"ITEM_{LINES_MAX + 6}")
 
+    page.wait_for_load_state()  # the script that handles keys runs after the text is shown
     page.keyboard.press("j")
     page.keyboard.press("a")
     confirm_open_form(page)
