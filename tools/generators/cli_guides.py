@@ -10,7 +10,7 @@ _GUIDES: dict[str, dict[str, str]] = {
     "race": {
         "Your first race": "../tutorial/first-race.md",
         "the reviewer": "reviewers-and-judges.md#the-reviewer-of-a-race",
-        "answers": "task-rules.md#answers",
+        "answers": "answer-rules.md",
         "tables": "tables.md",
     },
     "web": {"Use the web UI": f"{_REVIEW}#use-the-web-ui"},
@@ -22,7 +22,7 @@ _GUIDES: dict[str, dict[str, str]] = {
         "editing its terms": "task-rules.md#editing-the-terms",
         "conflicts": f"{_STATE}#share-tasks-and-facts",
     },
-    "task done": {"the rule for questions": "task-rules.md#agents-that-you-start-yourself"},
+    "task done": {"the rule for questions": "answer-rules.md#agents-that-you-start-yourself"},
     "import": {"Import tasks": "../how-to/import-tasks.md", "routines": "../how-to/routines.md"},
     "work": {
         "Queue rules": "queue-rules.md",

@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-PAGE = Path(__file__).resolve().parents[4] / "docs/reference/task-rules.md"
+PAGE = Path(__file__).resolve().parents[4] / "docs/reference/answer-rules.md"
 
 
 def count_wrong_steps(error_rate, lead, steps):
@@ -11,7 +11,7 @@ def count_wrong_steps(error_rate, lead, steps):
 
 
 def test_each_lead_is_the_smallest_that_keeps_a_chain_right():
-    section = PAGE.read_text("utf-8").partition("### Choosing a lead")[2].partition("\n#")[0]
+    section = PAGE.read_text("utf-8").partition("## Choosing a lead")[2].partition("\n#")[0]
     lines = [line.replace(",", "") for line in section.splitlines() if line.startswith("| ")]
     lengths, *rows = [list(map(int, re.findall(r"\d+", line))) for line in lines]
     assert rows
