@@ -1,120 +1,35 @@
 """Rank recorded patches with waggle's default rule, and write the agreement benchmark.
 
   python -m bench agreement --agent FAMILY PATCHES LABELS [--agent ...] [--out FILE]
+      [--reviewer AGENT TASKS REPLIES]
 
-bench/ranking/agreement.md describes the method.
+bench/ranking/agreement.md describes the method, and reviewer.md that of a run with a reviewer.
 """
 
 from __future__ import annotations
 
 import argparse
-import statistics
-from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from itertools import combinations
 from pathlib import Path
 from random import Random
 from typing import get_args
 
-from msgspec import Struct
-from msgspec.structs import replace
-
 from bench.pages import get_page, write_results
-from bench.ranking.recorded_patches import RecordedAgent, load_agent
-from waggle.core.votes.ballot import Ballot, BallotCandidate, CheckSummary
-from waggle.core.votes.candidates import RulingEffect
-from waggle.core.votes.comparisons import AgreementLevel, Comparison, split_into_sides
-from waggle.core.votes.outcome import Outcome, parse_rule_expression, rank_candidates
-from waggle.core.votes.rules import DEFAULT_RULE
-from waggle.core.votes.track_records import VoterGroup
-from waggle.core.votes.verdicts import Verdict
-from waggle.testrunner.changes.stray_files import find_stray_files, list_leftovers
-from waggle.testrunner.changes.summary import ChangeSummary
-from waggle.testrunner.comparison.agreement import build_source_change, measure_agreement
-from waggle.testrunner.suites.suite_run import SuiteRun
-from waggle.testrunner.verdicts.verdict import Evidence, decide_verdict
+from bench.ranking import reviewer
+from bench.ranking.recorded_patches import load_agent, load_task_texts
+from bench.ranking.recorded_tasks import (
+    Ratios,
+    RecordedTask,
+    Team,
+    build_tasks,
+    estimate_percent,
+    list_leaders,
+)
+from waggle.core.votes.comparisons import AgreementLevel
 
 TEAM_SIZES = (2, 3, 5)
-RESAMPLES = 2000
-Team = Sequence[RecordedAgent]
-Ratios = Sequence[tuple[float, float]]
-"""A numerator and a denominator for each task."""
-
-
-class RecordedTask(Struct, frozen=True):
-    """The candidates for one task. Their ids are the names of their agents."""
-
-    id: str
-    candidates: Mapping[str, BallotCandidate]
-    comparisons: Mapping[tuple[str, str], Comparison]
-    right: frozenset[str]
-
-    def list_names(self, team: Team) -> list[str]:
-        """Return the members of `team` that made a change."""
-        return [agent.name for agent in team if agent.name in self.candidates]
-
-    def rank(self, names: Sequence[str]) -> Outcome:
-        """Return waggle's ranking of a race between the agents `names`."""
-        sides = split_into_sides(self.comparisons[pair] for pair in combinations(names, 2))
-        candidates = tuple(
-            replace(self.candidates[name], comparisons=tuple(sides.get(name, ()))) for name in names
-        )
-        return rank_candidates(Ballot(self.id, candidates), parse_rule_expression(DEFAULT_RULE))
-
-
-def build_tasks(agents: Team) -> Iterator[RecordedTask]:
-    """Yield each task, with the verdicts and comparisons that need no test run."""
-    base_paths: dict[str, set[str]] = defaultdict(set)
-    for agent in agents:
-        for task, edits in agent.edits.items():
-            base_paths[_get_project(task)].update(edit.path for edit in edits if not edit.is_new)
-    for task in sorted({task for agent in agents for task in agent.edits}):
-        authors = [agent for agent in agents if agent.edits.get(task)]
-        paths = base_paths[_get_project(task)]
-        changes = {agent.name: build_source_change(agent.edits[task], paths) for agent in authors}
-        comparisons = {}
-        for first, second in combinations(changes, 2):
-            agreement = measure_agreement(changes[first], changes[second])
-            comparisons[first, second] = Comparison(
-                first=first,
-                second=second,
-                level=agreement.level,
-                similarity=agreement.similarity,
-                first_lines=changes[first].size,
-                second_lines=changes[second].size,
-            )
-        candidates = {agent.name: _build_candidate(agent, task, paths) for agent in authors}
-        right = frozenset(agent.name for agent in authors if task in agent.resolved)
-        yield RecordedTask(task, candidates, comparisons, right)
-
-
-def _get_project(task: str) -> str:
-    return task.rpartition("-")[0]
-
-
-def _build_candidate(agent: RecordedAgent, task: str, base_paths: set[str]) -> BallotCandidate:
-    """Return the candidate as it would be if it passed the existing tests and added none."""
-    edits = agent.edits[task]
-    strays = find_stray_files(edits, base_paths)
-    evidence = Evidence(
-        change=ChangeSummary(code=tuple(edit.path for edit in edits)),
-        changed_path_count=len(edits),
-        stray_files=strays,
-        runs={"base": SuiteRun(), "own": SuiteRun(), "old": SuiteRun()},
-        fooled_tests=(),
-        unseen_change="",
-    )
-    verdict = decide_verdict(evidence)
-    if not isinstance(verdict, Verdict):
-        raise TypeError(f"the verdict needs the test run {verdict.run}")
-    return BallotCandidate(
-        id=agent.name, author=f"device/{agent.name}", at=0, commit=None, base=None,
-        result=repr(edits), size=0, tokens=None, confidence=None, supersedes=None, summary=None,
-        content="", raced=1, ruling_effect=RulingEffect.NONE,
-        flags=("stray files",) if list_leftovers(strays) else (),
-        denied_hosts=(), group=VoterGroup(agent.family), checks=CheckSummary(passed=1),
-        verdict=verdict,
-    )  # fmt: skip
 
 
 def measure_lead(task: RecordedTask, team: Team) -> float:
@@ -123,12 +38,8 @@ def measure_lead(task: RecordedTask, team: Team) -> float:
     right_count = len(task.right.intersection(names))
     if right_count in {0, len(names)}:
         return 0
-    tied = []
-    for place in task.rank(names).places:  # averaging over a tie removes the noise of the lot
-        tied.append(place.candidate.id in task.right)
-        if place.by != "lot":
-            break
-    return sum(tied) / len(tied) - right_count / len(names)
+    leaders = list_leaders(task.rank(names))
+    return len(task.right.intersection(leaders)) / len(leaders) - right_count / len(names)
 
 
 def measure_review_order(tasks: Sequence[RecordedTask], team: Team) -> dict[str, bool]:
@@ -142,18 +53,6 @@ def measure_review_order(tasks: Sequence[RecordedTask], team: Team) -> dict[str,
         for position, outcome in enumerate(outcomes)
         if outcome.places[0].candidate.id not in right[outcome.task]
     }
-
-
-def estimate_percent(ratios: Ratios) -> tuple[float, float, float]:
-    """Return the ratio of the sums in percent, and its 95 % interval from resampling the tasks."""
-
-    def divide(sample: Ratios) -> float:
-        return 100 * sum(part for part, _ in sample) / (sum(whole for _, whole in sample) or 1)
-
-    random = Random(1)
-    resampled = [divide(random.choices(ratios, k=len(ratios))) for _ in range(RESAMPLES)]
-    low, *_, high = statistics.quantiles(resampled, n=40)
-    return divide(ratios), low, high
 
 
 def _split_teams(agents: Team, size: int) -> dict[str, list[Team]]:
@@ -236,19 +135,33 @@ def main(arguments: Sequence[str] | None = None) -> None:
         metavar=("FAMILY", "PATCHES", "LABELS"),
         help="an agent's model family, its patches and their labels; repeat for each agent",
     )
-    parser.add_argument("--out", default=get_page("agreement"), type=Path)
+    parser.add_argument(
+        "--reviewer",
+        nargs=3,
+        metavar=("AGENT", "TASKS", "REPLIES"),
+        help="an agent to ask about a sample, the tasks' texts, and a file for its replies",
+    )
+    parser.add_argument("--out", type=Path)
     options = parser.parse_args(arguments)
     agents = [load_agent(family, *map(Path, files)) for family, *files in options.agent]
     if len({agent.name for agent in agents}) < max(2, len(agents)):
         parser.error("give at least two agents, whose files of patches have different names")
     tasks = list(build_tasks(agents))
-    rows = [
-        *format_leads(agents, tasks),
-        *format_review_order(agents, tasks),
-        *format_levels(tasks),
-        *format_agents(agents, tasks),
-    ]
-    write_results(options.out, "\n".join(rows))
+    page = get_page("agreement")
+    if options.reviewer:
+        spec, texts, replies = options.reviewer
+        page = page.with_name("reviewer.md")
+        rows = reviewer.measure_reviewer(
+            agents, tasks, load_task_texts(Path(texts)), spec, Path(replies)
+        )
+    else:
+        rows = [
+            *format_leads(agents, tasks),
+            *format_review_order(agents, tasks),
+            *format_levels(tasks),
+            *format_agents(agents, tasks),
+        ]
+    write_results(options.out or page, "\n".join(rows))
     print("\n".join(rows))
 
 

@@ -37,6 +37,7 @@ from waggle.testrunner.setup.environments import EnvironmentCache
 
 PAIRS_MAX = 4
 """The most pairs that one call reviews, which is enough for a tie of five. Each takes 2 queries."""
+PAIR_DIFF_CHARS_MAX = DIFF_CHARS_MAX // 2
 
 _PROMPT = """\
 Compare two changes that other agents made for this task:
@@ -193,13 +194,13 @@ async def _ask_for_choice(
     space: LocalSpace, task: Task, reviewer: PairReviewer, base: str, pair: Pair
 ) -> PairAnswer:
     """Show `pair` in its order, and return the answer. Raise `failed` if there is none."""
-    changes = await asyncio.to_thread(_format_changes, space.repository, pair, reviewer.spec)
+    diffs = await asyncio.to_thread(_load_diffs, space.repository, pair, reviewer.spec)
     access = describe_access(reviewer.spec, _ACCESS)
     log_path = space.get_run_path(task.id, reviewer.get_log_name(pair[0].id, pair[1].id))
     for directory in (reviewer.directory, os.path.dirname(log_path)):
         os.makedirs(directory, exist_ok=True)
     task_text = single_review.load_task_text(space, task)
-    prompt = _PROMPT.format(task=task_text, changes=changes, access=access)
+    prompt = format_pair_prompt(task_text, pair, diffs, access)
     ask = partial(
         query_agent,
         await reviewer.environments.prepare(base),
@@ -209,7 +210,7 @@ async def _ask_for_choice(
         log_path=log_path,
         timeout_s=single_review.REVIEW_TIMEOUT_S,
         run_label="review",
-        find_mark=_find_choice_mark,
+        find_mark=find_choice_mark,
         attachments=list_answer_files(space, task),
         on_answer=lambda answer: answer.record_cost(space, reviewer.by, "reviewer", task.id),
     )
@@ -229,7 +230,8 @@ def _is_review_by_script(answer: ClientAnswer) -> bool:
     return is_script and single_review.parse_review(answer.final_message).rejects is not None
 
 
-def _find_choice_mark(message: str) -> reply.Mark | None:
+def find_choice_mark(message: str) -> reply.Mark | None:
+    """Return how `message` is marked as a comparison, if it ends with a choice."""
     return reply.APPROVAL if parse_pair_answer(message, ("", "")) else None
 
 
@@ -259,8 +261,25 @@ def parse_pair_answer(message: str, names: Sequence[str]) -> PairAnswer | None:
     )
 
 
-def _format_changes(repository: Repository, pair: Pair, spec: str) -> str:
-    """Describe `pair` to `spec`, without the authors. No untrusted text can start a line."""
+def _load_diffs(repository: Repository, pair: Pair, spec: str) -> list[str]:
+    """Return the diffs of `pair` as the agent `spec` gets them."""
+    return [
+        load_prompt_diff(
+            repository,
+            (candidate.base or "", candidate.commit or ""),
+            candidate.verdict.edited_tests if candidate.verdict else (),
+            PAIR_DIFF_CHARS_MAX,
+            is_whole=command_lines.is_endpoint(spec),
+        )
+        for candidate in pair
+    ]
+
+
+def format_pair_prompt(task: str, pair: Pair, diffs: Sequence[str], access: str) -> str:
+    """Return the prompt that shows `pair` and its `diffs` in that order, without the authors.
+
+    `access` tells the reviewer which files it has. No text of a candidate can start a line.
+    """
     sections = []
     for number, (candidate, rival) in enumerate((pair, pair[::-1]), 1):
         side, verdict = get_side(candidate, rival.id), candidate.verdict
@@ -269,13 +288,6 @@ def _format_changes(repository: Repository, pair: Pair, spec: str) -> str:
             facts.append(f"{side.ran} of the other change's tests ran on it")
             facts += [f"it fails {item.test}: {item.assertion}" for item in side.failed]
         listed = "".join(f"- {sanitize_line(fact, 2 * ASSERTION_CHARS_MAX)}\n" for fact in facts)
-        diff = load_prompt_diff(
-            repository,
-            (candidate.base or "", candidate.commit or ""),
-            verdict.edited_tests if verdict else (),
-            DIFF_CHARS_MAX // 2,
-            is_whole=command_lines.is_endpoint(spec),
-        )
-        quoted = "".join(f"> {line}\n" for line in diff.splitlines())
+        quoted = "".join(f"> {line}\n" for line in diffs[number - 1].splitlines())
         sections.append(f"# Change {number}\n\n{listed}\n{quoted}")
-    return "\n".join(sections)
+    return _PROMPT.format(task=task, changes="\n".join(sections), access=access)

@@ -432,11 +432,6 @@ def _build_review_commit_and_prompt(
 ) -> tuple[str, str]:
     """Return the commit that the reviewer works in, and its prompt."""
     restored = list_changed_instructions(repository, *change)
-    evidence = [
-        format_verdict(verdict),
-        *_describe_test_run(verdict),
-        *iter_evidence_lines(verdict),
-    ]
     files = [
         commits.to_display_path(file.path)
         for file in commits.list_file_changes(repository, *change)
@@ -449,16 +444,43 @@ def _build_review_commit_and_prompt(
         rebase = _REBASE.format(diff=diff or "(nothing)")
     access = _ACCESS.format(restored=_RESTORED.format(paths=paths) if restored else "")
     is_whole = command_lines.is_endpoint(spec)
-    request = _PROMPT.format(
+    request = format_review_prompt(
+        task,
+        verdict,
         rebase=rebase,
-        task=task,
-        verdict="\n- ".join(evidence),
         access=describe_access(spec, access),
         diff=load_prompt_diff(repository, change, verdict.edited_tests, is_whole=is_whole),
         base=base,
-        files=format_truncated_list(files, FILES_LISTED_MAX),
+        files=files,
     )
     return commits.commit_with_paths_reverted(repository, *change, restored), request
+
+
+def format_review_prompt(
+    task: str,
+    verdict: Verdict,
+    *,
+    base: str,
+    files: Sequence[str],
+    diff: str,
+    access: str,
+    rebase: str = "",
+) -> str:
+    """Return the prompt for the review of one change. `access` says which files it can open."""
+    evidence = [
+        format_verdict(verdict),
+        *_describe_test_run(verdict),
+        *iter_evidence_lines(verdict),
+    ]
+    return _PROMPT.format(
+        rebase=rebase,
+        task=task,
+        verdict="\n- ".join(evidence),
+        access=access,
+        diff=diff,
+        base=base,
+        files=format_truncated_list(files, FILES_LISTED_MAX),
+    )
 
 
 def _describe_test_run(verdict: Verdict) -> list[str]:

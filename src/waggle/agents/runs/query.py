@@ -47,6 +47,7 @@ from waggle.testrunner.runs.runner import TestEnvironment
 
 ANSWER_BYTES_MAX = 256 * 1024
 """The maximum number of bytes that are read from an answer."""
+NO_ACCESS = "You see only this message, and cannot open files or run commands."
 _TEMPLATE_TIME_S = 1_000_000_000
 """The modification time that marks an answer file as untouched."""
 
@@ -217,7 +218,7 @@ def _create_reader(command: command_lines.AgentCommand, now_ms: int) -> Transcri
 def describe_access(spec: str, checkout: str) -> str:
     """Return the text `checkout` about its files for the agent `spec`, or that it has none."""
     if command_lines.is_endpoint(spec):
-        return "You see only this message, and cannot open files or run commands."
+        return NO_ACCESS
     return checkout
 
 
