@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from tools.generators.cli_guides import link_guides
-from tools.generators.markdown import format_command_anchor
 
 from waggle.interfaces.cli.help_topics import TOPICS, Topic
 from waggle.interfaces.commands.operation import COMMAND_NAMES, AnyOperation, load_command
@@ -17,26 +16,15 @@ from waggle.interfaces.commands.parameters import (
     list_request_parameters,
 )
 
-_RUN_FLAGS = (
-    "--sandbox", "--no-sandbox", "--readable", "--writable", "--env", "--port", "--network",
-    "--timeout", "--silence-timeout", "--work", "--protect", "--results",
-)  # fmt: skip
-"""The options of `race` that other commands share, and that the page describes only once."""
-_QUESTION_FLAGS = ("--answer", "--lead", "--check", "--schema", "--explain", "--vote-on")
-"""The same for the options that make a task a question."""
-_SYNOPSIS_COLUMNS_MAX = 100
-
 _PAGE = """\
 # Command line
 
 Written by `make generate` from the command declarations; do not edit.
 
-This page lists every command with its arguments, and describes the options that commands share.
+This page lists every command with its arguments, and the options that most commands share.
 `waggle help COMMAND` describes all options of one command, and gives an example. See also the
 [exit statuses](errors.md), the [limits](limits.md), and the
 rules that [`--rule`](ranking-rules.md#custom-rules) takes.
-
-{overview}
 
 ## Shared options
 
@@ -50,22 +38,17 @@ With `--json`, the object has an `ok` field, and a race first prints one line pe
 
 ### Options for writes
 
-A write is immediately durable on this device, and reaches the others later. A command with strong
-consistency consults the ledger instead, so it acts once across all devices.
+A command that appends to the log takes these options. The write is immediately durable on this
+device, and reaches the others later. A command with strong consistency consults the ledger instead,
+so it acts once across all devices.
 
 {write_options}
 
 ### Options for reads
 
+A command that reads the shared state takes these options:
+
 {read_options}
-
-### Options for agents and tests
-
-{run_options}
-
-### Options for questions
-
-{question_options}
 
 {topics}
 
@@ -76,10 +59,6 @@ An agent in a race can see other candidates once it has published its own. It ca
 
 {race_commands}
 """
-
-
-def _link_commands(names: Iterable[str]) -> str:
-    return ", ".join(f"[`{name}`](#{format_command_anchor(name)})" for name in names)
 
 
 def _list_commands(topic: Topic) -> list[str]:
@@ -116,33 +95,11 @@ def _format_parameters(parameters: Iterable[Parameter]) -> str:
     return "\n".join(map(_format_parameter, parameters))
 
 
-def _list_race_options(flags: Iterable[str]) -> list[Parameter]:
-    by_flag = {option.flag: option for option in list_request_parameters(load_command("race"))}
-    return [by_flag[flag] for flag in flags]
-
-
-def _format_argument(parameter: Parameter) -> str:
-    """Return `parameter` as it appears in a synopsis."""
-    if not parameter.flag:
-        return _get_value_name(parameter)
-    text = "|".join(parameter.flags)
-    if parameter.value_type is not bool:
-        text += f" {_get_value_name(parameter)}"
-    if not parameter.required:
-        text = f"[{text}]"
-    if parameter.multiple:
-        text += "..."
-    return text
-
-
 def _format_synopsis(operation: AnyOperation) -> str:
-    lines = [f"waggle {operation.name}"]
-    for argument in map(_format_argument, list_request_parameters(operation)):
-        if len(lines[-1]) + len(argument) < _SYNOPSIS_COLUMNS_MAX:
-            lines[-1] += f" {argument}"
-        else:
-            lines.append(f"    {argument}")
-    return "\n".join(["```text", *lines, "```"])
+    """Return the command with its arguments. Its options are left to `waggle help`."""
+    parameters = list_request_parameters(operation)
+    arguments = [_get_value_name(parameter) for parameter in parameters if not parameter.flag]
+    return " ".join([operation.name, *arguments])
 
 
 def _get_implied_consistency(operation: AnyOperation) -> str:
@@ -154,41 +111,29 @@ def _get_implied_consistency(operation: AnyOperation) -> str:
     return "local"
 
 
-def _format_command(operation: AnyOperation) -> Iterator[str]:
-    """Yield the paragraphs of a command's section."""
-    yield f"### waggle {operation.name}"
+def _format_command(operation: AnyOperation) -> str:
+    """Return the list item of a command."""
     # The rest of the description is left to `waggle help`, because the guides explain the same.
     sentences = [operation.help_paragraphs[0], link_guides(operation.name)]
-    if operation.writes:
-        sentences.append("It [writes](#options-for-writes).")
-    elif operation.reads:
-        sentences.append("It [reads](#options-for-reads).")
     if operation.consistency != _get_implied_consistency(operation):
         sentences.append(f"Consistency: {operation.consistency}.")
-    yield " ".join(filter(None, sentences))
-    if list_request_parameters(operation):
-        yield _format_synopsis(operation)
+    description = " ".join(filter(None, sentences))
+    return f"- `{_format_synopsis(operation)}`: {description}"
 
 
 def _format_topics() -> Iterator[str]:
     for topic in TOPICS.values():
         yield f"## {topic.title}"
-        for name in _list_commands(topic):
-            yield from _format_command(load_command(name))
+        yield "\n".join(_format_command(load_command(name)) for name in _list_commands(topic))
 
 
 def generate_cli_reference() -> str:
     """Return docs/reference/cli.md."""
-    overview = [
-        f"- {topic.title}: {_link_commands(_list_commands(topic))}" for topic in TOPICS.values()
-    ]
+    race_commands = [f"`{name}`" for name in COMMAND_NAMES if load_command(name).in_race]
     return _PAGE.format(
-        overview="\n".join(overview),
         common_options=_format_parameters(COMMON_OPTIONS),
         write_options=_format_parameters(WRITE_OPTIONS),
         read_options=_format_parameters(READ_OPTIONS),
-        run_options=_format_parameters(_list_race_options(_RUN_FLAGS)),
-        question_options=_format_parameters(_list_race_options(_QUESTION_FLAGS)),
         topics="\n\n".join(_format_topics()),
-        race_commands=_link_commands(name for name in COMMAND_NAMES if load_command(name).in_race),
+        race_commands=", ".join(race_commands),
     )

@@ -41,8 +41,7 @@ With these, the command ran and printed its result.
 
 {outcomes}
 
-[`waggle once`](cli.md#waggle-once) and [`waggle lock`](cli.md#waggle-lock) also pass on the exit
-status of the command that they run.
+`waggle once` and `waggle lock` also pass on the exit status of the command that they run.
 """
 
 

@@ -29,8 +29,9 @@ These are the kinds of entry in a [log](log-format.md), with the fields that eac
   `false` or `[]`.
 - `name: type = value` has another default. With `unset`, its absence has a meaning of its own.
 
-The meanings follow each list of fields, or are under [shared fields](#shared-fields) if several
-kinds have the same one. In them, None stands for `null`.
+The kinds of `waggle.core` also have the meanings of their fields, in which None stands for `null`.
+The other kinds coordinate waggle's own runs and merge queue, and the classes in those packages
+explain their fields.
 
 | Type | JSON value |
 | --- | --- |
@@ -64,13 +65,16 @@ def generate_kinds_reference() -> str:
     aliases = _resolve_aliases(kinds)
     formatter = _FieldFormatter(aliases)
     fields_by_kind = {kind: _list_own_fields(kind, formatter) for kind in kinds}
-    shared = _find_shared_meanings(fields_by_kind)
+    explained = {
+        kind: fields for kind, fields in fields_by_kind.items() if _get_package(kind) == "core"
+    }
+    shared = _find_shared_meanings(explained)
     parts = [_INTRODUCTION, "These types are abbreviations:"]
     parts.append("\n".join(f"- `{name}`: `{text}`" for text, name in aliases.items()))
     parts += ["## Shared fields", _format_shared_meanings(shared)]
     for package in sorted(set(map(_get_package, kinds))):
         items = [
-            _format_item(kind.KIND, kind, fields, omitted_meanings=shared)
+            _format_item(kind.KIND, kind, fields, shared, has_meanings=kind in explained)
             for kind, fields in fields_by_kind.items()
             if _get_package(kind) == package
         ]
@@ -158,13 +162,16 @@ def _format_item(
     documented: type[msgspec.Struct],
     fields: Sequence[str],
     omitted_meanings: Collection[str] = (),
+    *,
+    has_meanings: bool = True,
 ) -> str:
     item = f"- **`{name}`**: {_summarize_docstring(documented)}"
     if not fields:
         return item
     lines = [f"{item}\\\n  {', '.join(fields)}"]  # A final backslash is Markdown's line break.
-    meanings = _format_meanings(documented, fields)
-    lines += [meaning for meaning in meanings if meaning not in omitted_meanings]
+    if has_meanings:
+        meanings = _format_meanings(documented, fields)
+        lines += [meaning for meaning in meanings if meaning not in omitted_meanings]
     return "\n".join(lines)
 
 

@@ -10,10 +10,5 @@ def format_table(headings: Sequence[str], rows: Iterable[Sequence[object]]) -> s
     return "\n".join(map(_format_row, [headings, ["---"] * len(headings), *rows]))
 
 
-def format_command_anchor(name: str) -> str:
-    """Return the anchor of the command `name` in the CLI reference."""
-    return f"waggle-{name.replace(' ', '-')}"
-
-
 def _format_row(cells: Sequence[object]) -> str:
     return "| " + " | ".join(str(cell).replace("|", "\\|") for cell in cells) + " |"

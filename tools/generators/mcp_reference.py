@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from tools.generators.markdown import format_table
-from tools.generators.mcp_schema import build_input_schema
 
-from waggle.interfaces.commands.operation import Tool
 from waggle.interfaces.commands.registry import LONG
 from waggle.interfaces.mcp.tools import RESOURCES, TOOLS_TOKENS_MAX, load_all_tools
 
@@ -36,7 +32,7 @@ and returns the first result, so it is safe to retry after a lost response.
 **Blind review:** `candidates`, `diff` and a task's resource hide authors, models and votes.
 `choose` shows them, so vote before you call it, and set `blind` on the vote to record that you did.
 
-**Questions:** `task_add` takes the [options for questions](cli.md#options-for-questions),
+**Questions:** `task_add` takes the options of a [question](answer-rules.md),
 but `schema` must be the JSON Schema itself, as a string. Each agent then calls `task_take`,
 `publish` with `text`, and `task_done`, which ends only its attempt and says what the question still
 needs. `choose` shows the chosen answer.
@@ -46,14 +42,14 @@ needs. `choose` shows the chosen answer.
 
 ## Tools
 
-The list of {tool_count} tools takes at most {tokens:,} tokens (o200k_base).
-Arguments in bold are required.
+The server describes each tool and its arguments to your client, in at most {tokens:,} tokens
+(o200k_base) for all {tool_count}:
 
 {tools}
 
 A result is returned both as text and as structured content that follows the tool's output schema.
 Empty fields are omitted, and text beyond 20,000 characters is truncated with a notice.
-The announcement of the first push of the log follows the text, and is in the field `notices`.
+Notices follow the text, and are in the field `notices`.
 
 Most calls run one at a time, and finish once they have started, even if they are cancelled. The
 long-running tools ({long_tools}) run concurrently with other calls and stop when they are
@@ -79,23 +75,14 @@ When the client closes standard input, or on SIGTERM, the server stops its tests
 """
 
 
-def _format_arguments(tool: Tool) -> Iterator[str]:
-    schema = build_input_schema(tool)
-    for name in schema["properties"]:
-        yield f"**`{name}`**" if name in schema.get("required", ()) else f"`{name}`"
-
-
 def generate_mcp_reference() -> str:
     """Return docs/reference/mcp.md."""
-    tools = [
-        (f"`{tool.name}`", tool.description, ", ".join(_format_arguments(tool)))
-        for tool in load_all_tools()
-    ]
+    tools = [f"`{tool.name}`" for tool in load_all_tools()]
     resources = [(f"`{resource.uri}`", resource.description) for resource in RESOURCES]
     return _PAGE.format(
         tool_count=len(tools),
         tokens=TOOLS_TOKENS_MAX,
         long_tools=", ".join(f"`{name}`" for name in sorted(LONG)),
-        tools=format_table(("Tool", "Description", "Arguments"), tools),
+        tools=", ".join(tools),
         resources=format_table(("URI", "Description"), resources),
     )
