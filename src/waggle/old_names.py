@@ -166,6 +166,7 @@ NEW_NAMES = {
     "web": "interfaces.web",
     "workqueue.monitoring.standing_notices": "workqueue.monitoring.goal_news",
     "workqueue.project": "workqueue.settings",
+    "workqueue.scheduling.budget": "agents.budget",
     "workqueue.scheduling.leaderboard": "core.winners.leaderboard",
     "workqueue.workers.auto_archive": "core.sync.auto_archive",
     "workqueue.workers.untrusted_tasks": "workqueue.settings.untrusted_tasks",

@@ -3,12 +3,12 @@
 import pytest
 from tests.support.snapshots import trusting
 
+from waggle.agents.budget import compute_budget_use
 from waggle.agents.records.budget_windows import BudgetWindow, find_local_window
 from waggle.agents.records.charges import build_charged_draft, iter_budget_days, read_budget_day
 from waggle.agents.records.query_costs import AskEnd
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
-from waggle.workqueue.scheduling.budget import compute_budget_use
 
 HOUR_MS = 3_600_000
 ANN = Agent(name="ann")

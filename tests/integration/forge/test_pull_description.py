@@ -6,7 +6,6 @@ from tests.support.forge.memory import MemoryForge
 from tests.support.forge.pull_fixtures import device, forge
 from tests.support.forge.pull_scenarios import get_only_pull
 
-from waggle.agents.runs.instructions import describe_pull_request
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.core.votes.votes import Vote
@@ -19,6 +18,7 @@ from waggle.workqueue.landing.pull_request_text import (
     load_changes_by_risk,
 )
 from waggle.workqueue.records.forge import read_issue_links
+from waggle.workqueue.workers.pull_request_prompt import describe_pull_request
 
 __all__ = ["device", "forge"]
 

@@ -12,6 +12,7 @@ from tests.support.properties.sample_ids import TESTS
 from tests.support.properties.worlds import START_MS, GeneratedWorld, shuffle_into_batches, worlds
 from tests.support.snapshots import trusting
 
+from waggle.agents.budget import compute_budget_use
 from waggle.agents.records import query_costs, runs
 from waggle.agents.records.query_costs import AskEnd
 from waggle.agents.records.remarks import (
@@ -29,7 +30,6 @@ from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.choices import ResultChosen, read_race_winners
 from waggle.workqueue.records import branch
 from waggle.workqueue.records.branch import ResultBreaks, ResultLanded, TreeCheck, TreeClaim
-from waggle.workqueue.scheduling.budget import compute_budget_use
 
 pytestmark = pytest.mark.slow
 

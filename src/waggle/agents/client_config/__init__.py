@@ -4,6 +4,7 @@ homes       where variables move the clients' settings and logins
 references  the files and variables that settings, instructions and scripts refer to
 client_variables  the variables that a project cannot set for a client
 cloud       the credentials of AWS, Google Cloud and Azure
+project_files  a client's settings files in the user's checkout
 discovery   collects what one client needs, and what it does not get
 model_hosts the hosts that a client needs under the network allow-list
 installer   puts that into a run

@@ -12,7 +12,7 @@ from difflib import get_close_matches
 from msgspec import Struct
 
 from waggle.agents import command_lines
-from waggle.agents.runs import client_sandbox
+from waggle.agents.client_config.project_files import list_untracked_settings
 from waggle.base.errors import NoRepositoryError, WaggleError
 from waggle.base.git.locate import Repository, find_repository
 from waggle.core.state.tasks import Task
@@ -114,7 +114,7 @@ def list_unseen_changes(repository: Repository, cwd: str, specs: Sequence[str]) 
         os.path.realpath(word) for spec in specs for word in spec.split() if os.path.isabs(word)
     }
     root = os.path.realpath(repository.work_tree or cwd)
-    settings = client_sandbox.list_untracked_settings(repository, specs)
+    settings = list_untracked_settings(repository, specs)
     return [
         path
         for path in commits.list_uncommitted_paths(repository)

@@ -15,15 +15,13 @@ from waggle.agents.client_config import references
 from waggle.agents.client_config.client_variables import can_redirect_client
 from waggle.agents.client_config.discovery import (
     DOCUMENT_BYTES_MAX,
-    ProjectSettings,
     discover_client_config,
 )
 from waggle.agents.client_config.homes import redirect_config_dir_env_vars
 from waggle.agents.client_config.installer import HomeInstaller
 from waggle.agents.client_config.model_hosts import find_model_hosts
+from waggle.agents.client_config.project_files import list_project_files
 from waggle.agents.logins.credentials import LoginManager
-from waggle.base.git.locate import Repository
-from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.parsing import get_table
 from waggle.base.utils.text import sanitize_line
 from waggle.isolation.clients import get_client
@@ -71,7 +69,7 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     spec = get_client(client)
     config, installer = ClientConfig(), HomeInstaller(spec, test_env.home, tree.home, visible_home)
     if client is not None:
-        project = _list_project_files(test_env.repository, client)
+        project = list_project_files(test_env.repository, client)
         config = discover_client_config(client, argv, test_env.home, environ, project)
         environ = {**config.dotenv, **environ}
         if sandbox.policy.withholds_forge_tokens:
@@ -192,35 +190,6 @@ def find_paths_in_argv(argv: Sequence[str], repo_root: str) -> list[str]:
     values = [arg.partition("=")[2] if arg.startswith("-") else arg for arg in argv]
     paths = [os.path.join(repo_root, arg) for arg in values if os.sep in arg]
     return [path for path in paths if os.path.exists(path)]
-
-
-def list_untracked_settings(repository: Repository, specs: Sequence[str]) -> set[str]:
-    """Return the untracked files that the clients among the agents `specs` get a copy of."""
-    names = {
-        command_lines.find_configured_client(command_lines.resolve_agent_spec(spec))
-        for spec in specs
-    }
-    projects = (_list_project_files(repository, name) for name in names if name)
-    return {path for project in projects if project for path in project.untracked}
-
-
-def _list_project_files(repository: Repository, client: str) -> ProjectSettings | None:
-    """Return the settings of `client` in the user's checkout."""
-    globs = get_client(client).files.project_files
-    if repository.work_tree is None:
-        return None
-    git = Git(repository.git_dir, repository.work_tree)
-
-    def list_files(prefix: str, *options: str) -> list[str]:
-        pathspecs = [f":(top,glob){prefix}{pattern}" for pattern in globs]
-        rows = git.run("ls-files", "-z", *options, "--", *pathspecs).split(b"\0")
-        return [os.fsdecode(row) for row in rows if row]
-
-    # Ignored files count only at the root, because the packages in node_modules have some too.
-    untracked = {*list_files("**/", "--others", "--exclude-standard"), *list_files("", "--others")}
-    return ProjectSettings(
-        root=repository.work_tree, tracked=list_files("**/"), untracked=sorted(untracked)
-    )
 
 
 def _copy_granted_files(sandbox: Sandbox, root: str, tree: Worktree, argv: Sequence[str]) -> None:

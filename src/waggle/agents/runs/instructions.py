@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 
 from waggle.agents import command_lines
 from waggle.agents.runs.task_text import describe_answer_terms, find_text_before_answers
-from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.explanations import EXPLANATION_REQUEST
 from waggle.core.votes.markers import ANSWER_MARKER
 from waggle.isolation.clients.output.final_message import (
-    CHANGES_MARKER,
     COMMIT_MARKER,
     FOLLOW_UP_MARKER,
     QUESTION_MARKER,
@@ -25,15 +22,8 @@ from waggle.isolation.clients.reply_schemas import (
     is_record,
 )
 from waggle.isolation.sandbox.service_spec import Services
-from waggle.testrunner.changes.commit_files import CommitFiles
 
-TEMPLATE_CHARS_MAX = 3000
-"""A longer template leaves no room for answers in a commit message."""
 REPEATED_QUESTION_CHARS_MAX = 2000
-_TEMPLATE_PATH = re.compile(
-    r"(?i)(\.\w+/|docs/)?(pull_request_template(\.md|\.txt)?"
-    r"|(pull_request_template|merge_request_templates)/default\.md)"
-)
 _WHOLE_SUITE_RULE = (
     "waggle runs the whole suite afterwards, so you can run just the tests you need."
 )
@@ -170,28 +160,6 @@ def _describe_json_reply(task: Task) -> str:
     if is_record(task.body.schema) and not task.body.wants_confidence:
         return _JSON_FORMAT.format(get_reply_schema(task))
     return _VALUE_FORMAT.format(task.body.schema)
-
-
-def describe_pull_request(space: LocalSpace, spec: str, base: str) -> str:
-    """Return what the agent `spec` has to know if its change becomes a pull request.
-
-    A plain command line is told only if the commit `base` has a template for pull requests.
-    """
-    files = CommitFiles(space.repository, base)
-    path = next(filter(_TEMPLATE_PATH.fullmatch, files.entries), "")
-    text = (
-        f"\n\nYour commit message, after a line `{COMMIT_MARKER}`, becomes the title and the "
-        "Markdown description of a pull request. It must describe the whole change, also when you "
-        "revise it. After feedback, tell the reviewer what you changed in one paragraph before "
-        f"that line, starting with `{CHANGES_MARKER}`."
-    )
-    if not path:
-        return text if command_lines.resolve_agent_spec(spec).output_format else ""
-    template = files.read_text(path)[:TEMPLATE_CHARS_MAX].strip().replace("\n", "\n> ")
-    return (
-        f"{text} As the body of the commit message, fill in the repository's template, {path}. "
-        f"Leave out its HTML comments, and tick only what you did.\n\n> {template}"
-    )
 
 
 def describe_services(command: command_lines.AgentCommand, services: Services | None) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from msgspec import Struct
 
@@ -12,8 +12,10 @@ from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.records.runs import Run
 from waggle.agents.runs.time_limits import AGENT_TIMEOUT_S, SILENCE_TIMEOUT_S
 from waggle.core.log.format.entry import Agent
-from waggle.testrunner.runs.runner import TestEnvironment
-from waggle.testrunner.setup.environments import EnvironmentCache
+
+if TYPE_CHECKING:  # tables read the defaults here, and work without the test runner
+    from waggle.testrunner.runs.runner import TestEnvironment
+    from waggle.testrunner.setup.environments import EnvironmentCache
 
 CHAIN_BYTES_MAX = 1024 * 1024
 """By default, a candidate whose change is larger than this gets a warning flag."""

@@ -34,7 +34,7 @@ from waggle.interfaces.commands.operation import (
     build_validation_type,
     load_command,
 )
-from waggle.interfaces.commands.parameters import Parameter, list_request_parameters
+from waggle.interfaces.commands.parameters import Parameter, RequestSchema, list_request_parameters
 
 
 class ContextOpener(Protocol):
@@ -135,7 +135,7 @@ def _is_loop_running() -> bool:
 
 
 def build_request(
-    operation: AnyOperation, args: Sequence[object], kwargs: dict[str, object]
+    operation: AnyOperation | RequestSchema, args: Sequence[object], kwargs: dict[str, object]
 ) -> Struct:
     """Build a command's request. Raise TypeError for bad arguments, `invalid` for bad values."""
     parameters = {parameter.name: parameter for parameter in list_request_parameters(operation)}
@@ -157,13 +157,13 @@ def build_request(
         )
     return operation.request_type(
         **{
-            name: _convert_argument(operation, parameters[name], value)
+            name: _convert_argument(operation.name, parameters[name], value)
             for name, value in fields.items()
         }
     )
 
 
-def _convert_argument(operation: AnyOperation, parameter: Parameter, value: object) -> object:
+def _convert_argument(command: str, parameter: Parameter, value: object) -> object:
     """Convert `value` to the parameter's type. A single item is accepted for a list."""
     if value is None and not parameter.required:
         return parameter.default if parameter.multiple else None
@@ -179,8 +179,7 @@ def _convert_argument(operation: AnyOperation, parameter: Parameter, value: obje
     except msgspec.ValidationError as error:
         raise WaggleError(
             "invalid",
-            f"invalid {parameter.name} for {operation.name}: "
-            f"{str(error).replace('`null`', '`None`')}",
+            f"invalid {parameter.name} for {command}: {str(error).replace('`null`', '`None`')}",
             "Nothing was done; correct that argument.",
         ) from error
 

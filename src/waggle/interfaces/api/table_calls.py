@@ -19,8 +19,7 @@ from waggle.core.votes import json_values
 from waggle.interfaces.api.contexts import create_context
 from waggle.interfaces.api.methods import build_request
 from waggle.interfaces.commands.context import DEFAULT_SPACE
-from waggle.interfaces.commands.operation import load_command
-from waggle.interfaces.commands.race.request import RaceRequest
+from waggle.interfaces.commands.race.options import RACE_SCHEMA, RaceRequest
 from waggle.interfaces.commands.race.table import TableFiles, TableJob
 
 _ANSWERED_STATUSES = frozenset({"decided", "approved", "known", "open"})
@@ -73,7 +72,7 @@ def prepare_job(
             warnings.warn(event.message, stacklevel=1)
         listen(event)
 
-    request = cast("RaceRequest", build_request(load_command("race"), [], dict(options)))
+    request = cast("RaceRequest", build_request(RACE_SCHEMA, [], dict(options)))
     with closing(create_context(path, DEFAULT_SPACE, listen=forward_event)) as context:
         return TableJob(context, step, files, request)
 

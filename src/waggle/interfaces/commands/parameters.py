@@ -17,6 +17,13 @@ PREFERRED_FLAGS = {
 """Maps the flag derived from a request field to the name that help shows. Both are accepted."""
 
 
+class RequestSchema(Struct, frozen=True):
+    """The name and the arguments of a command, without the code that runs it."""
+
+    name: str
+    request_type: type[Struct]
+
+
 class Parameter(Struct, frozen=True, kw_only=True):
     """A positional argument or an option of a command."""
 
@@ -133,7 +140,7 @@ def list_parameters(operation: AnyOperation) -> list[Parameter]:
 
 
 @cache
-def list_request_parameters(operation: AnyOperation) -> list[Parameter]:
+def list_request_parameters(operation: AnyOperation | RequestSchema) -> list[Parameter]:
     request = operation.request_type
     names, declared_defaults = request.__struct_fields__, request.__struct_defaults__
     defaults = (*[NODEFAULT] * (len(names) - len(declared_defaults)), *declared_defaults)

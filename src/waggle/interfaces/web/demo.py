@@ -19,9 +19,9 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.landing.output import format_branch_status
 from waggle.interfaces.commands.race.demo import create_demo_project_and_request
+from waggle.interfaces.commands.race.options import RaceRequest
 from waggle.interfaces.commands.race.output import RaceResult, format_race
 from waggle.interfaces.commands.race.race import race
-from waggle.interfaces.commands.race.request import RaceRequest
 from waggle.interfaces.commands.tasks.add import TaskAddRequest, task_add
 from waggle.interfaces.commands.worker.config import WorkRequest
 from waggle.interfaces.commands.worker.work import work

@@ -31,7 +31,6 @@ other_work         tells that agent about other tasks, and why it has to rebase
 start_point        chooses the commit that an attempt starts from
 checkpoint_sync    shares unfinished work with other devices
 checkpoint_refs    records which remotes may have that work
-budget             what the agents have spent, with estimates for unfinished runs
 contention         how rival claims on a task or a tree take turns
 queue_findings     a task's finding after rebases, and what to do about outdated work
 """

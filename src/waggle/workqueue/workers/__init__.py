@@ -44,5 +44,6 @@ claim_order         which worker gets a task that several have claimed
 reservations        reserves its tasks in the ledger
 tree_claims         lets only one device test each of its trees
 sync_upkeep         what `waggle sync` does for the queue in place of a worker
+pull_request_prompt  what an agent is told if its change becomes a pull request
 revision_prompts    the prompt of a run that answers a pull request's feedback
 """

@@ -6,11 +6,11 @@ from collections.abc import Callable, Mapping
 
 from msgspec.structs import replace
 
+from waggle.agents.budget import is_uncounted
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.base.actions import Reason, format_reason
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.worker_notes import TASK_PREFIX_CHARS, WorkerPlans
-from waggle.workqueue.scheduling.budget import is_uncounted
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.workers.start_conditions import StartConditions
 from waggle.workqueue.workers.task_sources import TaskSources

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection
 
 from msgspec import Struct
 
-from waggle.agents import command_lines
+from waggle.agents import budget, command_lines
 from waggle.agents.records.charges import read_budget_day
 from waggle.agents.records.runs import list_race_tasks
 from waggle.agents.runs.submission import NOTE_CHARS_MAX
@@ -18,7 +18,6 @@ from waggle.core.state.assignees import find_start_obstacle
 from waggle.core.state.ignored_decisions import list_trust_actions
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.model import QueuedTask, QueueState
-from waggle.workqueue.scheduling import budget
 from waggle.workqueue.scheduling.endpoint_turns import EndpointTurns
 from waggle.workqueue.scheduling.rounds import AttemptRound
 from waggle.workqueue.scheduling.snapshot import Snapshot

@@ -11,11 +11,11 @@ from functools import cached_property
 
 from msgspec import Struct
 
+from waggle.agents import budget
 from waggle.agents.reviews.answer_jury import Judges, may_decide
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import find_task
 from waggle.core.votes.answer_choice import AnswerDecision
-from waggle.workqueue.scheduling import budget
 from waggle.workqueue.scheduling.endpoint_turns import EndpointTurns
 from waggle.workqueue.scheduling.review_turns import ReviewTurn
 from waggle.workqueue.scheduling.rounds import AttemptRound

@@ -13,6 +13,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
+from waggle.agents.budget import is_free
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
@@ -24,7 +25,7 @@ from waggle.agents.reviews.comparison import compare_candidates, release_compari
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.endpoint_attempt import EndpointAttempt, get_attempt_class
 from waggle.agents.runs.inherited_edits import ContinuedWork
-from waggle.agents.runs.instructions import build_instructions, describe_pull_request
+from waggle.agents.runs.instructions import build_instructions
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions, prepare_for_agents
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
@@ -47,7 +48,6 @@ from waggle.workqueue.integration.model import LEASE_S, AttemptPlan, QueueState
 from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.records.forge import read_issue_links, read_revision_runs
 from waggle.workqueue.records.forge_entries import ForgeRevision
-from waggle.workqueue.scheduling.budget import is_free
 from waggle.workqueue.scheduling.rivals import (
     group_rivals_by_task,
     is_lead_substantial,
@@ -59,6 +59,7 @@ from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
 from waggle.workqueue.workers.no_change import build_no_change_check
 from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, run_owed_review
+from waggle.workqueue.workers.pull_request_prompt import describe_pull_request
 from waggle.workqueue.workers.revision_prompts import build_revision_prompt_and_work
 from waggle.workqueue.workers.start_files import prepare_start_commit
 

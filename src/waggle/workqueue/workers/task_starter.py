@@ -10,6 +10,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from waggle.agents import budget
 from waggle.agents.command_lines import expand_home
 from waggle.core.log.space import Draft
 from waggle.core.state.tasks import find_task
@@ -17,7 +18,7 @@ from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.integration.model import LEASE_S, Attempt, AttemptPlan, QueuedTask
 from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.records.targets import TargetAssign
-from waggle.workqueue.scheduling import budget, checkpoint_sync, joining
+from waggle.workqueue.scheduling import checkpoint_sync, joining
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_attempt_start
 from waggle.workqueue.scheduling.other_work import describe_other_tasks

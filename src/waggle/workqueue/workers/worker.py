@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 
+from waggle.agents import budget
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.base.errors import WaggleError
 from waggle.base.utils.keep_awake import postpone_sleep
@@ -21,7 +22,6 @@ from waggle.core.state import claims
 from waggle.testrunner.runs.runner import clean_up_killed_runs
 from waggle.workqueue.goals.needs import GoalNeeds, read_goal_needs
 from waggle.workqueue.integration.target import Target
-from waggle.workqueue.scheduling import budget
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
 from waggle.workqueue.scheduling.review_turns import ReviewTurn

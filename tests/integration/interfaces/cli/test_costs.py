@@ -9,6 +9,10 @@ from tests.conftest import World
 from tests.support.race.workspace import Workspace
 from tests.support.snapshots import trusting
 
+from waggle.agents.budget import (
+    compute_budget_use,
+    describe_unlimited_agents,
+)
 from waggle.agents.records.costs import rank_agents_by_price
 from waggle.agents.records.query_costs import AskEnd
 from waggle.agents.records.runs import RunEnd, RunPlan, RunUsage
@@ -21,10 +25,6 @@ from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.isolation.clients import get_client
 from waggle.workqueue.integration.model import AttemptPlan, QueuedTask
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
-from waggle.workqueue.scheduling.budget import (
-    compute_budget_use,
-    describe_unlimited_agents,
-)
 
 HOUR_MS = 3_600_000
 ANN = Agent(name="ann")

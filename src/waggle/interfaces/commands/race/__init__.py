@@ -1,7 +1,8 @@
 """Commands that race agents on one task.
 
 race             the `race` command
-request          its options, and the task that they create
+options          its options, which a table has too
+request          the task that they create
 launch           starts a race for `race`, `remark` and `answer`
 broker_launcher  lets sandboxed agents reach waggle
 review           has an agent compare the candidates and grade the leader

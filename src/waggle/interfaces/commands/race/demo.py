@@ -11,9 +11,9 @@ from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.operation import operation, opt
 from waggle.interfaces.commands.race.demo_clones import run_three_clones
 from waggle.interfaces.commands.race.demo_report import DemoResult, format_demo
+from waggle.interfaces.commands.race.options import RaceRequest
 from waggle.interfaces.commands.race.output import RaceResult
 from waggle.interfaces.commands.race.race import race
-from waggle.interfaces.commands.race.request import RaceRequest
 from waggle.interfaces.commands.race.review import build_pair_reviewer
 from waggle.interfaces.commands.results.apply import apply
 from waggle.interfaces.commands.results.output import CandidateShape

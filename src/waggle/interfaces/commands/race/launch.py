@@ -29,11 +29,8 @@ from waggle.core.votes.briefings import Risk
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.race.broker_launcher import BrokerLauncher
-from waggle.interfaces.commands.race.request import (
-    RaceRequest,
-    anchor_agent_specs,
-    merge_saved_request,
-)
+from waggle.interfaces.commands.race.options import RaceRequest, anchor_agent_specs
+from waggle.interfaces.commands.race.request import merge_saved_request
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.settings import allow_list

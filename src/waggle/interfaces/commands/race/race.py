@@ -34,6 +34,12 @@ from waggle.interfaces.commands.race.launch import (
     resolve_race_config,
     run_race,
 )
+from waggle.interfaces.commands.race.options import (
+    TABLE_FIELDS,
+    RaceRequest,
+    list_given_options,
+    require_runnable_agent,
+)
 from waggle.interfaces.commands.race.output import (
     MAX_RANKS_SHOWN,
     RaceResult,
@@ -41,13 +47,9 @@ from waggle.interfaces.commands.race.output import (
     format_race,
 )
 from waggle.interfaces.commands.race.request import (
-    TABLE_FIELDS,
-    RaceRequest,
     create_race,
     find_race_to_resume_and_add_agents,
-    list_given_options,
     merge_saved_request,
-    require_runnable_agent,
     save_request,
 )
 from waggle.interfaces.commands.race.review import explain_owed_judgment, rank_race, review_race

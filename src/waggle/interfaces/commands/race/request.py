@@ -1,30 +1,23 @@
-"""The options of a race, and how its task is created, reused or resumed."""
+"""How the task of a race is created, reused or resumed."""
 
 from __future__ import annotations
 
 import math
 import os
-from collections.abc import Sequence
-from typing import Annotated, Any
+from typing import Any
 
 import msgspec
-from msgspec import Struct
 
 from waggle.agents import command_lines
 from waggle.agents.races import race_status, run_planning
 from waggle.agents.races.preflight import (
-    ProgramSearch,
-    check_agent_programs,
     list_unseen_changes,
 )
 from waggle.agents.races.sampling import take_turns
 from waggle.agents.records.runs import list_planned_tasks, list_runs
-from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
-from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S, is_default_silence
 from waggle.agents.settings_files import RACE_REQUEST_FILE
 from waggle.base.errors import WaggleError
 from waggle.base.git.revisions import resolve_head_commit
-from waggle.base.shared_types import SECONDS_MAX
 from waggle.base.utils.clock import SAMPLES_MAX
 from waggle.base.utils.files import read_saved_file, write_private_file
 from waggle.base.utils.text import format_truncated_list, shorten_id
@@ -38,19 +31,11 @@ from waggle.core.state.voters import get_task_rule
 from waggle.core.votes.answer_ranking import format_lead_rule
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.operation import arg, load_command, opt
-from waggle.interfaces.commands.parameters import list_request_parameters
-from waggle.interfaces.commands.sandbox_options import (
-    AGENT_HELP,
-    EnvOpt,
-    NetworkOpt,
-    NoSandboxOpt,
-    PortOpt,
-    ReadableOpt,
-    SandboxOpt,
-    SilenceTimeoutOpt,
-    TimeoutOpt,
-    WritableOpt,
+from waggle.interfaces.commands.race.options import (
+    RaceRequest,
+    anchor_agent_specs,
+    drop_defaults,
+    require_runnable_agent,
 )
 from waggle.interfaces.commands.tasks import add, edit, terms
 from waggle.isolation.worktree import commits
@@ -58,136 +43,6 @@ from waggle.testrunner.suites import baselines
 from waggle.workqueue.settings import allow_list
 from waggle.workqueue.settings.precedence import collect_test_options, resolve_test_config
 from waggle.workqueue.settings.suite_config import TestOptions
-
-
-class RaceRequest(Struct, frozen=True, kw_only=True):
-    """The options of `waggle race`."""
-
-    prompt: Annotated[
-        str | None, arg("[PROMPT]", f"the task for the agents{add.FROM_FILE_HELP}")
-    ] = None
-    agent: Annotated[
-        tuple[str, ...],
-        opt(f"{AGENT_HELP} (repeatable)", "CMD"),
-    ] = ()
-    n: Annotated[int, opt("the number of runs per agent", "N", minimum=1, maximum=100)] = 1
-    test: Annotated[
-        tuple[str, ...], opt("the test command (default: from .waggle.toml, or detected)", "CMD")
-    ] = ()
-    exam: Annotated[
-        tuple[str, ...],
-        opt("a hidden test command that uses the files in --hidden-test-dir", "CMD"),
-    ] = ()
-    exam_files: Annotated[
-        str | None,
-        opt("an untracked directory with the hidden tests, which agents cannot see", "DIR"),
-    ] = None
-    setup: Annotated[
-        str | None, opt("command to run once before the tests, with network access", "CMD")
-    ] = None
-    work: add.WorkOpt = ()
-    protect: add.ProtectOpt = ()
-    results: add.ResultsOpt = ()
-    rule: Annotated[str | None, opt("the ranking rule, such as 'checks > size'", "RULE")] = None
-    base: add.BaseOpt = None
-    task: Annotated[str | None, opt("race on this existing task, or resume its race", "TASK")] = (
-        None
-    )
-    resume: Annotated[bool, opt("resume a race that was stopped, killed or paused")] = False
-    jobs: Annotated[
-        int | None, opt("the number of concurrent runs (default: all, up to 8)", "J", minimum=1)
-    ] = None
-    timeout: TimeoutOpt = None
-    silence_timeout: SilenceTimeoutOpt = SILENCE_TIMEOUT_S
-    writable: WritableOpt = ()
-    readable: ReadableOpt = ()
-    env: EnvOpt = ()
-    port: PortOpt = ()
-    network: NetworkOpt = ()
-    sandbox: SandboxOpt = None
-    no_box: NoSandboxOpt = False
-    checkpoint_every: Annotated[
-        float,
-        opt(
-            "seconds between checkpoints of an agent's work",
-            "S",
-            minimum=0.001,
-            maximum=SECONDS_MAX,
-        ),
-    ] = 5.0
-    max_size: Annotated[
-        int, opt("flag candidates whose change exceeds this many bytes", "B", minimum=1)
-    ] = CHAIN_BYTES_MAX
-    judge: Annotated[
-        str | None,
-        opt(
-            "a client or command line that settles ties and disagreements, or votes on answers",
-            "CMD",
-        ),
-    ] = None
-    land: Annotated[
-        bool, opt("commit the winner to your branch, unless it is tied with a different candidate")
-    ] = False
-    list_agents: Annotated[bool, opt("list the known clients and exit")] = False
-    answer: add.AnswerOpt = False
-    no_reviewer: Annotated[bool, opt("do not ask an agent to grade and compare the changes")] = (
-        False
-    )
-    lead: terms.LeadOpt = None
-    attempts: Annotated[
-        int | None,
-        opt("with --lead or --check, the most samples", "N", minimum=1, maximum=SAMPLES_MAX),
-    ] = None
-    check: terms.CheckOpt = None
-    schema: terms.SchemaOpt = None
-    explain: terms.ExplainOpt = False
-    vote_on: terms.VoteOnOpt = ()
-    rows: Annotated[
-        str | None,
-        opt("ask about each row of this CSV or JSON Lines file; {{COLUMN}} is its cell", "FILE"),
-    ] = None
-    out: Annotated[
-        str | None, opt("with --rows, write them with their answers to .csv or .jsonl", "FILE")
-    ] = None
-    known: Annotated[
-        str | None, opt("with --rows, score and order the agents by these answers", "COLUMN")
-    ] = None
-    limit: Annotated[int | None, opt("with --rows, ask only about the first", "N", minimum=1)] = (
-        None
-    )
-    budget: Annotated[
-        float | None, opt("with --rows, stop when the table has cost this much", "USD", minimum=0)
-    ] = None
-    share: Annotated[
-        str | None, opt("with --rows, exchange the table with this git remote or URL", "REMOTE")
-    ] = None
-    labels_from: Annotated[
-        str | None, opt("with --rows, take your labels from a table or an edited output", "SOURCE")
-    ] = None
-
-
-TABLE_FIELDS = ("out", "known", "limit", "budget", "share", "labels_from")
-"""The options that apply only with `--rows`."""
-_QUESTION_FIELDS = ("prompt", "agent", "lead", "attempts", "check", "schema", "explain", "vote_on")
-
-
-def list_given_options(request: RaceRequest, fields: Sequence[str]) -> list[str]:
-    """Return the flags of those `fields` that do not have their default in `request`."""
-    parameters = list_request_parameters(load_command("race"))
-    return [
-        parameter.flags[0]
-        for parameter in parameters
-        if parameter.name in fields
-        and not _is_default(parameter.name, getattr(request, parameter.name))
-    ]
-
-
-def select_program_options(request: RaceRequest) -> RaceRequest:
-    """Return the options of a table's `request` that the race for one row needs."""
-    defaults = RaceRequest()
-    names = (*_QUESTION_FIELDS, "rows", *TABLE_FIELDS)
-    return msgspec.structs.replace(request, **{name: getattr(defaults, name) for name in names})
-
 
 _IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")
 """Task fields that cannot change once they are set."""
@@ -385,14 +240,6 @@ def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> T
     return msgspec.structs.replace(body, **additions)
 
 
-def anchor_agent_specs(context: Context, base: str | None, request: RaceRequest) -> list[str]:
-    """Return the agents of `request` as they can be started in a checkout of `base`."""
-    return [
-        run_planning.anchor_command_paths(spec, context.repository, base or "", context.cwd)
-        for spec in request.agent
-    ]
-
-
 def _plan_agent_commands(context: Context, body: TaskAdd, request: RaceRequest) -> list[str]:
     """Return a command line for each run on the task `body`, and warn about uncommitted changes."""
     specs = anchor_agent_specs(context, body.base, request)
@@ -410,16 +257,6 @@ def _plan_agent_commands(context: Context, body: TaskAdd, request: RaceRequest) 
         )
         context.emit("warning", message)
     return [spec for spec in specs for _ in range(request.n)]
-
-
-def require_runnable_agent(context: Context, specs: Sequence[str], base: str | None = None) -> None:
-    """Raise `environment` if no agent's program exists on this machine or in commit `base`."""
-    search = ProgramSearch(
-        environ=context.environ, cwd=context.cwd, repository=context.repository, base=base
-    )
-    if missing := check_agent_programs(specs, search):
-        names = format_truncated_list(missing, 3)
-        context.emit("warning", f"cannot start {names}; the other agents will run")
 
 
 def find_race_to_resume_and_add_agents(context: Context, request: RaceRequest) -> Task:
@@ -472,7 +309,7 @@ def save_request(context: Context, task: Task, request: RaceRequest) -> None:
     }
     write_private_file(
         context.space.get_run_path(task.id, RACE_REQUEST_FILE),
-        msgspec.json.encode(_drop_defaults(options)).decode(),
+        msgspec.json.encode(drop_defaults(options)).decode(),
     )
 
 
@@ -485,14 +322,4 @@ def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> R
     original = RaceRequest(**{**saved, **lists})
     if request.judge or request.no_reviewer:  # each replaces the other
         original = msgspec.structs.replace(original, judge=None, no_reviewer=False)
-    return msgspec.structs.replace(original, **_drop_defaults(msgspec.structs.asdict(request)))
-
-
-def _drop_defaults(options: dict[str, object]) -> dict[str, object]:
-    return {name: value for name, value in options.items() if not _is_default(name, value)}
-
-
-def _is_default(name: str, value: object) -> bool:
-    if name == "silence_timeout":  # the same number from the user also limits endpoints
-        return is_default_silence(value)
-    return bool(value == getattr(RaceRequest(), name))
+    return msgspec.structs.replace(original, **drop_defaults(msgspec.structs.asdict(request)))

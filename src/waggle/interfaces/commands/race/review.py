@@ -23,7 +23,7 @@ from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.review_order import find_pair_to_review
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.race.request import RaceRequest
+from waggle.interfaces.commands.race.options import RaceRequest
 from waggle.workqueue.settings.policy_sources import read_checkout_policy
 from waggle.workqueue.settings.task_suite import build_task_suite
 

@@ -11,6 +11,7 @@ from functools import partial
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.agents.budget import describe_unlimited_agents, is_uncounted
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.races.preflight import list_endpoint_warnings
 from waggle.agents.steps.step_agents import is_program
@@ -33,7 +34,7 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.output.table_status import describe_other_agents
 from waggle.interfaces.commands.race import table_sharing
-from waggle.interfaces.commands.race.request import (
+from waggle.interfaces.commands.race.options import (
     RaceRequest,
     anchor_agent_specs,
     require_runnable_agent,
@@ -41,7 +42,6 @@ from waggle.interfaces.commands.race.request import (
 )
 from waggle.interfaces.commands.race.table_labels import TableOutput, drop_agents_answers
 from waggle.interfaces.commands.race.table_output import format_labels_option
-from waggle.workqueue.scheduling.budget import describe_unlimited_agents, is_uncounted
 
 RACE_WARNINGS_MAX = 5
 """A failing judge or program would otherwise be reported for each row."""

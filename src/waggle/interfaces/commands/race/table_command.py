@@ -10,10 +10,7 @@ from waggle.agents.tables.table_reader import summarize_table
 from waggle.agents.tables.table_result import TableSummary
 from waggle.base.errors import WaggleError
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.race.request import (
-    RaceRequest,
-    list_given_options,
-)
+from waggle.interfaces.commands.race.options import RaceRequest, list_given_options
 from waggle.interfaces.commands.race.table import TableFiles, TableJob
 from waggle.interfaces.commands.tasks.terms import read_schema
 

@@ -36,7 +36,7 @@ from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import RequiredTaskArg, arg, operation
 from waggle.interfaces.commands.race.launch import run_race_slots, try_run_in_active_race
-from waggle.interfaces.commands.race.request import require_runnable_agent
+from waggle.interfaces.commands.race.options import require_runnable_agent
 from waggle.interfaces.commands.results import output
 from waggle.interfaces.commands.results.output import CandidateShape
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot

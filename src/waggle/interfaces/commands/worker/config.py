@@ -10,7 +10,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import command_lines
+from waggle.agents import budget, command_lines
 from waggle.agents.races.preflight import list_endpoint_warnings
 from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S
 from waggle.base.errors import InvalidError, WaggleError
@@ -34,7 +34,6 @@ from waggle.isolation.clients.endpoints.spec import OLLAMA
 from waggle.isolation.sandbox.base import require_on_path
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.work_settings import WorkSettings
-from waggle.workqueue.scheduling import budget
 from waggle.workqueue.settings import allow_list, policy
 from waggle.workqueue.settings.detection import announce_unrun_checks
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy

@@ -39,7 +39,7 @@ from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.interfaces.commands.race import message
 from waggle.interfaces.commands.race.launch import run_race_slots, try_run_in_active_race
 from waggle.interfaces.commands.race.message import SentMessage
-from waggle.interfaces.commands.race.request import require_runnable_agent
+from waggle.interfaces.commands.race.options import require_runnable_agent
 from waggle.interfaces.commands.results import lookup, output
 from waggle.interfaces.commands.results.output import CandidateShape
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot

@@ -2,7 +2,7 @@
 
 import pytest
 
-from waggle.workqueue.scheduling.budget import is_free, is_uncounted
+from waggle.agents.budget import is_free, is_uncounted
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,196 @@
+"""The options of a race, which a table has too."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Annotated
+
+import msgspec
+from msgspec import Struct
+
+from waggle.agents.races import run_planning
+from waggle.agents.races.preflight import (
+    ProgramSearch,
+    check_agent_programs,
+)
+from waggle.agents.runs.run_context import CHAIN_BYTES_MAX
+from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S, is_default_silence
+from waggle.base.shared_types import SECONDS_MAX
+from waggle.base.utils.clock import SAMPLES_MAX
+from waggle.base.utils.text import format_truncated_list
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.operation import arg, opt
+from waggle.interfaces.commands.parameters import RequestSchema, list_request_parameters
+from waggle.interfaces.commands.sandbox_options import (
+    AGENT_HELP,
+    EnvOpt,
+    NetworkOpt,
+    NoSandboxOpt,
+    PortOpt,
+    ReadableOpt,
+    SandboxOpt,
+    SilenceTimeoutOpt,
+    TimeoutOpt,
+    WritableOpt,
+)
+from waggle.interfaces.commands.tasks import add, terms
+
+
+class RaceRequest(Struct, frozen=True, kw_only=True):
+    """The options of `waggle race`."""
+
+    prompt: Annotated[
+        str | None, arg("[PROMPT]", f"the task for the agents{add.FROM_FILE_HELP}")
+    ] = None
+    agent: Annotated[
+        tuple[str, ...],
+        opt(f"{AGENT_HELP} (repeatable)", "CMD"),
+    ] = ()
+    n: Annotated[int, opt("the number of runs per agent", "N", minimum=1, maximum=100)] = 1
+    test: Annotated[
+        tuple[str, ...], opt("the test command (default: from .waggle.toml, or detected)", "CMD")
+    ] = ()
+    exam: Annotated[
+        tuple[str, ...],
+        opt("a hidden test command that uses the files in --hidden-test-dir", "CMD"),
+    ] = ()
+    exam_files: Annotated[
+        str | None,
+        opt("an untracked directory with the hidden tests, which agents cannot see", "DIR"),
+    ] = None
+    setup: Annotated[
+        str | None, opt("command to run once before the tests, with network access", "CMD")
+    ] = None
+    work: add.WorkOpt = ()
+    protect: add.ProtectOpt = ()
+    results: add.ResultsOpt = ()
+    rule: Annotated[str | None, opt("the ranking rule, such as 'checks > size'", "RULE")] = None
+    base: add.BaseOpt = None
+    task: Annotated[str | None, opt("race on this existing task, or resume its race", "TASK")] = (
+        None
+    )
+    resume: Annotated[bool, opt("resume a race that was stopped, killed or paused")] = False
+    jobs: Annotated[
+        int | None, opt("the number of concurrent runs (default: all, up to 8)", "J", minimum=1)
+    ] = None
+    timeout: TimeoutOpt = None
+    silence_timeout: SilenceTimeoutOpt = SILENCE_TIMEOUT_S
+    writable: WritableOpt = ()
+    readable: ReadableOpt = ()
+    env: EnvOpt = ()
+    port: PortOpt = ()
+    network: NetworkOpt = ()
+    sandbox: SandboxOpt = None
+    no_box: NoSandboxOpt = False
+    checkpoint_every: Annotated[
+        float,
+        opt(
+            "seconds between checkpoints of an agent's work",
+            "S",
+            minimum=0.001,
+            maximum=SECONDS_MAX,
+        ),
+    ] = 5.0
+    max_size: Annotated[
+        int, opt("flag candidates whose change exceeds this many bytes", "B", minimum=1)
+    ] = CHAIN_BYTES_MAX
+    judge: Annotated[
+        str | None,
+        opt(
+            "a client or command line that settles ties and disagreements, or votes on answers",
+            "CMD",
+        ),
+    ] = None
+    land: Annotated[
+        bool, opt("commit the winner to your branch, unless it is tied with a different candidate")
+    ] = False
+    list_agents: Annotated[bool, opt("list the known clients and exit")] = False
+    answer: add.AnswerOpt = False
+    no_reviewer: Annotated[bool, opt("do not ask an agent to grade and compare the changes")] = (
+        False
+    )
+    lead: terms.LeadOpt = None
+    attempts: Annotated[
+        int | None,
+        opt("with --lead or --check, the most samples", "N", minimum=1, maximum=SAMPLES_MAX),
+    ] = None
+    check: terms.CheckOpt = None
+    schema: terms.SchemaOpt = None
+    explain: terms.ExplainOpt = False
+    vote_on: terms.VoteOnOpt = ()
+    rows: Annotated[
+        str | None,
+        opt("ask about each row of this CSV or JSON Lines file; {{COLUMN}} is its cell", "FILE"),
+    ] = None
+    out: Annotated[
+        str | None, opt("with --rows, write them with their answers to .csv or .jsonl", "FILE")
+    ] = None
+    known: Annotated[
+        str | None, opt("with --rows, score and order the agents by these answers", "COLUMN")
+    ] = None
+    limit: Annotated[int | None, opt("with --rows, ask only about the first", "N", minimum=1)] = (
+        None
+    )
+    budget: Annotated[
+        float | None, opt("with --rows, stop when the table has cost this much", "USD", minimum=0)
+    ] = None
+    share: Annotated[
+        str | None, opt("with --rows, exchange the table with this git remote or URL", "REMOTE")
+    ] = None
+    labels_from: Annotated[
+        str | None, opt("with --rows, take your labels from a table or an edited output", "SOURCE")
+    ] = None
+
+
+RACE_SCHEMA = RequestSchema("race", RaceRequest)
+"""These options, for a caller that must not load the command."""
+TABLE_FIELDS = ("out", "known", "limit", "budget", "share", "labels_from")
+"""The options that apply only with `--rows`."""
+_QUESTION_FIELDS = ("prompt", "agent", "lead", "attempts", "check", "schema", "explain", "vote_on")
+
+
+def list_given_options(request: RaceRequest, fields: Sequence[str]) -> list[str]:
+    """Return the flags of those `fields` that do not have their default in `request`."""
+    parameters = list_request_parameters(RACE_SCHEMA)
+    return [
+        parameter.flags[0]
+        for parameter in parameters
+        if parameter.name in fields
+        and not _is_default(parameter.name, getattr(request, parameter.name))
+    ]
+
+
+def select_program_options(request: RaceRequest) -> RaceRequest:
+    """Return the options of a table's `request` that the race for one row needs."""
+    defaults = RaceRequest()
+    names = (*_QUESTION_FIELDS, "rows", *TABLE_FIELDS)
+    return msgspec.structs.replace(request, **{name: getattr(defaults, name) for name in names})
+
+
+def anchor_agent_specs(context: Context, base: str | None, request: RaceRequest) -> list[str]:
+    """Return the agents of `request` as they can be started in a checkout of `base`."""
+    return [
+        run_planning.anchor_command_paths(spec, context.repository, base or "", context.cwd)
+        for spec in request.agent
+    ]
+
+
+def require_runnable_agent(context: Context, specs: Sequence[str], base: str | None = None) -> None:
+    """Raise `environment` if no agent's program exists on this machine or in commit `base`."""
+    search = ProgramSearch(
+        environ=context.environ, cwd=context.cwd, repository=context.repository, base=base
+    )
+    if missing := check_agent_programs(specs, search):
+        names = format_truncated_list(missing, 3)
+        context.emit("warning", f"cannot start {names}; the other agents will run")
+
+
+def drop_defaults(options: dict[str, object]) -> dict[str, object]:
+    """Return those `options` of a race that do not have their default."""
+    return {name: value for name, value in options.items() if not _is_default(name, value)}
+
+
+def _is_default(name: str, value: object) -> bool:
+    if name == "silence_timeout":  # the same number from the user also limits endpoints
+        return is_default_silence(value)
+    return bool(value == getattr(RaceRequest(), name))
