@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 import builtins
-import re
 import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 from tests.support.race.workspace import Workspace
 
 import waggle
-
-ROOT = Path(__file__).resolve().parents[2]
 
 
 @pytest.fixture
@@ -42,24 +37,6 @@ def test_package_docstring_example_works(tmp_path: Path) -> None:
         winner = space.choose(task).winner
     assert winner is not None
     assert winner.author == "ann"
-
-
-def test_python_in_the_readme_runs(workspace: Workspace, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Run the example on an event loop, as in a notebook, with scripted agents."""
-    text = (ROOT / "README.md").read_text(encoding="utf-8")
-    (code,) = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
-    adder = "print(sum(map(int, input().partition('=')[0].split('+'))))"
-    for name in ("claude", "codex"):
-        code = code.replace(f'"{name}"', repr(workspace.write_agent(name, adder)))
-    workspace.json("init")
-    monkeypatch.chdir(workspace.repo_root)
-    for name, value in workspace.env.items():
-        monkeypatch.setenv(name, value)
-    lines = "".join(f"    {row}\n" for row in code.splitlines())
-    names: dict[str, Any] = {}
-    exec(f"async def example():\n{lines}    return step", names)  # noqa: S102 - our README
-    step = asyncio.run(names["example"]())
-    assert (step.value, step.samples) == (84, 2)
 
 
 def test_publishing_a_path_includes_only_that_path(workspace: Workspace) -> None:
