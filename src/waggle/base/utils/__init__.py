@@ -9,6 +9,7 @@ grouping        grouping values by a key
 http_times      dates and waits in the headers of an HTTP response
 ids             entry ids, replica ids and the hash chain
 keep_awake      preventing sleep during unattended work
+local_files     every file that waggle keeps on a device
 local_time      local times of day, across daylight-saving changes
 markdown        escaping untrusted text for Markdown
 inert_markdown  an agent's Markdown, with its layout but without side effects
