@@ -4,7 +4,6 @@ import json
 from pathlib import Path
 
 import pytest
-
 from bench.errors import BenchmarkError
 from bench.ranking import agreement
 from bench.ranking.recorded_patches import parse_patch
