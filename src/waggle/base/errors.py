@@ -8,6 +8,7 @@ docs/reference/errors.md is generated from this module.
 
 from __future__ import annotations
 
+import os
 from errno import EACCES, EDQUOT, EIO, ENOSPC, EROFS
 from typing import Literal, TypeAlias
 
@@ -230,6 +231,24 @@ class InterruptedError(  # noqa: A001 - named after its error code
     """Interrupted by Ctrl-C or a signal."""
 
 
+def _identify_installation() -> tuple[int, int] | None:
+    """Return the identity of the file that holds the version, which every upgrade rewrites."""
+    package_dir = os.path.dirname(os.path.dirname(__file__))
+    try:
+        status = os.stat(os.path.join(package_dir, "__init__.py"))
+    except OSError:
+        return None
+    return status.st_ino, status.st_mtime_ns
+
+
+_INSTALLATION_AT_START = _identify_installation()
+
+
+def is_installation_replaced() -> bool:
+    """Return whether a module that is imported now may belong to another version of waggle."""
+    return _identify_installation() != _INSTALLATION_AT_START
+
+
 def wrap_unexpected_error(error: BaseException, report_hint: str) -> WaggleError:
     """Convert an uncaught exception into an `in_doubt` disk error or an `internal` error.
 
@@ -245,4 +264,12 @@ def wrap_unexpected_error(error: BaseException, report_hint: str) -> WaggleError
             f"disk operation failed{location} and may be incomplete: {error.strerror}",
             next_step,
         )
-    return WaggleError("internal", f"{type(error).__name__}: {error}", report_hint)
+    message = f"{type(error).__name__}: {error}"
+    if is_installation_replaced():
+        return WaggleError(
+            "internal",
+            f"waggle's files were replaced while this process was running, and then it failed with "
+            f"{message}",
+            "Restart this process, so that it runs the version that is installed now.",
+        )
+    return WaggleError("internal", message, report_hint)

@@ -14,7 +14,6 @@ from functools import lru_cache
 
 from waggle.core.log.journal.journal import JOURNAL_FILE
 from waggle.core.log.space import LocalSpace
-from waggle.core.log.view.view import get_view_path
 
 
 class SpaceHandle:
@@ -46,8 +45,8 @@ class SpaceHandle:
 
     def _compute_fingerprint(self) -> object:
         """Return a value that changes when the journal, view or settings file is replaced."""
-        name = self._space.name if self._space else ""
-        journal, view, settings = _list_watched_paths(self._get_store_dir(), name)
+        journal, settings = _list_watched_paths(self._get_store_dir())
+        view = self._space.view.path if self._space else ""
         return (
             _get_file_identity(journal),
             _get_file_identity(view),
@@ -56,12 +55,8 @@ class SpaceHandle:
 
 
 @lru_cache(maxsize=16)  # joining the paths takes as long as checking the files
-def _list_watched_paths(store_dir: str, space: str) -> tuple[str, str, str]:
-    return (
-        os.path.join(store_dir, JOURNAL_FILE),
-        get_view_path(store_dir, space),
-        os.path.join(store_dir, "config.toml"),
-    )
+def _list_watched_paths(store_dir: str) -> tuple[str, str]:
+    return os.path.join(store_dir, JOURNAL_FILE), os.path.join(store_dir, "config.toml")
 
 
 def _get_file_identity(path: str, *, track_changes: bool = False) -> tuple[int, ...] | None:

@@ -481,7 +481,9 @@ class DisposableDatabase:
         except sqlite3.ProgrammingError:
             raise  # a bug in waggle
         except sqlite3.Error as error:
-            if _get_sqlite_error_name(error).startswith(NON_CORRUPTION_ERRORS):
+            name = _get_sqlite_error_name(error)
+            # A file that was deleted while it was being opened only needs another attempt.
+            if name.startswith(NON_CORRUPTION_ERRORS) and name != "SQLITE_READONLY_DBMOVED":
                 raise translate_sqlite_error(error, self.path) from error
             raise DamagedFileError(str(error)) from error
         except OSError as error:
@@ -504,6 +506,23 @@ class DisposableDatabase:
             f"cannot write {self.path}: {error.strerror}",
             "Free some disk space or make the directory writable; log entries are not affected.",
         )
+
+
+def delete_unused_database(path: str) -> None:
+    """Delete a disposable database, or raise `busy` if any process has it open.
+
+    In write-ahead log mode even an idle connection holds a shared lock, which its process's death
+    releases. The mode can only be left with an exclusive lock.
+    """
+
+    def lock_exclusively(db: sqlite3.Connection) -> None:
+        db.execute("BEGIN EXCLUSIVE")
+
+    # Outside that mode, SQLite refuses to write through a descriptor of the deleted file.
+    pragmas = ("locking_mode=EXCLUSIVE", "journal_mode=MEMORY")
+    database = DisposableDatabase(path, lock_exclusively, *pragmas, wait_ms=0)
+    with closing(database.open()):
+        database.delete()
 
 
 def cache_until_write(

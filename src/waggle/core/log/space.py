@@ -45,13 +45,12 @@ from waggle.core.log.view.accepted_vector import get_accepted_seqs
 from waggle.core.log.view.registry import Registry
 from waggle.core.log.view.snapshot import SnapshotHolder, ViewSnapshot
 from waggle.core.log.view.trust import (
-    TrustPolicy,
     count_unaccepted_entries,
     load_decisions,
     may_be_limited,
 )
 from waggle.core.log.view.updater import ViewUpdater
-from waggle.core.log.view.view import View
+from waggle.core.log.view.view import View, build_trust_policy
 
 if TYPE_CHECKING:
     from waggle.base.git.libgit2 import Objects
@@ -124,9 +123,7 @@ class LocalSpace:
 
     def _open_view(self, *, copy: bool) -> None:
         operators = frozenset(self.config.operators)
-        policy = TrustPolicy(
-            listed=self.config.trust == "listed", trusted=frozenset(self.config.trusted)
-        )
+        policy = build_trust_policy(self.config)
         self.view = View(self.store_dir, self.name, self.registry, operators, policy, copy=copy)
         reader = LogReader(self.name, self.journal, self.live_buffer, lambda: self.objects)
         self.updater = ViewUpdater(reader, self.view, self.runtime.now_ms)

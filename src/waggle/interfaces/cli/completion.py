@@ -21,12 +21,15 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import find_store_repository
 from waggle.base.utils.ids import validate_space_name
 from waggle.base.utils.sqlite import open_connection
+from waggle.core.log.journal.config import load_config
 from waggle.core.log.view import accepted_vector
-from waggle.core.log.view.view import VIEW_DIR, get_view_path
+from waggle.core.log.view.files import list_views_by_space
+from waggle.core.log.view.view import locate_view
 from waggle.core.state import task_lists, tasks
 from waggle.core.votes import candidates
 from waggle.interfaces.commands.device.completion import PROGRAM, SHELLS
 from waggle.interfaces.commands.operation import COMPLETION_VARIABLE
+from waggle.interfaces.registry import REGISTRY
 
 ITEMS_MAX = 50
 _HELP_CHARS = 60
@@ -73,15 +76,14 @@ def _complete_from_store(
 
 
 def _complete_spaces(store_dir: str, _space: str, incomplete: str) -> Items:
-    files = os.listdir(os.path.join(store_dir, VIEW_DIR))
-    names = sorted(name.removesuffix(".db") for name in files if name.endswith(".db"))
+    names = sorted(list_views_by_space(store_dir))
     matches = [name for name in names if name.startswith(incomplete)]
     return [CompletionItem(validate_space_name(name)) for name in matches[:ITEMS_MAX]]
 
 
 def _complete_ids(store_dir: str, space: str, incomplete: str, kinds: Sequence[str]) -> Items:
     """Return abbreviated ids that start with `incomplete`, with their titles as help text."""
-    path = get_view_path(store_dir, space)
+    path = locate_view(store_dir, space, REGISTRY, load_config(store_dir))
     if not os.path.exists(path):
         return []
     prefix = incomplete.lower()

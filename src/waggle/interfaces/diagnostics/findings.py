@@ -16,9 +16,11 @@ from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.model import Model
 from waggle.base.utils.sqlite import is_unwritable_error, open_connection
 from waggle.base.utils.text import format_count
+from waggle.core.log.journal.config import load_config
 from waggle.core.log.journal.journal import Journal
 from waggle.core.log.space import Runtime
-from waggle.core.log.view.view import VIEW_DIR
+from waggle.core.log.view.view import locate_view
+from waggle.interfaces.registry import REGISTRY
 
 Severity = Literal["ok", "note", "warning", "error"]
 
@@ -77,9 +79,16 @@ class DeviceState:
         logs = self.journal.get_all_tips(space)
         return [(replica, oid, seq) for replica in logs for oid, seq, _ in logs[replica]]
 
-    def open_view(self, space: str) -> sqlite3.Connection:
-        """Open the view of `space` as it is. The caller must close it."""
-        path = os.path.join(self.store_dir, VIEW_DIR, f"{space}.db")
+    def find_view(self, space: str) -> str | None:
+        """Return the path of this version's view of `space`, or None if there is none."""
+        try:
+            path = locate_view(self.store_dir, space, REGISTRY, load_config(self.store_dir))
+        except WaggleError:  # `check_config` reports it
+            return None
+        return path if os.path.exists(path) else None
+
+    def open_view(self, path: str) -> sqlite3.Connection:
+        """Open the view at `path` as it is. The caller must close it."""
         # Only a URI can open the database read-only, without creating or repairing it.
         return open_connection(f"file:{quote(path)}?mode=ro", uri=True)
 

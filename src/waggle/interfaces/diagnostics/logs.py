@@ -97,9 +97,9 @@ def check_ref(device: DeviceState) -> Diagnoses:
 def _label_device(device: DeviceState, space: str, replica: str) -> str:
     """Format `replica` with its name. The checks open no space, which could repair the store."""
     name = None
-    if is_showing_names():
+    if is_showing_names() and (path := device.find_view(space)):
         # `check_view` reports a view that cannot be read.
-        with suppress(sqlite3.Error), closing(device.open_view(space)) as db:
+        with suppress(sqlite3.Error), closing(device.open_view(path)) as db:
             name = load_shown_names(ViewSnapshot(db, device.journal.replica)).get(replica)
     return format_device(replica, 12, name=name)
 

@@ -6,7 +6,6 @@ import os
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, suppress
-from glob import escape, glob
 
 from waggle.base.git.private_refs import list_private_refs
 from waggle.base.git.subprocess_git import MissingObjectError
@@ -15,7 +14,8 @@ from waggle.base.utils.text import format_count
 from waggle.core.log.journal import config, identity, quarantine
 from waggle.core.log.journal.journal import JOURNAL_FILE
 from waggle.core.log.storage.segments import InvalidSegmentError, SegmentReader
-from waggle.core.log.view.view import VIEW_DIR, get_folded_seq_and_faulty_count
+from waggle.core.log.view.files import list_views_by_space
+from waggle.core.log.view.view import get_folded_seq_and_faulty_count
 from waggle.interfaces.diagnostics.findings import (
     DeviceState,
     Diagnoses,
@@ -145,11 +145,13 @@ def check_held(device: DeviceState) -> Diagnoses:
 
 def check_view(device: DeviceState) -> Diagnoses:
     """The cached index of tasks and candidates is readable."""
-    for path in sorted(glob(os.path.join(escape(device.store_dir), VIEW_DIR, "*.db"))):
-        space = os.path.basename(path).removesuffix(".db")
+    for space in list_views_by_space(device.store_dir):
+        path = device.find_view(space)
+        if path is None:
+            continue
         head = device.journal.get_head(space)[0]
         try:
-            with closing(device.open_view(space)) as db:
+            with closing(device.open_view(path)) as db:
                 seq, skipped = get_folded_seq_and_faulty_count(db, device.journal.replica)
         except sqlite3.Error as caught:
             message = f"the view of {space} cannot be read: {caught}"

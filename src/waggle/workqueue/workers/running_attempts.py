@@ -11,7 +11,7 @@ from functools import partial
 from msgspec import Struct, field
 
 from waggle.agents.reviews.answer_jury import QuestionStalledError
-from waggle.base.errors import WaggleError
+from waggle.base.errors import WaggleError, is_installation_replaced
 from waggle.base.utils.text import format_local_time
 from waggle.core.log.space import Draft
 from waggle.workqueue.integration.model import AttemptPlan, BranchPrefix
@@ -106,7 +106,7 @@ class RunningAttempts:
         self._errors: dict[str, list[WaggleError]] = {}
         """Why the latest attempts at each task could not be run."""
         self._crashes: list[BaseException] = []
-        """The exceptions that escaped from a job, such as while it released its claim."""
+        """The errors that stop the worker, such as one that escaped from a job."""
         self._has_failed_to_save = False
 
     def __iter__(self) -> Iterator[RunningAttempt]:
@@ -203,6 +203,9 @@ class RunningAttempts:
         fatal += self.unjudged.list_fatal_errors(self._context.now_ms(), is_exiting=is_exiting)
         if is_exiting:
             fatal += self.questions.abandoned.values()
+            # The end time or the last task may come before a bug has repeated often enough.
+            latest = [errors[-1] for errors in self._errors.values()]
+            fatal += [error for error in latest if error.code == "internal"]
         if fatal:
             raise fatal[0]
 
@@ -257,8 +260,11 @@ class RunningAttempts:
 
     async def _record_error(self, task: str, error: WaggleError, *, is_stopped: bool) -> None:
         message = f"{error.message}. {error.next_step}"
+        plain = WaggleError(error.code, error.message, error.next_step)
+        if error.code == "internal" and is_installation_replaced():
+            self._crashes.append(plain)  # only a restart helps, whichever task comes next
+            return
         if isinstance(error, NotJudgedError):
-            plain = WaggleError(error.code, error.message, error.next_step)
             if due_ms := self.unjudged.record_failure(task, plain, self._context.now_ms()):
                 message += f" Trying again at {format_local_time(due_ms)}."
             self._context.notify("warning", message, task)

@@ -141,7 +141,7 @@ def test_corrupt_view_is_rebuilt(
 ) -> None:
     with open_space(directory) as space:
         before = space.compute_digest()
-    overwrite(get_store_path(directory, "view/main.db"), garbage)
+    overwrite(space.view.path, garbage)
     with open_space(directory) as space:
         assert space.compute_digest() == before
     verify_recovery(directory, [acked], tally)

@@ -107,9 +107,10 @@ def test_missing_or_corrupt_store_gives_no_completions(
     workspace.waggle("init")
     assert complete(workspace, "waggle show --space ../../x ") == []
     assert complete(workspace, "waggle tasks --space ") == []
-    view = workspace.repo_root / ".git" / "waggle" / "view"
-    view.mkdir(exist_ok=True)
-    (view / "main.db").write_bytes(b"no database" * 100)
+    workspace.waggle("task", "add", "one")
+    workspace.waggle("tasks")
+    [view] = workspace.repo_root.glob(".git/waggle/view/main.*.sqlite")
+    view.write_bytes(b"no database" * 100)
     assert complete(workspace, "waggle show ") == []
 
 

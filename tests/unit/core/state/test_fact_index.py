@@ -64,17 +64,6 @@ def test_rolled_back_facts_are_not_found(tmp_path: Path) -> None:
     view.close()
 
 
-def test_recreating_the_tables_recreates_the_index(tmp_path: Path) -> None:
-    first = open_view(tmp_path)
-    fold_facts(first, BEES)
-    second = open_view(tmp_path, frozenset({"an operator"}))
-    assert search_values(second, "bees") == []
-    fold_facts(second, BEES)
-    assert search_values(second, "bees") == [BEES.value]
-    first.close()
-    second.close()
-
-
 def test_entity_matches_rank_before_attribute_and_value_matches(tmp_path: Path) -> None:
     view = open_view(tmp_path)
     facts = [("port", "db", "x"), ("web", "uses", "db"), ("db", "port", "x")]

@@ -2,6 +2,7 @@
 
 folds            the contract of a fold, and the loading of folds when their entries arrive
 view             the tables that the folds fill, and SQL helpers for them
+files            one file for each version, and the removal of old ones
 accepted_vector  how far each log is folded
 mentions         which ids the latest entries refer to
 digest_cache     the digests of chosen answers, as readers have last computed them

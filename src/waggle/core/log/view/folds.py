@@ -150,6 +150,7 @@ class LazyFold:
     @cached_property
     def loaded_fold(self) -> Fold:
         fold: Fold = import_attribute(self.import_path)
+        self._require_registered(fold.version, fold.schema)
         return fold
 
     @property
@@ -158,7 +159,14 @@ class LazyFold:
 
     @property
     def schema(self) -> str:
-        return self._read_schema(self.name)
+        schema = self._read_schema(self.name)
+        self._require_registered(self.version, schema)
+        return schema
+
+    def _require_registered(self, version: int, schema: str) -> None:
+        """Refuse code that an upgrade has put on disk: its rows do not belong in this view."""
+        if (version, _hash_schema(schema)) != (self.version, self.schema_hash):
+            raise ImportError(f"the fold {self.name} on disk differs from the registered one")
 
     @property
     def digest_queries_by_table(self) -> Mapping[str, str]:
@@ -172,7 +180,11 @@ def hash_fold_schema(fold: Fold) -> str:
     """Return a hash of the fold's tables, so that a view with other tables is always rebuilt."""
     if isinstance(fold, LazyFold):
         return fold.schema_hash
-    return blake2b(fold.schema.encode(), digest_size=4).hexdigest()
+    return _hash_schema(fold.schema)
+
+
+def _hash_schema(schema: str) -> str:
+    return blake2b(schema.encode(), digest_size=4).hexdigest()
 
 
 def may_handle_any_kind(fold: Fold, kinds: Iterable[str]) -> bool:
@@ -192,8 +204,9 @@ class Decoders:
         if kind not in self._decoders:
             needed = [fold for fold in self._unloaded_folds if may_handle_any_kind(fold, [kind])]
             for fold in needed:
-                self._unloaded_folds.remove(fold)
+                # If the import fails, the next call must fail too, and not find the kind unknown.
                 self._decoders.update(build_decoders(fold.kinds))
+                self._unloaded_folds.remove(fold)
         return self._decoders.get(kind)
 
     def __getitem__(self, kind: str) -> Callable[[bytes], Body]:

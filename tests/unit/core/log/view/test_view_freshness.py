@@ -122,9 +122,7 @@ def test_view_for_other_operators_is_detected(world: World, space: LocalSpace) -
     other = world.open_space(space.repository)
     for _ in range(2):
         assert other.compute_digest()[0] != version
-        assert other.view.is_schema_current()
         assert space.compute_digest()[::2] == (version, digest)
-        assert space.view.is_schema_current()
 
 
 def test_future_entry_is_rechecked_on_every_read(world: World, space: LocalSpace) -> None:
