@@ -29,6 +29,7 @@ from tests.support.space_threads import forbid_shared_spaces
 from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.locate import Repository, find_repository
 from waggle.base.git.repo import Repo
+from waggle.base.utils import local_files
 from waggle.base.utils.ids import compute_genesis_hash, compute_next_hash, derive_replica_id
 from waggle.core.log.format.entry import Agent, Body
 from waggle.core.log.format.line import encode_body, prepend_timestamp
@@ -40,7 +41,7 @@ from waggle.core.log.format.segment import (
     format_segment_message,
 )
 from waggle.core.log.format.sshsig import sign_message
-from waggle.core.log.journal.identity import KEY_FILE, get_birth_time_ns
+from waggle.core.log.journal.identity import get_birth_time_ns
 from waggle.core.log.journal.journal import Written
 from waggle.core.log.space import Draft, LocalSpace, Runtime
 from waggle.core.log.storage.commit import format_log_ref
@@ -142,7 +143,7 @@ def git(location: str | os.PathLike[str], *args: str, data: bytes = b"") -> str:
 
 def rebind_key_to_journal(store_dir: str) -> None:
     """Bind a copied key to the copied journal, as on a cloned virtual disk."""
-    path = os.path.join(store_dir, KEY_FILE)
+    path = os.path.join(store_dir, local_files.KEY.pattern)
     journal = os.path.join(store_dir, "journal.db")
     with open(path, encoding="utf-8") as file:
         fields = json.load(file)

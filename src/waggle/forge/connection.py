@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.utils import local_files
 from waggle.core.log.space import Runtime
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import target
@@ -42,11 +43,12 @@ def build_http_options(
     git = open_common_git(checkout.repository)
     remote_url = read_remote_url(checkout.repository)
     store_dir = checkout.repository.store_dir
+    cache_dir = local_files.FORGE_RESPONSES.get_path(store_dir)
     return HttpOptions(
         now_ms=runtime.now_ms,
         sleep_s=time.sleep,
         environ=apply_git_settings(git, remote_url, checkout.environ),
-        cache_dir=os.path.join(store_dir, "forge") if os.path.isdir(store_dir) else None,
+        cache_dir=cache_dir if os.path.isdir(store_dir) else None,
         is_dry_run=is_dry_run,
     )
 

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-import msgspec
-
 from waggle.base.errors import WaggleError
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.inert_markdown import render_inert_markdown
 from waggle.base.utils.text import format_truncated_list, shorten_id
 from waggle.core.votes.candidates import read_summary
@@ -29,19 +26,17 @@ from waggle.workqueue.landing.landing import HookRejectedError
 from waggle.workqueue.records.forge_entries import ForgePull
 from waggle.workqueue.workers.hook_checks import record_hook_rejection
 
-_REFUSED_FILE = "forge-refused-branches.json"
-
 
 def load_refused_branches(store_dir: str) -> set[str]:
     """Return the branches whose last push from this device failed."""
-    return set(read_cache_file(os.path.join(store_dir, _REFUSED_FILE), list[str]) or ())
+    return set(local_files.REFUSED_BRANCHES.load(store_dir, list[str]) or ())
 
 
 def _remember_refusal(store_dir: str, branch: str, *, is_refused: bool) -> None:
     before = load_refused_branches(store_dir)
     after = before | {branch} if is_refused else before - {branch}
     if after != before:
-        write_cache_file(os.path.join(store_dir, _REFUSED_FILE), msgspec.json.encode(sorted(after)))
+        local_files.REFUSED_BRANCHES.save(store_dir, sorted(after))
 
 
 def read_issue_numbers(round_: Round) -> dict[str, int]:

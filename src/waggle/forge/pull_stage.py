@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property, partial
 
-import msgspec
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.forge import feedback, feedback_text, pull_offers, pull_planner
 from waggle.forge.actions import Plan, RoundFailure, is_fatal
@@ -55,8 +53,6 @@ FAILING_LOGS_MAX = 3
 """The logs of at most this many failing checks are read."""
 _QUEUE_CHECK = "waggle's test run"
 """Stands for the queue's tests among the checks, if others' changes make them fail."""
-_SEARCHED_FILE = "forge-landed-without-pull.json"
-"""The tasks that landed another way, so that idle rounds do not keep searching for them."""
 
 
 def plan_pull_requests(round_: Round) -> Plan:
@@ -101,8 +97,9 @@ class _Observer:
         )
         self._listed = self._driver.list_pull_requests(BRANCH_PREFIX)
         self._has_tests = bool(round_.tests)
-        self._searched_path = os.path.join(round_.space.store_dir, _SEARCHED_FILE)
-        self._searched = set(read_cache_file(self._searched_path, list[str]) or ())
+        self._store_dir = round_.space.store_dir
+        self._searched = local_files.LANDED_WITHOUT_PULL.load(self._store_dir, set[str]) or set()
+        """The tasks that landed another way, so that idle rounds do not search for them again."""
 
     @cached_property
     def _unexplained_tasks(self) -> set[str]:
@@ -332,7 +329,7 @@ class _Observer:
         found = self._add_unrecorded_pulls(lane)
         if found.pulls == lane.pulls and not self._round.is_dry_run:
             self._searched |= tasks
-            write_cache_file(self._searched_path, msgspec.json.encode(sorted(self._searched)))
+            local_files.LANDED_WITHOUT_PULL.save(self._store_dir, sorted(self._searched))
         return found
 
     def _add_unrecorded_pulls(self, lane: Lane) -> Lane:

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from tests.support.race.workspace import wait_until
 
 from waggle.agents.runs import agent_edits, edit_offers
+from waggle.base.utils import local_files
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.files import synchronizer
 from waggle.core.files.merged_text import UnreadableTextError, build_edit_draft
@@ -186,7 +187,7 @@ def test_an_upgrade_does_not_replay_an_old_landing(team, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(candidate_edits, "keep_accepted_edits", lambda *_: None)
         team.json("land")
-    (team.repo_root / ".git/waggle" / candidate_edits.PROGRESS_FILE).unlink()
+    (team.repo_root / ".git/waggle" / local_files.ACCEPTED_EDITS.pattern).unlink()
     team.json("sync")
     assert read_memory(team) == START
 

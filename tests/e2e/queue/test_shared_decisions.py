@@ -2,12 +2,16 @@
 
 import shutil
 
-from waggle.core.log.journal.identity import KEY_FILE
-from waggle.core.log.journal.journal import JOURNAL_FILE
+from waggle.base.utils import local_files
 
 LONG_PROMPT = "Read all of this. " * 4000
 """Only its start fits into an entry."""
-ORIGINAL_FILES = (KEY_FILE, JOURNAL_FILE, "config.toml", "effects.toml")
+ORIGINAL_FILES = (
+    local_files.KEY.pattern,
+    local_files.JOURNAL.pattern,
+    "config.toml",
+    "effects.toml",
+)
 """The files of a store that nothing can restore. A new file counts as a cache unless it is here."""
 
 

@@ -20,10 +20,11 @@ from msgspec.structs import replace
 from waggle.agents.runs import edit_checkpoints
 from waggle.agents.runs.edit_offers import FileEdits, format_edited_paths
 from waggle.base.errors import NotFoundError, WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.files import remove_if_present, write_file
 from waggle.base.utils.spelling import StoredNames
 from waggle.core.files.disk import SharedFiles, UnshareableFileError, find_shared_root, is_shareable
-from waggle.core.files.known_versions import DB_FILE, VersionStore
+from waggle.core.files.known_versions import VersionStore
 from waggle.core.files.merged_text import remove_file_stamps
 from waggle.core.files.secret_lines import strip_secret_lines
 from waggle.core.files.textmerge.merge import Text, merge_text
@@ -295,7 +296,7 @@ def _write_text(full_path: str, text: str) -> None:
 
 
 def _list_shared_paths(space: LocalSpace) -> list[str]:
-    if not os.path.exists(os.path.join(space.store_dir, DB_FILE)):
+    if not local_files.FILE_VERSIONS.exists(space.store_dir):
         return []
     with closing(VersionStore(space.store_dir)) as store:
         return store.list_shared_paths()

@@ -15,9 +15,10 @@ from msgspec import Struct
 from waggle.agents.records.rival_runs import build_rival_runs_sql
 from waggle.agents.records.runs import Run
 from waggle.agents.runs.agent_edits import get_base_dir
+from waggle.base.utils import local_files
 from waggle.base.utils.text import format_truncated_list
 from waggle.core.files.disk import SharedFiles
-from waggle.core.files.known_versions import DB_FILE, VersionStore
+from waggle.core.files.known_versions import VersionStore
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.facts import FACTS
 from waggle.core.state.file_saves import PATH_CHARS_MAX
@@ -58,7 +59,7 @@ def find_shared_memory(space: LocalSpace, run: Run, tree: Worktree) -> SharedMem
 
 
 def _list_copied_paths(space: LocalSpace, copies_dir: str) -> tuple[str, ...]:
-    if not os.path.exists(os.path.join(space.store_dir, DB_FILE)):
+    if not local_files.FILE_VERSIONS.exists(space.store_dir):
         return ()
     with closing(VersionStore(space.store_dir)) as store:
         shared_paths = store.list_shared_paths()

@@ -14,6 +14,8 @@ import threading
 
 from msgspec import Struct
 
+from waggle.base.utils import local_files
+
 _OFFSET_DIGITS = 15
 """So many hex digits of a step's hash fit into a file offset."""
 
@@ -41,7 +43,7 @@ class StepTurn:
     """One call's turn at a step."""
 
     def __init__(self, store_dir: str, space: str, step: str) -> None:
-        self._path = os.path.join(store_dir, f"steps-{space}.lock")
+        self._path = local_files.LOCKS.get_path(store_dir, f"steps-{space}")
         self._offset = int(step[:_OFFSET_DIGITS], 16)
         self._file: _LockFile | None = None
 

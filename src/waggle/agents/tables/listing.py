@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import os
-
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.utils.files import read_cache_file, write_private_file
+from waggle.base.utils import local_files
 
-_FILE = "listing.json"
+RULES_VERSION = 3
+"""Raise this when the same log and listing give other records of rows, or another summary."""
 
 
 class ListedRow(Struct, frozen=True, array_like=True, gc=False):
@@ -76,16 +74,11 @@ def remember_known_rows(listing: TableListing, earlier: TableListing | None) -> 
     )
 
 
-def get_listing_path(store_dir: str) -> str:
-    """Return the file with the listing of the table whose store is at `store_dir`."""
-    return os.path.join(store_dir, _FILE)
-
-
 def save_listing(store_dir: str, listing: TableListing) -> None:
     """Replace the stored listing. Raise `environment` if that fails."""
-    write_private_file(get_listing_path(store_dir), msgspec.json.encode(listing).decode())
+    local_files.TABLE_LISTING.save(store_dir, listing)
 
 
 def load_listing(store_dir: str) -> TableListing | None:
     """Return the stored listing, or None without a readable one. The next run writes it again."""
-    return read_cache_file(get_listing_path(store_dir), TableListing)
+    return local_files.TABLE_LISTING.load(store_dir, TableListing)

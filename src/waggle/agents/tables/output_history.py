@@ -14,10 +14,8 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.utils.files import read_cache_file, write_private_file
-
-_PLACES_FILE = "places.json"
-_ANSWERS_FILE = "written.json"
+from waggle.base.utils import local_files
+from waggle.base.utils.files import write_private_file
 
 
 class WrittenFile(Struct, frozen=True):
@@ -54,7 +52,7 @@ def hash_content(data: bytes) -> str:
 
 def load_places(store_dir: str) -> TablePlaces:
     """Return the places of the table whose store is at `store_dir`."""
-    return read_cache_file(os.path.join(store_dir, _PLACES_FILE), TablePlaces) or TablePlaces()
+    return local_files.TABLE_PLACES.load(store_dir, TablePlaces) or TablePlaces()
 
 
 def record_directory(store_dir: str, directory: str) -> None:
@@ -63,20 +61,19 @@ def record_directory(store_dir: str, directory: str) -> None:
     directory = os.path.realpath(directory)
     if directory not in places.directories:
         places.directories.append(directory)
-        _save(store_dir, _PLACES_FILE, places)
+        _save(local_files.TABLE_PLACES.get_path(store_dir), places)
 
 
 def record_file(store_dir: str, path: str, file: WrittenFile) -> None:
     """Record that the table has written `file` to `path`. Raise `environment`."""
     places = load_places(store_dir)
     places.files[os.path.realpath(path)] = file
-    _save(store_dir, _PLACES_FILE, places)
+    _save(local_files.TABLE_PLACES.get_path(store_dir), places)
 
 
 def load_answers(store_dir: str) -> dict[str, list[WrittenAnswer]]:
     """Return all that the table's outputs have ever shown for each step."""
-    path = os.path.join(store_dir, _ANSWERS_FILE)
-    return read_cache_file(path, dict[str, list[WrittenAnswer]]) or {}
+    return local_files.TABLE_ANSWERS.load(store_dir, dict[str, list[WrittenAnswer]]) or {}
 
 
 def record_answers(store_dir: str, answers: Iterable[tuple[str, WrittenAnswer]]) -> None:
@@ -89,10 +86,10 @@ def record_answers(store_dir: str, answers: Iterable[tuple[str, WrittenAnswer]])
             earlier.append(answer)
             has_changed = True
     if has_changed:
-        _save(store_dir, _ANSWERS_FILE, by_step)
+        _save(local_files.TABLE_ANSWERS.get_path(store_dir), by_step)
 
 
-def _save(store_dir: str, name: str, value: object) -> None:
+def _save(path: str, value: object) -> None:
     # JSON cannot hold a path that is not valid Unicode. Such a one is then never recognized.
     text = json.dumps(msgspec.to_builtins(value), ensure_ascii=False)
-    write_private_file(os.path.join(store_dir, name), text.encode(errors="replace").decode())
+    write_private_file(path, text.encode(errors="replace").decode())

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
 
-import msgspec
 from msgspec import Struct
 
 from waggle.agents.records.query_costs import sum_usage_by_agent
 from waggle.agents.steps.step_tasks import find_task_to_continue
+from waggle.agents.tables.listing import RULES_VERSION
 from waggle.agents.tables.unusable_replies import UnusableReply, read_uncounted
 from waggle.base.errors import NotFoundError
+from waggle.base.utils import local_files
 from waggle.base.utils.clock import SAMPLES_MAX
-from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor
@@ -30,8 +29,6 @@ from waggle.core.winners.samples import extract_conclusion
 
 NEVER = SAMPLES_MAX + 1
 """The `attempts_needed` of a row that only a judge or a person can decide."""
-_CACHE_FILE = "rows.json"
-_RULES_VERSION = 3
 _STEPS_PER_READER = 256
 """A reader remembers each decision, which would add up over a large table."""
 
@@ -137,9 +134,11 @@ class RowRecords:
     """The results of `read_row_record` for `steps`. It reads only those that entries have named."""
 
     def __init__(self, store_dir: str, steps: Iterable[str]) -> None:
-        self._path = os.path.join(store_dir, _CACHE_FILE)
+        self._store_dir = store_dir
         self._steps = set(steps) - {""}
-        saved = read_cache_file(self._path, _SavedRecords) or _SavedRecords("", (0, 0), {})
+        saved = local_files.TABLE_ROWS.load(store_dir, _SavedRecords)
+        if saved is None:
+            saved = _SavedRecords("", (0, 0), {})
         self._premises = saved.premises
         self._cursor = saved.cursor
         self.by_step = {step: item for step, item in saved.records.items() if step in self._steps}
@@ -152,7 +151,7 @@ class RowRecords:
         """Bring `by_step` up to date with the log, but leave the `deferred` steps for later."""
         with space.hold_snapshot():
             view = space.read_snapshot()
-            premises = f"{view.trust_digest} {_RULES_VERSION}"
+            premises = f"{view.trust_digest} {RULES_VERSION}"
             cursor = get_mention_cursor(view.db)
             outdated = self._steps
             if premises == self._premises:
@@ -194,5 +193,5 @@ class RowRecords:
         if not self._is_saved:
             current = {key: item for key, item in self.by_step.items() if key not in self._unread}
             saved = _SavedRecords(self._premises, self._cursor, current)
-            write_cache_file(self._path, msgspec.json.encode(saved))
+            local_files.TABLE_ROWS.save(self._store_dir, saved)
             self._is_saved = True

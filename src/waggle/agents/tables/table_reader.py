@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import os
 
-import msgspec
 from msgspec import Struct
 
-from waggle.agents.tables.listing import get_listing_path, load_listing
+from waggle.agents.tables.listing import RULES_VERSION, load_listing
 from waggle.agents.tables.table_result import DecidedTable, TableSummary
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.mentions import get_mention_cursor
-
-_CACHE_FILE = "summary.json"
 
 
 class _SavedSummary(Struct, frozen=True):
@@ -46,22 +43,23 @@ def summarize_table(table: DecidedTable) -> TableSummary:
 
 
 def read_table_summary(space: LocalSpace) -> TableSummary | None:
-    """Return the summary of `read_table`, which is stored until the log or the listing changes."""
+    """Return the summary of `read_table`, stored until the log, listing or rules change."""
     try:
-        listed = os.stat(get_listing_path(space.store_dir))
+        listed = os.stat(local_files.TABLE_LISTING.get_path(space.store_dir))
     except FileNotFoundError:
         return None
-    path = os.path.join(space.store_dir, _CACHE_FILE)
     with space.hold_snapshot():
         view = space.read_snapshot()
         cursor = get_mention_cursor(view.db)
-        premises = f"{view.trust_digest} {cursor} {listed.st_ino} {listed.st_mtime_ns}"
-        saved = read_cache_file(path, _SavedSummary)
+        listing_stamp = f"{listed.st_ino} {listed.st_mtime_ns}"
+        # Every version compares the whole text, so none uses a summary made under other rules.
+        premises = f"{view.trust_digest} {cursor} {listing_stamp} {RULES_VERSION}"
+        saved = local_files.TABLE_SUMMARY.load(space.store_dir, _SavedSummary)
         if saved and saved.premises == premises:
             return saved.summary
         table = read_table(space)
     if table is None:
         return None
     summary = summarize_table(table)
-    write_cache_file(path, msgspec.json.encode(_SavedSummary(premises, summary)))
+    local_files.TABLE_SUMMARY.save(space.store_dir, _SavedSummary(premises, summary))
     return summary

@@ -12,6 +12,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
 from waggle.base.git.table_dirs import get_table_dir
+from waggle.base.utils import local_files
 from waggle.base.utils.files import (
     fsync_directory,
     read_file,
@@ -20,7 +21,6 @@ from waggle.base.utils.files import (
     write_file,
 )
 from waggle.core.log.journal import config
-from waggle.core.log.journal.journal import JOURNAL_FILE
 from waggle.core.log.runtime import Runtime
 from waggle.core.log.store_creation import initialize_store
 
@@ -57,8 +57,8 @@ def ensure_table_store(home: Repository, name: str, runtime: Runtime) -> Reposit
     """Return the repository of the table `name` in the store of `home`, with its operators."""
     table = ensure_private_repository(get_table_dir(home.store_dir, name))
     operators = config.load_config(home.store_dir).operators
-    is_set_up = os.path.exists(os.path.join(table.store_dir, config.CONFIG_FILE))
-    if not (is_set_up and os.path.exists(os.path.join(table.store_dir, JOURNAL_FILE))):
+    is_set_up = local_files.CONFIG.exists(table.store_dir)
+    if not (is_set_up and local_files.JOURNAL.exists(table.store_dir)):
         initialize_store(table, runtime, operators)
     elif config.load_config(table.store_dir).operators != operators:
         config.update_config(table.store_dir, operators=operators)

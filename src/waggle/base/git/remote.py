@@ -25,7 +25,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import ARCHIVE_DIR
 from waggle.base.git.remote_errors import RemoteProblem
 from waggle.base.git.subprocess_git import Git, RemoteUrls
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.ids import is_replica_id
 
 UNKNOWN_REFS_MAX = 1_000
@@ -38,7 +38,6 @@ ARCHIVE_NAME = "logs"
 """The name of the archive that logs are added to (see storage/archive.py)."""
 ARCHIVES_MAX = 8
 """The number of archives of one space that are fetched from a remote. There is normally one."""
-MIRROR_DIR = "remotes"
 _HOST_PATH_PATTERN = (
     r"(?a:(?:\w+://(?:[^/@]*@)?([\w.-]+)(?::\d+)?/|(?:[^/@]*@)?([\w.-]+):)/*(.+?)(?:\.git)?/*)"
 )
@@ -324,15 +323,11 @@ def _strip_ref_dir(name: str, ref_dirs: Sequence[str]) -> str:
     return next(name[len(ref_dir) :] for ref_dir in ref_dirs if name.startswith(ref_dir))
 
 
-def _get_mirror_path(store_dir: str, remote: Remote, space: str) -> str:
-    return os.path.join(store_dir, MIRROR_DIR, remote.cache_key, f"{space}.json")
-
-
 def load_mirror(store_dir: str, remote: Remote, space: str) -> Mirror:
     """Load the cached refs of a remote. The mirror is empty before the first sync."""
-    return read_cache_file(_get_mirror_path(store_dir, remote, space), Mirror) or Mirror()
+    return local_files.MIRROR.load(store_dir, Mirror, remote.cache_key, space) or Mirror()
 
 
 def save_mirror(store_dir: str, remote: Remote, space: str, mirror: Mirror) -> None:
     """Save the cached refs of a remote, ignoring any OSError."""
-    write_cache_file(_get_mirror_path(store_dir, remote, space), msgspec.json.encode(mirror))
+    local_files.MIRROR.save(store_dir, mirror, remote.cache_key, space)

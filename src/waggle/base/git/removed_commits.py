@@ -6,13 +6,8 @@ merged nor pushed in the meantime.
 
 from __future__ import annotations
 
-import json
-import os
-
 from waggle.base.git.subprocess_git import MissingObjectError
-from waggle.base.utils.files import read_cache_file, write_private_file
-
-_FILE = "removed-commits.json"
+from waggle.base.utils import local_files
 
 
 class RemovedCommitError(MissingObjectError):
@@ -25,11 +20,11 @@ class RemovedCommitError(MissingObjectError):
 
 
 def load_removed_commits(store_dir: str) -> set[str]:
-    return read_cache_file(os.path.join(store_dir, _FILE), set[str]) or set()
+    return local_files.REMOVED_COMMITS.load(store_dir, set[str]) or set()
 
 
 def record_removed_commits(store_dir: str, commits: set[str]) -> None:
     """Durably add `commits` to the removed ones. The caller must hold the commit lock."""
     known = load_removed_commits(store_dir)
     if not commits <= known:
-        write_private_file(os.path.join(store_dir, _FILE), json.dumps(sorted(known | commits)))
+        local_files.REMOVED_COMMITS.save(store_dir, sorted(known | commits))

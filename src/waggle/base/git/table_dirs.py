@@ -10,12 +10,12 @@ import os
 import re
 from collections.abc import Mapping
 
+from waggle.base.utils import local_files
 from waggle.base.utils.files import list_dir_if_present
 from waggle.base.utils.user_dirs import get_home_dir
 
 TABLE_PREFIX = "table-"
 TABLE_HASH_CHARS = 12
-_TABLES_DIR = "tables"
 
 
 def is_table_name(name: str) -> bool:
@@ -25,7 +25,7 @@ def is_table_name(name: str) -> bool:
 
 def get_table_dir(store_dir: str, name: str) -> str:
     """Return the git directory of the table `name` in the store at `store_dir`."""
-    return os.path.join(store_dir, _TABLES_DIR, name)
+    return local_files.TABLES.get_path(store_dir, name)
 
 
 def find_table_dir(store_dir: str, name: str) -> str | None:
@@ -38,7 +38,7 @@ def find_table_dir(store_dir: str, name: str) -> str | None:
 
 def list_table_names(store_dir: str) -> list[str]:
     """Return the tables in the store at `store_dir`."""
-    names = list_dir_if_present(os.path.join(store_dir, _TABLES_DIR))
+    names = list_dir_if_present(local_files.TABLES.get_dir(store_dir))
     return sorted(filter(is_table_name, names))
 
 
@@ -46,4 +46,4 @@ def get_personal_git_dir(environ: Mapping[str, str]) -> str:
     """Return the repository whose store has the tables that were run outside any repository."""
     default = os.path.join(get_home_dir(environ), ".local", "share")
     data_dir = environ.get("XDG_DATA_HOME") or default
-    return os.path.abspath(os.path.join(data_dir, "waggle", "personal.git"))
+    return os.path.abspath(local_files.PERSONAL_REPOSITORY.get_path(data_dir))

@@ -6,6 +6,7 @@ import os
 from collections.abc import Mapping
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 
 
 def get_home_dir(environ: Mapping[str, str]) -> str:
@@ -22,7 +23,7 @@ def get_worktrees_dir(environ: Mapping[str, str]) -> str:
     """Return the directory for agent and test worktrees, which may not exist yet."""
     cache = get_cache_dir(environ)
     configured = environ.get("WAGGLE_WORKTREES")
-    return os.path.abspath(configured or os.path.join(cache, "waggle", "worktrees"))
+    return os.path.abspath(configured or local_files.WORKTREES.get_path(cache))
 
 
 def create_worktrees_dir(environ: Mapping[str, str]) -> str:

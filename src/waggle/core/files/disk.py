@@ -9,6 +9,7 @@ import re
 import stat
 from collections.abc import Collection, Sequence
 
+from waggle.base.utils import local_files
 from waggle.base.utils.files import fsync_descriptor, remove_if_present, write_file
 from waggle.base.utils.spelling import StoredNames, list_prefixes, respell_paths
 from waggle.base.utils.text import GENERATED_MARKER
@@ -18,8 +19,6 @@ from waggle.core.files.textmerge.merge import Text
 from waggle.core.files.textmerge.stamp import remove_stamps
 from waggle.core.state.file_saves import PATH_CHARS_MAX, PATH_PATTERN
 
-STAGING_DIR = "files"
-"""The store directory where new versions are staged and replaced ones are kept for a while."""
 O_NOATIME = getattr(os, "O_NOATIME", 0)
 _NEW_MODE = 0o666
 _SWAP_ATTEMPTS = 9
@@ -35,7 +34,8 @@ class SharedFiles:
 
     def __init__(self, root: str, store_dir: str) -> None:
         self.root = root
-        self.staging_dir = os.path.join(store_dir, STAGING_DIR)
+        self.staging_dir = local_files.STAGED_FILES.get_path(store_dir)
+        """Where new versions are staged, and replaced ones are kept for a while."""
 
     def resolve_path(self, path: str) -> str:
         """Return a file's full path. Raise `UnshareableFileError` if it crosses a symlink."""

@@ -6,13 +6,13 @@ Without them, writing an old copy would delete what others have written since.
 
 from __future__ import annotations
 
-import os
 import zlib
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractContextManager
 
 from msgspec import Struct
 
+from waggle.base.utils import local_files
 from waggle.base.utils.sqlite import (
     connect_database,
     make_commits_durable,
@@ -22,7 +22,6 @@ from waggle.core.files.textmerge.base_version import DAY_S, Reading, list_versio
 from waggle.core.files.textmerge.merge import Text
 from waggle.core.files.textmerge.versions import FileVersion
 
-DB_FILE = "files.db"
 HISTORY_CHARS_MAX = 16 * 1024 * 1024
 """The size limit for the version history of one file."""
 HISTORY_VERSIONS_MIN = 20
@@ -112,7 +111,7 @@ class VersionStore:
     """An open `files.db`. Use it from one thread at a time."""
 
     def __init__(self, store_dir: str) -> None:
-        self.path = os.path.join(store_dir, DB_FILE)
+        self.path = local_files.FILE_VERSIONS.get_path(store_dir)
         self.db = connect_database(self.path)
         make_commits_durable(self.db)
         if self._read_schema_version() < _VERSION:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sqlite3
 import threading
 from collections.abc import Callable, Iterator
@@ -10,10 +9,11 @@ from contextlib import closing, contextmanager
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.utils import local_files
 from waggle.base.utils.process import start_once_file_exists
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.files.disk import SharedFiles
-from waggle.core.files.known_versions import DB_FILE, VersionStore
+from waggle.core.files.known_versions import VersionStore
 from waggle.core.files.notifier import create_notifier
 from waggle.core.files.reader import SharedFileReader
 from waggle.core.files.synchronizer import FileSynchronizer
@@ -82,7 +82,8 @@ def start_watcher(
                     report(f"shared files are not syncing: {last_error}")
                 stopped.wait(IDLE_POLL_S)
 
-    return start_once_file_exists(os.path.join(store_dir, DB_FILE), IDLE_POLL_S, run_watcher)
+    database = local_files.FILE_VERSIONS.get_path(store_dir)
+    return start_once_file_exists(database, IDLE_POLL_S, run_watcher)
 
 
 def _sync_until_stopped(synchronizer: FileSynchronizer, stopped: threading.Event) -> None:

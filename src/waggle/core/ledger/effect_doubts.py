@@ -7,15 +7,13 @@ it last read there.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import (
     list_doubted_effects,
@@ -112,7 +110,7 @@ def record_ledger_reading(space: LocalSpace, stored: Mapping[str, Effect | None]
             resolved.add(doubt.run)
     reading = _LedgerReading(doubts, frozenset(resolved))
     if reading != _load_reading(space):
-        write_cache_file(_get_path(space), msgspec.json.encode(reading))
+        local_files.DOUBTS.save(space.store_dir, reading, space.name)
 
 
 def reread_ledger(space: LocalSpace) -> None:
@@ -129,8 +127,4 @@ def reread_ledger(space: LocalSpace) -> None:
 
 
 def _load_reading(space: LocalSpace) -> _LedgerReading:
-    return read_cache_file(_get_path(space), _LedgerReading) or _LedgerReading()
-
-
-def _get_path(space: LocalSpace) -> str:
-    return os.path.join(space.store_dir, f"doubts-{space.name}.json")
+    return local_files.DOUBTS.load(space.store_dir, _LedgerReading, space.name) or _LedgerReading()

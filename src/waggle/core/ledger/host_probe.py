@@ -22,7 +22,7 @@ from waggle.base.git.remote import Remote, get_remote_url
 from waggle.base.git.remote_errors import RemoteProblem, make_remote_failure
 from waggle.base.git.subprocess_git import EMPTY_TREE
 from waggle.base.git.transport import HOST_LAG_S, Transport
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.ledger.linearizability import KeyAccess, find_violations
 from waggle.core.sync.rate_limit import Backoff, compute_sync_interval_s
@@ -38,8 +38,6 @@ READ_INTERVAL_S = 0.1
 LATE_PUSH_MS = 600_000
 """How long after the planned end of a killed probe its last push may still reach the host."""
 _COMMITTER = b"waggle <trial@waggle.invalid> 0 +0000"
-_STATE_FILE = "trial.json"
-_HISTORY_DIR = "trials"
 
 
 class ScratchRefs(Struct, frozen=True):
@@ -111,7 +109,7 @@ class HostProbe:
             )
         )
         self._result = ProbeResult(
-            history=os.path.join(store_dir, _HISTORY_DIR, f"{remote.cache_key}.jsonl")
+            history=local_files.PROBE_HISTORY.get_path(store_dir, remote.cache_key)
         )
 
     def run(self, seconds: float, report_progress: Callable[[str], None]) -> ProbeResult:
@@ -141,7 +139,7 @@ class HostProbe:
 
     def _save_scratch_refs(self, pushes_end_ms: int) -> None:
         refs = ScratchRefs(self._remote, (self._raced_ref, self._idle_ref), pushes_end_ms)
-        write_cache_file(os.path.join(self._store_dir, _STATE_FILE), msgspec.json.encode(refs))
+        local_files.PROBE_REFS.save(self._store_dir, refs)
 
     def _get_nondecreasing_wall_ms(self) -> int:
         """Return the wall clock time, but never less than before, which would blame the host."""
@@ -264,8 +262,7 @@ def delete_scratch_refs(
     The refs are remembered for the next call if a failure may be temporary, or if a push of the
     probe may still arrive after `now_ms`. Raises `busy` while a probe is running.
     """
-    path = os.path.join(store_dir, _STATE_FILE)
-    scratch_refs = read_cache_file(path, ScratchRefs)
+    scratch_refs = local_files.PROBE_REFS.load(store_dir, ScratchRefs)
     if scratch_refs is None:
         return {}
     with hold_lock(store_dir, "trial", 0):
@@ -278,5 +275,5 @@ def delete_scratch_refs(
                 remaining[ref] = failure
         may_return = now_ms is not None and now_ms < scratch_refs.pushes_end_ms
         if not (may_return or any(failure.again for failure in remaining.values())):
-            os.remove(path)
+            os.remove(local_files.PROBE_REFS.get_path(store_dir))
     return remaining

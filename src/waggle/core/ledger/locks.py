@@ -16,6 +16,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.parsing import decode_json
 from waggle.core.ledger.base import Ledger, WriteConflictError, to_not_run_error, validate_name
 from waggle.core.ledger.effects import CLOCK_SKEW_MS
@@ -163,9 +164,9 @@ class Lock:
         """Take this device's file lock if the lock is free everywhere, and return whether it is."""
         if self.lock_fd is None:
             name = blake2b(self.name.encode(), digest_size=12).hexdigest()
-            directory = os.path.join(self._space.store_dir, "locks", self._space.name)
-            os.makedirs(directory, mode=0o700, exist_ok=True)
-            self.lock_fd = acquire_file_lock(os.path.join(directory, name))
+            path = local_files.HELD_LOCK.get_path(self._space.store_dir, self._space.name, name)
+            os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
+            self.lock_fd = acquire_file_lock(path)
         if self.lock_fd is None:
             return False
         if (

@@ -6,19 +6,15 @@ therefore read here too. What it reports is not trusted, so each of its attempts
 
 from __future__ import annotations
 
-import os
-
 import msgspec
 from msgspec import Struct
 
+from waggle.base.utils import local_files
 from waggle.base.utils.clock import timestamp_to_millis
-from waggle.base.utils.files import read_cache_file, write_cache_file
 from waggle.core.log.format.chain import Link
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view import trust
 from waggle.core.state.effects import EffectEnd, EffectStart, LoggedAttempt, list_logged_attempts
-
-CACHE_DIR = "attempts"
 
 
 class _LogReading(Struct, frozen=True):
@@ -43,11 +39,10 @@ def list_possible_attempts(space: LocalSpace, key: str) -> list[LoggedAttempt]:
 def _load_attempts(space: LocalSpace, replica: str) -> dict[str, list[LoggedAttempt]]:
     """Return the result of `_read_attempts`, from the cache if the log has not changed."""
     ends = trust.encode_log_ends(space.updater.get_log_ends().get(replica, ()))
-    path = os.path.join(space.store_dir, CACHE_DIR, space.name, f"{replica}.json")
-    reading = read_cache_file(path, _LogReading)
+    reading = local_files.LOGGED_ATTEMPTS.load(space.store_dir, _LogReading, space.name, replica)
     if reading is None or reading.ends != ends:
         reading = _LogReading(ends, _read_attempts(space, replica))
-        write_cache_file(path, msgspec.json.encode(reading))
+        local_files.LOGGED_ATTEMPTS.save(space.store_dir, reading, space.name, replica)
     return reading.attempts_by_key
 
 

@@ -9,7 +9,6 @@ them priority.
 
 from __future__ import annotations
 
-import os
 import re
 import sqlite3
 import subprocess
@@ -24,6 +23,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import NotRunError, WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.files import decode_text
 from waggle.base.utils.parsing import (
     parse_toml,
@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 
-OFFERS_FILE = "effects.toml"
+OFFERS_FILE = local_files.OFFERS.pattern
 POLL_INTERVAL_S = 1.0
 """How often a coordinator checks for requests."""
 BACKOFF_MS = 2000
@@ -91,7 +91,7 @@ class OfferedEffect(Struct, frozen=True, kw_only=True):
 
 def load_offered_effects(store_dir: str) -> dict[str, OfferedEffect]:
     """Return the effects that this device offers, by name, from `effects.toml` if it exists."""
-    path = os.path.join(store_dir, OFFERS_FILE)
+    path = local_files.OFFERS.get_path(store_dir)
     try:
         with open(path, "rb") as file:
             tables = parse_toml(decode_text(read_limited(file, CONFIG_BYTES_MAX)))
@@ -488,5 +488,5 @@ def start_coordinator(
             coordinator.detach()
             task_service.detach()
 
-    offers_path = os.path.join(store_dir, OFFERS_FILE)
+    offers_path = local_files.OFFERS.get_path(store_dir)
     return start_once_file_exists(offers_path, POLL_INTERVAL_S, run_coordinator)

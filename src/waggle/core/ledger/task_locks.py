@@ -14,13 +14,12 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.files import remove_if_present, write_private_file
 
 if TYPE_CHECKING:
     from waggle.core.ledger.locks import Lease
     from waggle.core.log.space import LocalSpace
-
-RESERVED_DIR = "reserved"
 
 
 class TaskReserver:
@@ -122,6 +121,6 @@ def _get_turn_marker_path(space: LocalSpace, task: str, turn: str) -> str:
 
 
 def _ensure_marker_dir(space: LocalSpace) -> str:
-    directory = os.path.join(space.store_dir, RESERVED_DIR, space.name)
+    directory = local_files.TASK_LOCKS.get_path(space.store_dir, space.name)
     os.makedirs(directory, mode=0o700, exist_ok=True)
     return directory

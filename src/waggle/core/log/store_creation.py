@@ -12,6 +12,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.libgit2 import Objects
 from waggle.base.git.locate import Repository
 from waggle.base.git.permissions import read_shared_mode, share_store_for_reading
+from waggle.base.utils import local_files
 from waggle.base.utils.files import translate_write_errors
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.log.format.sshsig import format_public_key
@@ -79,7 +80,7 @@ def initialize_store(
             owner = switch_after_copy(journal, objects, runtime.entropy, runtime.now_ms())
         settings = config.load_config(store_dir)
         all_operators = tuple(dict.fromkeys((*settings.operators, *operators)))
-        path = os.path.join(store_dir, config.CONFIG_FILE)
+        path = local_files.CONFIG.get_path(store_dir)
         if all_operators != settings.operators or not os.path.exists(path):
             config.update_config(store_dir, operators=all_operators)
         public_key = owner.get_private_key().public_key().public_bytes_raw()

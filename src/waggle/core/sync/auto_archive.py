@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping, Sequence
 
-from waggle.base.git.remote import MIRROR_DIR, Remote, load_mirror
+from waggle.base.git.remote import Remote, load_mirror
 from waggle.base.git.transport import Transport
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.retirement import get_retired_replicas
@@ -72,7 +71,8 @@ def archive_when_due(
         if outcome.has_lost_race:
             continue  # the other device is archiving the same logs
         if outcome.trouble is not None:
-            write_cache_file(_get_refusal_path(space, remote), b"%d" % space.runtime.now_ms())
+            now_ms = space.runtime.now_ms()
+            local_files.ARCHIVE_REFUSAL.save(space.store_dir, now_ms, remote.cache_key, space.name)
         messages.append(describe_archiving(outcome))
     return messages
 
@@ -81,9 +81,7 @@ def _may_be_due(space: LocalSpace, remote: Remote) -> bool:
     """Return whether a remote has enough refs for a batch, and has not refused one recently."""
     if len(load_mirror(space.store_dir, remote, space.name).refs) < ARCHIVE_BATCH_LOGS:
         return False
-    refused_ms = read_cache_file(_get_refusal_path(space, remote), int) or 0
-    return abs(space.runtime.now_ms() - refused_ms) >= ARCHIVE_RETRY_MS
-
-
-def _get_refusal_path(space: LocalSpace, remote: Remote) -> str:
-    return os.path.join(space.store_dir, MIRROR_DIR, remote.cache_key, f"{space.name}.archive")
+    refused_ms = local_files.ARCHIVE_REFUSAL.load(
+        space.store_dir, int, remote.cache_key, space.name
+    )
+    return abs(space.runtime.now_ms() - (refused_ms or 0)) >= ARCHIVE_RETRY_MS

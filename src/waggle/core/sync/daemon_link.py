@@ -12,19 +12,17 @@ import socket
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 
-import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.remote import Remote
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.core.log.journal import wakeup
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view import pools
 from waggle.core.log.view.accepted_vector import get_accepted_seqs
 from waggle.core.state.retirement import get_retired_replicas
 
-SCOPE_FILE = "node.json"
 EXCHANGE_REQUEST = b"?"
 """Precedes the name of a space."""
 EXCHANGE_COMPLETE, EXCHANGE_INCOMPLETE = b"+", b"-"
@@ -72,22 +70,21 @@ def find_peers(space: LocalSpace) -> Peers:
 @contextmanager
 def publish_scope(store_dir: str, scope: DaemonScope) -> Iterator[None]:
     """Tell other processes during this block what the daemon syncs. Hold the daemon lock."""
-    path = os.path.join(store_dir, SCOPE_FILE)
-    write_cache_file(path, msgspec.json.encode(scope))
+    local_files.DAEMON_SCOPE.save(store_dir, scope)
     try:
         yield
     finally:
         with suppress(OSError):  # harmless: the file is read only while the lock is held
-            os.remove(path)
+            os.remove(local_files.DAEMON_SCOPE.get_path(store_dir))
 
 
 def read_daemon_scope(store_dir: str) -> DaemonScope | None:
     """Return what the daemon syncs, or None if none is running or it is too old to say."""
-    scope = read_cache_file(os.path.join(store_dir, SCOPE_FILE), DaemonScope)
+    scope = local_files.DAEMON_SCOPE.load(store_dir, DaemonScope)
     if scope is None or not wakeup.is_daemon_running(store_dir):
         return None
     # A daemon that was killed leaves its file to a successor that may not write one.
-    if scope.pid != read_cache_file(os.path.join(store_dir, wakeup.PID_FILE), int):
+    if scope.pid != local_files.DAEMON_PID.load(store_dir, int):
         return None
     return scope
 
@@ -112,7 +109,7 @@ async def request_live_exchange(store_dir: str, space: str) -> bool:
     loop = asyncio.get_running_loop()
     # The daemon has stopped or does not answer, so the caller has to use git.
     with suppress(OSError, ValueError, OverflowError):
-        port = wakeup.read_port(os.path.join(store_dir, wakeup.WAKEUP_FILE))
+        port = wakeup.read_port(local_files.DAEMON_PORT.get_path(store_dir))
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as link:
             link.settimeout(0)
             link.connect((wakeup.LOOPBACK, port))

@@ -16,6 +16,7 @@ import msgspec
 
 from waggle.base.errors import BusyError, WaggleError
 from waggle.base.git.remote import Remote, compute_project_id, get_remote_url
+from waggle.base.utils import local_files
 from waggle.base.utils.user_dirs import get_cache_dir
 from waggle.core.log.journal.config import (
     Config,
@@ -286,8 +287,8 @@ def get_discovery_dir(environ: Mapping[str, str]) -> str:
     """Return the directory through which this user's daemons on this machine find each other."""
     runtime_dir = environ.get("XDG_RUNTIME_DIR")
     if runtime_dir and os.path.isdir(runtime_dir):
-        return os.path.join(runtime_dir, "waggle")
-    return os.path.join(get_cache_dir(environ), "waggle-up")
+        return local_files.DAEMON_ADDRESSES.get_path(runtime_dir)
+    return local_files.FALLBACK_ADDRESSES.get_path(get_cache_dir(environ))
 
 
 def create_daemon(

@@ -10,11 +10,9 @@ Hosts word their objections freely, so the refused parts are found by pushing pa
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TypeVar
 
-import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
@@ -22,7 +20,7 @@ from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.remote import Remote
 from waggle.base.git.remote_errors import RemoteProblem, get_refusal_next_step
 from waggle.base.git.transport import Transport
-from waggle.base.utils.files import read_cache_file, write_private_file
+from waggle.base.utils import local_files
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.log.format.chain import Link, Refusal
 from waggle.core.log.format.segment import (
@@ -39,7 +37,6 @@ from waggle.core.log.storage.segments import SegmentReader, build_pending_line
 
 PROBES_MAX = 200
 """The number of trial pushes to one remote. Each refused part takes about a dozen."""
-_REFUSED_LOGS_FILE = "refused-logs.json"
 _UNCHANGED = "nothing was skipped"
 T = TypeVar("T")
 
@@ -83,8 +80,7 @@ def list_refused_replicas(space: LocalSpace, remote: Remote) -> set[str]:
 
 
 def _load_refused_logs(store_dir: str) -> list[tuple[str, str, str]]:
-    path = os.path.join(store_dir, _REFUSED_LOGS_FILE)
-    return read_cache_file(path, list[tuple[str, str, str]]) or []
+    return local_files.REFUSED_LOGS.load(store_dir, list[tuple[str, str, str]]) or []
 
 
 def find_refused_parts(
@@ -225,8 +221,7 @@ def continue_without_refused(space: LocalSpace, refused_logs: Mapping[str, Refus
             for name, refused in refused_logs.items()
             for remote in refused.remotes
         ]
-        path = os.path.join(space.store_dir, _REFUSED_LOGS_FILE)
-        write_private_file(path, msgspec.json.encode(records).decode())
+        local_files.REFUSED_LOGS.save(space.store_dir, records)
         identity.rotate_identity(space.store_dir, journal, runtime.entropy, runtime.now_ms(), kept)
 
 

@@ -6,22 +6,17 @@ announced live. Both are saved here for later commands.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable, Mapping
 from itertools import pairwise
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.model import Model
 from waggle.core.log.space import LocalSpace
 
-ACKNOWLEDGEMENTS_DIR = "seen"
-REMOTE_STATUS_DIR = "synced"
-LIVE_CONTACT_DIR = "connected"
 LIVE_CONTACT_INTERVAL_MS = 20_000
 """How often a daemon records that it is still connected to another."""
 REMOTE_EXPIRY_MS = 7 * 24 * 3600 * 1000
@@ -47,14 +42,9 @@ class Part(Model, frozen=True, kw_only=True):
     replicas: int
 
 
-def _get_status_path(store_dir: str, subdir: str, space: str) -> str:
-    return os.path.join(store_dir, subdir, f"{space}.json")
-
-
 def load_acknowledgements(store_dir: str, space: str) -> dict[str, Acknowledgement]:
     """Return the acknowledgements by replica. There are none if no daemon ever ran here."""
-    path = _get_status_path(store_dir, ACKNOWLEDGEMENTS_DIR, space)
-    return read_cache_file(path, dict[str, Acknowledgement]) or {}
+    return local_files.ACKNOWLEDGEMENTS.load(store_dir, dict[str, Acknowledgement], space) or {}
 
 
 def save_acknowledgements(
@@ -62,9 +52,7 @@ def save_acknowledgements(
 ) -> None:
     """Save the acknowledgements. `OSError` is ignored, because the daemons repeat them."""
     newest = sorted(acknowledgements.items(), key=lambda item: item[1].at_ms)[-REPLICAS_MAX:]
-    write_cache_file(
-        _get_status_path(store_dir, ACKNOWLEDGEMENTS_DIR, space), msgspec.json.encode(dict(newest))
-    )
+    local_files.ACKNOWLEDGEMENTS.save(store_dir, dict(newest), space)
 
 
 class LiveContact(Struct, frozen=True, kw_only=True):
@@ -77,8 +65,7 @@ class LiveContact(Struct, frozen=True, kw_only=True):
 
 def load_live_contact(store_dir: str, space: str) -> LiveContact:
     """Return the last contact, whose time is 0 if there has been none."""
-    path = _get_status_path(store_dir, LIVE_CONTACT_DIR, space)
-    return read_cache_file(path, LiveContact) or LiveContact()
+    return local_files.LIVE_CONTACT.load(store_dir, LiveContact, space) or LiveContact()
 
 
 def record_live_contact(space: LocalSpace, *, is_connected: bool) -> None:
@@ -90,8 +77,7 @@ def record_live_contact(space: LocalSpace, *, is_connected: bool) -> None:
         return
     # Without a connection, the last time at which one was observed stays.
     contact = LiveContact(at_ms=now_ms if is_connected else saved.at_ms, is_connected=is_connected)
-    path = _get_status_path(space.store_dir, LIVE_CONTACT_DIR, space.name)
-    write_cache_file(path, msgspec.json.encode(contact))
+    local_files.LIVE_CONTACT.save(space.store_dir, contact, space.name)
 
 
 def compute_replication_ranges(
@@ -153,8 +139,7 @@ def load_remote_statuses(space: LocalSpace) -> dict[str, RemoteStatus]:
 
 def read_raw_remote_statuses(store_dir: str, space: str) -> dict[str, RemoteStatus]:
     """Return the saved statuses by remote name, as stored. There are none before the first sync."""
-    path = _get_status_path(store_dir, REMOTE_STATUS_DIR, space)
-    return read_cache_file(path, dict[str, RemoteStatus]) or {}
+    return local_files.REMOTE_STATUSES.load(store_dir, dict[str, RemoteStatus], space) or {}
 
 
 def _upgrade_status(space: LocalSpace, name: str, status: RemoteStatus) -> RemoteStatus:
@@ -209,6 +194,4 @@ def _add_earlier_attempts(failure: RemoteStatus, previous: RemoteStatus | None) 
 def save_remote_statuses(store_dir: str, space: str, new: Mapping[str, RemoteStatus]) -> None:
     """Save the outcome of a sync. `OSError` is ignored, because the sync itself has happened."""
     merged = merge_statuses(read_raw_remote_statuses(store_dir, space), new)
-    write_cache_file(
-        _get_status_path(store_dir, REMOTE_STATUS_DIR, space), msgspec.json.encode(merged)
-    )
+    local_files.REMOTE_STATUSES.save(store_dir, merged, space)

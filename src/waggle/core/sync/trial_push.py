@@ -8,15 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-import msgspec
-
 from waggle.base.git.commit_objects import NEUTRAL_AUTHOR
 from waggle.base.git.remote import Remote
 from waggle.base.git.subprocess_git import EMPTY_TREE, Git
 from waggle.base.git.transport import Transport
-from waggle.base.utils.files import write_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.text import shorten_id
-from waggle.core.log.journal.unpushed import get_trial_path, read_refusal
+from waggle.core.log.journal.unpushed import read_refusal
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
 
@@ -45,7 +43,7 @@ def try_push(git: Git, store_dir: str, remotes: Sequence[Remote], commit: str) -
             refusal = f"{remote.name} refuses it: {failure.text}"
         elif index == 0 and not failure.refusal:
             return None
-    write_cache_file(get_trial_path(store_dir, commit), msgspec.json.encode(refusal))
+    local_files.TRIAL_PUSH.save(store_dir, refusal, commit)
     return refusal
 
 

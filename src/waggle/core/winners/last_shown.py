@@ -6,11 +6,7 @@ track record can reorder it between viewing and applying.
 
 from __future__ import annotations
 
-import os
-
-import msgspec
-
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import votes
@@ -26,7 +22,7 @@ def record_leader(space: LocalSpace, reader: Agent, task: str, candidate: str) -
     records = _read_shown_leaders(space)
     if records.pop(reader_key, None) != candidate:
         newest = [*records.items(), (reader_key, candidate)][-MAX_RECORDS:]
-        write_cache_file(_get_records_path(space), msgspec.json.encode(dict(newest)))
+        local_files.SHOWN_LEADERS.save(space.store_dir, dict(newest))
 
 
 def find_previous_leader(
@@ -41,12 +37,8 @@ def find_previous_leader(
     return shown
 
 
-def _get_records_path(space: LocalSpace) -> str:
-    return os.path.join(space.store_dir, "shown.json")
-
-
 def _read_shown_leaders(space: LocalSpace) -> dict[str, str]:
-    return read_cache_file(_get_records_path(space), dict[str, str]) or {}
+    return local_files.SHOWN_LEADERS.load(space.store_dir, dict[str, str]) or {}
 
 
 def _build_reader_key(reader: Agent, task: str) -> str:

@@ -18,6 +18,7 @@ from waggle.base.git.locate import (
     find_repository,
     find_subdirectory,
 )
+from waggle.base.utils import local_files
 from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX
 from waggle.base.utils.ids import DEFAULT_SPACE as DEFAULT_SPACE  # noqa: PLC0414 - for commands
 from waggle.base.utils.ids import normalize_id_prefix
@@ -30,7 +31,7 @@ from waggle.core.log.format.line import (
     validate_caller_key,
 )
 from waggle.core.log.journal.identity import is_race_agent, resolve_agent_fields
-from waggle.core.log.journal.journal import JOURNAL_FILE, Written
+from waggle.core.log.journal.journal import Written
 from waggle.core.log.space import Draft, LocalSpace, Runtime
 from waggle.core.state.idempotency import (
     digest_request,
@@ -173,7 +174,7 @@ class Context:
         if operation.writes and self.key is not None:
             self._request_digest = digest_request(operation.name, request, self.environ)
             with suppress(NoRepositoryError):  # a command that needs one reports that itself
-                if os.path.exists(os.path.join(self.repository.store_dir, JOURNAL_FILE)):
+                if local_files.JOURNAL.exists(self.repository.store_dir):
                     # Check the key first, because a command may have many side effects.
                     _ = self.earlier_write_with_same_key
         previous_write = self._last_write

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import sqlite3
 
+from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.view import import_attribute, list_used_folds
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
 
-_DATABASE_FILE = "files.db"
-"""Copied from core/files, which most commands do not import."""
 _KEEP_EDITS = "interfaces.commands.shared_files.candidate_edits:keep_accepted_edits"
 """Loaded by name like a command, because its package declares commands."""
 
@@ -30,5 +28,5 @@ def may_keep_edits(context: Context, space: LocalSpace) -> bool:
         has_saves = "files" in list_used_folds(space.view.db)
     except sqlite3.Error:  # the command has closed the view, or reports its damage
         return False
-    is_sharing = has_saves or os.path.exists(os.path.join(space.store_dir, _DATABASE_FILE))
+    is_sharing = has_saves or local_files.FILE_VERSIONS.exists(space.store_dir)
     return is_sharing and not space.is_enrolled

@@ -11,8 +11,8 @@ from waggle.base.errors import WaggleError
 from waggle.base.git import table_dirs
 from waggle.base.git.locate import Repository
 from waggle.base.git.space_repositories import find_table, find_table_home, list_table_homes
+from waggle.base.utils import local_files
 from waggle.base.utils.ids import normalize_id_prefix
-from waggle.core.log.journal.journal import JOURNAL_FILE
 
 if TYPE_CHECKING:
     from waggle.interfaces.commands.context import Context
@@ -36,7 +36,7 @@ def find_table_stores(context: Context) -> dict[str, str]:
     for home in list_table_homes(context.cwd, context.environ):
         for name in table_dirs.list_table_names(home.store_dir):
             table = Repository(table_dirs.get_table_dir(home.store_dir, name), None)
-            if os.path.exists(os.path.join(table.store_dir, JOURNAL_FILE)):
+            if local_files.JOURNAL.exists(table.store_dir):
                 stores.setdefault(name, table.store_dir)
     return stores
 

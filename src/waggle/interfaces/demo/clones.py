@@ -10,6 +10,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from waggle.base.utils import local_files
 from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import list_reports
@@ -72,7 +73,8 @@ class DemoClone:
 
     def offer_deployment(self, deployment_log: Path) -> None:
         """Offer the effect `deploy`, which adds a line to `deployment_log`."""
-        (self.path / ".git" / "waggle" / "effects.toml").write_text(EFFECTS, encoding="utf-8")
+        offers = self.path / ".git" / "waggle" / local_files.OFFERS.pattern
+        offers.write_text(EFFECTS, encoding="utf-8")
         self.environ["DEPLOYMENT_LOG"] = str(deployment_log)
 
 

@@ -6,7 +6,6 @@ the user can see that it ran.
 
 from __future__ import annotations
 
-import os
 import shutil
 import sqlite3
 from collections.abc import Callable, Mapping
@@ -15,7 +14,7 @@ from contextlib import closing
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import GitFailedError
-from waggle.core.log.journal.journal import JOURNAL_FILE
+from waggle.base.utils import local_files
 from waggle.core.log.space import Runtime
 from waggle.interfaces.diagnostics import leftovers, logs, machine, store
 from waggle.interfaces.diagnostics.findings import (
@@ -49,7 +48,7 @@ def _select_checks(device: DeviceState) -> tuple[_DeviceCheck, ...]:
         machine.check_disk,
         store.check_store,
     )
-    if not os.path.exists(os.path.join(device.store_dir, JOURNAL_FILE)):
+    if not local_files.JOURNAL.exists(device.store_dir):
         return always
     local: tuple[_DeviceCheck, ...] = (
         store.check_config,

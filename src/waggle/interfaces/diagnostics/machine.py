@@ -9,6 +9,7 @@ from contextlib import suppress
 from tempfile import gettempdir
 
 from waggle.base.git.subprocess_git import Git
+from waggle.base.utils import local_files
 from waggle.base.utils.text import format_truncated_list
 from waggle.base.utils.user_dirs import get_worktrees_dir
 from waggle.core.log.store_creation import UNSAFE_FILESYSTEMS, get_filesystem_type
@@ -109,12 +110,11 @@ def check_medium(device: DeviceState) -> Diagnoses:
 
 def check_shared_files(device: DeviceState) -> Diagnoses:
     """Shared files can be swapped atomically, so no write is lost."""
-    from waggle.core.files.disk import STAGING_DIR, supports_atomic_exchange
-    from waggle.core.files.known_versions import DB_FILE
+    from waggle.core.files.disk import supports_atomic_exchange
 
-    if not os.path.exists(os.path.join(device.store_dir, DB_FILE)):
+    if not local_files.FILE_VERSIONS.exists(device.store_dir):
         return
-    if not supports_atomic_exchange(os.path.join(device.store_dir, STAGING_DIR)):
+    if not supports_atomic_exchange(local_files.STAGED_FILES.get_path(device.store_dir)):
         message = (
             "this file system cannot swap files atomically, so an edit made while waggle writes "
             "a shared file may be lost"

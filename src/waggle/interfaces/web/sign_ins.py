@@ -7,18 +7,16 @@ which sandboxes hide, and is read for each request, so that another process can 
 from __future__ import annotations
 
 import hashlib
-import os
 import secrets
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from hmac import compare_digest
 from typing import Literal, TypeAlias
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.utils.files import read_cache_file, write_private_file
+from waggle.base.utils import local_files
 from waggle.base.utils.sqlite import hold_lock
 
 LINK_VALID_MINUTES = 15
@@ -30,7 +28,6 @@ REMEMBERED_MS = 30 * _DAY_MS
 """How long a token is kept after it has expired, so that a page can say why it is refused."""
 TOKEN_BYTES = 32
 SIGN_IN_PATH = "/sign-in/"
-SIGN_INS_FILE = "page.sign-ins"
 _LOCK = "sign-ins"
 
 TokenKind: TypeAlias = Literal["link", "cookie"]
@@ -71,7 +68,6 @@ class SignIns:
 
     def __init__(self, store_dir: str, now_ms: Callable[[], int]) -> None:
         self._store_dir = store_dir
-        self._path = os.path.join(store_dir, SIGN_INS_FILE)
         self._now_ms = now_ms
 
     def get_state(self, kind: TokenKind, origin: str, secret: str) -> TokenState:
@@ -117,7 +113,8 @@ class SignIns:
         return secret
 
     def _read(self) -> list[SignInToken]:
-        return read_cache_file(self._path, list[SignInToken]) or []  # a damaged file admits nobody
+        # A damaged file admits nobody.
+        return local_files.SIGN_INS.load(self._store_dir, list[SignInToken]) or []
 
     @contextmanager
     def _edit(self) -> Iterator[list[SignInToken]]:
@@ -126,7 +123,7 @@ class SignIns:
             oldest_ms = self._now_ms() - REMEMBERED_MS
             tokens = [token for token in self._read() if token.expires_ms > oldest_ms]
             yield tokens
-            write_private_file(self._path, msgspec.json.encode(tokens).decode())
+            local_files.SIGN_INS.save(self._store_dir, tokens)
 
 
 def _end_tokens(

@@ -6,11 +6,10 @@ import os
 import shlex
 from collections.abc import Mapping, Sequence
 
-import msgspec
-
 from waggle.base.git.remote import Remote, is_among_remotes, list_project_remotes
 from waggle.base.git.subprocess_git import MissingObjectError
-from waggle.base.utils.files import read_cache_file, read_file, read_first_bytes, write_cache_file
+from waggle.base.utils import local_files
+from waggle.base.utils.files import read_file, read_first_bytes
 from waggle.core.log.journal.unpushed import list_withheld_commits
 from waggle.core.log.space import LocalSpace
 from waggle.core.sync.upkeep import LargeContent
@@ -19,7 +18,6 @@ from waggle.core.votes import candidates
 SCANNED_BYTES_MAX = 1024 * 1024
 """LFS files up to this size are scanned for secrets if they are text."""
 STALL_TIMEOUT_S = 120.0
-_UPLOADED_DIR = "lfs-uploaded"
 
 
 def upload_candidate_content(
@@ -56,8 +54,8 @@ def _upload_to_remote(
     from waggle.isolation.worktree import lfs  # imported lazily: most projects do not use LFS
     from waggle.isolation.worktree.commits import list_file_changes, to_display_path
 
-    record_path = os.path.join(space.store_dir, _UPLOADED_DIR, remote.cache_key, space.name)
-    uploaded = read_cache_file(record_path, set[str]) or set()
+    record_key = (remote.cache_key, space.name)
+    uploaded = local_files.LFS_UPLOADS.load(space.store_dir, set[str], *record_key) or set()
     pending = [commit for commit in bases if commit not in uploaded]
     if not pending:
         return None
@@ -87,7 +85,7 @@ def _upload_to_remote(
     # Withheld content is reported once, and left to the user. An invited worker must keep failing,
     # or its clone is deleted with the only copy.
     if failure is None and not (is_diverted and space.is_enrolled):
-        write_cache_file(record_path, msgspec.json.encode(sorted(bases)))
+        local_files.LFS_UPLOADS.save(space.store_dir, sorted(bases), *record_key)
     unsent = oids if failure else sorted(withheld)
     if not unsent:
         return None

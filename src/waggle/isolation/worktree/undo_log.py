@@ -21,6 +21,7 @@ from msgspec import Struct, field
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import STORE_DIR, Repository
 from waggle.base.git.subprocess_git import Git
+from waggle.base.utils import local_files
 from waggle.base.utils.files import iter_parent_dirs, read_file, write_private_file
 from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.spelling import StoredNames
@@ -78,7 +79,7 @@ class AppliedRecord(Struct, frozen=True, kw_only=True):
 @contextlib.contextmanager
 def lock_undo_log(repository: Repository) -> Iterator[str]:
     """Lock this working tree's undo log and yield its directory."""
-    directory = os.path.join(repository.git_dir, STORE_DIR, "applied")
+    directory = local_files.UNDO_LOG.get_path(os.path.join(repository.git_dir, STORE_DIR))
     os.makedirs(directory, exist_ok=True)
     with hold_lock(repository.store_dir, "apply"):
         yield directory

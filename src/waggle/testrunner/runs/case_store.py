@@ -5,13 +5,11 @@ The log has only counts and a few names.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable
 
-import msgspec
 from msgspec import Struct, field
 
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
 from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 from waggle.testrunner.runs.results import TestResults
@@ -55,13 +53,10 @@ def save_outcomes(
         messages=results.messages,
     )
     others = [item for item in load_outcomes(space, candidate) if item.command != command]
-    write_cache_file(_get_outcomes_path(space, candidate), msgspec.json.encode([*others, stored]))
+    local_files.CASE_OUTCOMES.save(space.store_dir, [*others, stored], candidate[:16])
 
 
 def load_outcomes(space: LocalSpace, candidate: str) -> Iterable[StoredOutcomes]:
     """Return the stored outcomes of each command, or none if another device ran the tests."""
-    return read_cache_file(_get_outcomes_path(space, candidate), list[StoredOutcomes]) or ()
-
-
-def _get_outcomes_path(space: LocalSpace, candidate: str) -> str:
-    return os.path.join(space.store_dir, "tests", f"{candidate[:16]}.json")
+    stored = local_files.CASE_OUTCOMES.load(space.store_dir, list[StoredOutcomes], candidate[:16])
+    return stored or ()

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Collection
 
-import msgspec
-
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
 
 KNOWN_FLAKY_MAX = 1000
@@ -16,15 +13,11 @@ KNOWN_FLAKY_MAX = 1000
 
 def load_flaky_tests(space: LocalSpace) -> list[str]:
     """Return the names of the tests that were flaky here, the most recent first."""
-    return read_cache_file(_get_path(space), list[str]) or []
+    return local_files.FLAKY_TESTS.load(space.store_dir, list[str]) or []
 
 
 def remember_flaky_tests(space: LocalSpace, names: Collection[str]) -> None:
     """Add `names` to the tests that are known to be flaky."""
     if names:
         known = list(dict.fromkeys([*names, *load_flaky_tests(space)]))
-        write_cache_file(_get_path(space), msgspec.json.encode(known[:KNOWN_FLAKY_MAX]))
-
-
-def _get_path(space: LocalSpace) -> str:
-    return os.path.join(space.store_dir, "tests", "flaky.json")
+        local_files.FLAKY_TESTS.save(space.store_dir, known[:KNOWN_FLAKY_MAX])

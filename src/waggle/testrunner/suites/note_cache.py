@@ -14,6 +14,7 @@ from pathlib import Path
 
 import msgspec
 
+from waggle.base.utils import local_files
 from waggle.base.utils.files import prune_cache, try_lock
 from waggle.core.log.space import LocalSpace
 from waggle.isolation.worktree import commits
@@ -82,7 +83,8 @@ def try_excluding_runners(space: LocalSpace) -> Iterator[bool]:
 def list_notes(space: LocalSpace) -> list[Path]:
     """Return the notes of all trees, and the test case outcomes of all candidates."""
     notes = filter(_is_note, Path(space.get_run_path("")).glob(_NAME_GLOB))
-    return [*notes, *Path(space.store_dir, "tests").glob(f"{_NAME_GLOB}.json")]
+    outcomes = Path(space.store_dir).glob(local_files.CASE_OUTCOMES.pattern.format(_NAME_GLOB))
+    return [*notes, *outcomes]
 
 
 def _is_note(directory: Path) -> bool:

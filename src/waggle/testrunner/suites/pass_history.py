@@ -5,13 +5,11 @@ Only baselines are recorded, because a candidate can make its runner report anyt
 
 from __future__ import annotations
 
-import os
 from hashlib import blake2b
 
-import msgspec
 from msgspec import Struct
 
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.isolation.worktree import commits
 from waggle.testrunner.suites.excuses import find_failures_without_evidence
 from waggle.testrunner.suites.suite_run import SuiteRun, format_command_as_test_name
@@ -40,7 +38,8 @@ def record_baseline(
         tree = commits.get_tree_id(suite_runner.space.repository, commit)
         passed[tree] = passing.union(passed.get(tree, ()))
     history = _CommandHistory(passed=passed, has_machine_sign=has_machine_sign)
-    write_cache_file(_get_path(suite_runner, command), msgspec.json.encode(history))
+    digest = _hash_settings(suite_runner, command)
+    local_files.PASS_HISTORY.save(suite_runner.space.store_dir, history, digest)
 
 
 def has_ever_passed(suite_runner: SuiteRunner, command: str) -> bool:
@@ -71,14 +70,15 @@ def find_unexcused_failures(suite_runner: SuiteRunner, commit: str, run: SuiteRu
 
 
 def _load_history(suite_runner: SuiteRunner, command: str) -> _CommandHistory:
-    return read_cache_file(_get_path(suite_runner, command), _CommandHistory) or _CommandHistory()
+    digest = _hash_settings(suite_runner, command)
+    history = local_files.PASS_HISTORY.load(suite_runner.space.store_dir, _CommandHistory, digest)
+    return history or _CommandHistory()
 
 
-def _get_path(suite_runner: SuiteRunner, command: str) -> str:
+def _hash_settings(suite_runner: SuiteRunner, command: str) -> str:
     sandbox = suite_runner.environments.base_env.sandbox
     access = sandbox.policy
     services = access.services and (access.services.declared, access.services.files)
     grants = (access.ports, access.variables, access.readable, access.env_key)
     settings = (command, suite_runner.environments.setup_command, sandbox.name, services, grants)
-    digest = blake2b(repr(settings).encode(), digest_size=16).hexdigest()
-    return os.path.join(suite_runner.space.store_dir, "tests", f"passed-{digest}.json")
+    return blake2b(repr(settings).encode(), digest_size=16).hexdigest()

@@ -10,12 +10,11 @@ import os
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.actions import Reason
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
 
 ROUND_SUBJECT = "forge"
@@ -96,7 +95,7 @@ def _may_still_apply(wait: ForgeWait, findings: RoundFindings, onto: str) -> boo
 
 def load_waits(space: LocalSpace) -> list[ForgeWait]:
     """Return what waited after the latest rounds in this clone."""
-    return read_cache_file(_get_path(space), list[ForgeWait]) or []
+    return local_files.FORGE_WAITS.load(space.store_dir, list[ForgeWait], space.name) or []
 
 
 def record_findings(space: LocalSpace, findings: RoundFindings, onto: str) -> None:
@@ -111,11 +110,7 @@ def forget_waits(space: LocalSpace, onto: str) -> None:
 
 def _save_waits(space: LocalSpace, waits: Sequence[ForgeWait]) -> None:
     if waits:
-        write_cache_file(_get_path(space), msgspec.json.encode(waits))
+        local_files.FORGE_WAITS.save(space.store_dir, waits, space.name)
         return
     with suppress(OSError):  # usually there is none
-        os.remove(_get_path(space))
-
-
-def _get_path(space: LocalSpace) -> str:
-    return os.path.join(space.store_dir, f"forge-waits-{space.name}.json")
+        os.remove(local_files.FORGE_WAITS.get_path(space.store_dir, space.name))

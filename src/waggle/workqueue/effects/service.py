@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from waggle.base.actions import format_reason
 from waggle.base.errors import WaggleError
 from waggle.base.git.transport import REMOTE_JOBS
+from waggle.base.utils import local_files
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.ledger import factory, requests
 from waggle.core.ledger.answer_gate import require_open_gate
@@ -106,7 +107,7 @@ class EffectService:
             self._is_round_due = True
         self._is_round_due = self._is_round_due or force or self._has_interval_passed()
         if self._is_round_due:
-            path = os.path.join(self._space.store_dir, f"effects-{self._space.name}.lock")
+            path = local_files.LOCKS.get_path(self._space.store_dir, f"effects-{self._space.name}")
             lock_fd = acquire_file_lock(path)
             if lock_fd is not None:  # otherwise another process in this clone is in a round
                 try:

@@ -5,18 +5,16 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
-import msgspec
 from msgspec import Struct
 
-from waggle.base.utils.files import list_dir_if_present, read_saved_file, write_private_file
+from waggle.base.utils import local_files
+from waggle.base.utils.files import list_dir_if_present, read_saved_file
 from waggle.core.log.space import LocalSpace
 from waggle.workqueue.integration.goal_runs import (
     list_expected_failures,
     list_guarded_commits,
     list_open_goals,
 )
-
-_PATHS_DIR = "goal-paths"
 
 
 class GoalNeeds(Struct, frozen=True, kw_only=True):
@@ -35,14 +33,12 @@ def read_goal_needs(space: LocalSpace) -> GoalNeeds:
 
 def save_readable_paths(store_dir: str, first_question: str, paths: Sequence[str]) -> None:
     """Let this clone's workers read `paths` for a goal. No entry of a log may grant access."""
-    directory = os.path.join(store_dir, _PATHS_DIR)
-    os.makedirs(directory, exist_ok=True)
-    write_private_file(os.path.join(directory, first_question), msgspec.json.encode(paths).decode())
+    local_files.GOAL_PATHS.save(store_dir, paths, first_question)
 
 
 def load_readable_paths(store_dir: str, first_question: str) -> tuple[str, ...]:
     """Return the paths that were saved for a goal, as far as they still exist."""
-    path = os.path.join(store_dir, _PATHS_DIR, first_question)
+    path = local_files.GOAL_PATHS.get_path(store_dir, first_question)
     saved = read_saved_file(
         path, list[str], "give `waggle work` access to the paths of the goal's test"
     )
@@ -50,7 +46,7 @@ def load_readable_paths(store_dir: str, first_question: str) -> tuple[str, ...]:
 
 
 def _list_readable_paths(space: LocalSpace) -> tuple[str, ...]:
-    if not list_dir_if_present(os.path.join(space.store_dir, _PATHS_DIR)):
+    if not list_dir_if_present(local_files.GOAL_PATHS.get_dir(space.store_dir)):
         return ()
     goals = [*list_open_goals(space.read_snapshot()), *list_guarded_commits(space)]
     paths = (load_readable_paths(space.store_dir, goal.first_question) for goal in goals)

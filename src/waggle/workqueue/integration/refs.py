@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import os
-
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import ZERO_OID
-from waggle.base.utils.files import read_cache_file
+from waggle.base.utils import local_files
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration.target import find_checkout_dir
-
-PULL_REQUEST_COMMITS_FILE = "pull-request-branches.json"
 
 
 def get_queue_branches(selector: str) -> tuple[str, str]:
@@ -57,8 +53,7 @@ def read_queue_refs(repository: Repository, selector: str = "") -> dict[str, str
 
 def read_pull_request_commits(repository: Repository) -> dict[str, list[str]]:
     """Return the commits that `waggle land --as` has put on each branch from this clone."""
-    path = os.path.join(repository.store_dir, PULL_REQUEST_COMMITS_FILE)
-    return read_cache_file(path, dict[str, list[str]]) or {}
+    return local_files.PULL_REQUEST_COMMITS.load(repository.store_dir, dict[str, list[str]]) or {}
 
 
 def _move_ref(repository: Repository, ref: str, commit: str) -> None:

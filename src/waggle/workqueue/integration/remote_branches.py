@@ -10,14 +10,13 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Literal
 
-import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.remote_errors import RemoteProblem, classify_remote_failure
 from waggle.base.git.transport import Transport
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.process import ProcessResult
 from waggle.base.utils.text import sanitize_line
 from waggle.core.log.journal.wakeup import wake_watchers
@@ -32,7 +31,6 @@ STALL_S = 10.0
 LIST_TIMEOUT_S = 120.0
 """The time limit for asking where a branch is."""
 FetchOutcome = Literal["fetched", "gone", "failed"]
-_SEEN_FILE = "target-branches.json"
 
 
 class SeenBranch(Struct, frozen=True, kw_only=True):
@@ -144,7 +142,7 @@ def list_remote_branches(
 
 def load_seen_branches(store_dir: str) -> dict[str, SeenBranch]:
     """Return the branches that were targets on a remote, by the name of their tracking ref."""
-    return read_cache_file(os.path.join(store_dir, _SEEN_FILE), dict[str, SeenBranch]) or {}
+    return local_files.SEEN_BRANCHES.load(store_dir, dict[str, SeenBranch]) or {}
 
 
 def record_seen_branch(store_dir: str, ref: str, commit: str, *, is_default: bool) -> None:
@@ -153,8 +151,7 @@ def record_seen_branch(store_dir: str, ref: str, commit: str, *, is_default: boo
     was_default = is_default or (ref in seen and seen[ref].was_default)
     branch = SeenBranch(commit=commit, was_default=was_default)
     if seen.get(ref) != branch and os.path.isdir(store_dir):
-        path = os.path.join(store_dir, _SEEN_FILE)
-        write_cache_file(path, msgspec.json.encode({**seen, ref: branch}))
+        local_files.SEEN_BRANCHES.save(store_dir, {**seen, ref: branch})
 
 
 def make_branch_gone_error(

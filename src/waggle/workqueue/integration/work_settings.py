@@ -8,14 +8,11 @@ from __future__ import annotations
 
 import os
 
-import msgspec
-
-from waggle.base.utils.files import read_saved_file, write_private_file
+from waggle.base.utils import local_files
+from waggle.base.utils.files import read_saved_file
 from waggle.base.utils.sqlite import hold_lock
-from waggle.workqueue.integration.target_files import get_target_file
+from waggle.workqueue.integration.target_files import get_target_dir
 from waggle.workqueue.settings.suite_config import TestOptions
-
-_SETTINGS_FILE = "work.json"
 
 
 class WorkSettings(TestOptions, frozen=True, kw_only=True):
@@ -49,19 +46,20 @@ def save_settings(store_dir: str, settings: WorkSettings, *, as_primary: bool = 
     with hold_lock(store_dir, "work-settings"):
         primary = load_settings(store_dir) or WorkSettings()
         if primary.onto == settings.onto:
-            _write_settings(_get_path(store_dir, ""), settings)
+            _write_settings(store_dir, "", settings)
         elif as_primary:
             if primary.onto:
-                _write_settings(_get_path(store_dir, primary.onto), primary)
-            _write_settings(_get_path(store_dir, ""), settings)
+                _write_settings(store_dir, primary.onto, primary)
+            _write_settings(store_dir, "", settings)
         else:
-            _write_settings(_get_path(store_dir, settings.onto), settings)
+            _write_settings(store_dir, settings.onto, settings)
 
 
 def _get_path(store_dir: str, onto: str) -> str:
-    return get_target_file(store_dir, onto, _SETTINGS_FILE)
+    return local_files.WORK_SETTINGS.get_path(get_target_dir(store_dir, onto))
 
 
-def _write_settings(path: str, settings: WorkSettings) -> None:
-    os.makedirs(os.path.dirname(path), exist_ok=True)
-    write_private_file(path, msgspec.json.encode(settings).decode())
+def _write_settings(store_dir: str, onto: str, settings: WorkSettings) -> None:
+    directory = get_target_dir(store_dir, onto)
+    os.makedirs(directory, exist_ok=True)
+    local_files.WORK_SETTINGS.save(directory, settings)

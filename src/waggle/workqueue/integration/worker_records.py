@@ -7,14 +7,13 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.utils.files import list_dir_if_present, read_cache_file, write_cache_file
+from waggle.base.utils import local_files
+from waggle.base.utils.files import list_dir_if_present
 from waggle.core.log.journal.wakeup import is_lock_held
 
-RECORDS_DIR = "worker-records"
 HEARTBEAT_S = 60.0
 """How often a worker records that it is still running."""
 _SUFFIX = ".json"
@@ -62,21 +61,20 @@ def keep_worker_record(store_dir: str, name: str, now_ms: Callable[[], int]) -> 
 
 def read_worker_records(store_dir: str) -> list[WorkerRecord]:
     """Return the record of each worker that runs or has run in this clone."""
-    files = sorted(list_dir_if_present(os.path.join(store_dir, RECORDS_DIR)))
+    files = sorted(list_dir_if_present(local_files.WORKER_RECORD.get_dir(store_dir)))
     names = [file.removesuffix(_SUFFIX) for file in files if file.endswith(_SUFFIX)]
     records = [_observe(store_dir, name) for name in names]
     return [record for record in records if record]
 
 
 def _observe(store_dir: str, name: str) -> WorkerRecord | None:
-    path = _get_path(store_dir, name)
-    record = read_cache_file(path, WorkerRecord)
+    record = local_files.WORKER_RECORD.load(store_dir, WorkerRecord, name)
     if record is None or record.has_ended:
         return record
     if is_lock_held(store_dir, name):
         return replace(record, is_running=True)
     # It may have ended in order just now, and a successor may have started.
-    latest = read_cache_file(path, WorkerRecord)
+    latest = local_files.WORKER_RECORD.load(store_dir, WorkerRecord, name)
     if latest is None or latest == record:
         return latest
     return replace(latest, is_running=not latest.has_ended)
@@ -87,12 +85,8 @@ def _forget_lost_workers(store_dir: str) -> None:
     for record in read_worker_records(store_dir):
         if record.is_lost:
             with suppress(OSError):  # another worker has removed it
-                os.remove(_get_path(store_dir, record.name))
+                os.remove(local_files.WORKER_RECORD.get_path(store_dir, record.name))
 
 
 def _save_record(store_dir: str, record: WorkerRecord) -> None:
-    write_cache_file(_get_path(store_dir, record.name), msgspec.json.encode(record))
-
-
-def _get_path(store_dir: str, name: str) -> str:
-    return os.path.join(store_dir, RECORDS_DIR, f"{name}{_SUFFIX}")
+    local_files.WORKER_RECORD.save(store_dir, record, record.name)

@@ -5,11 +5,11 @@ from __future__ import annotations
 import hashlib
 import os
 
-import msgspec
 from msgspec import Struct
 
 from waggle.base.git.locate import Repository
-from waggle.base.utils.files import prune_cache, read_cache_file, write_private_file
+from waggle.base.utils import local_files
+from waggle.base.utils.files import prune_cache
 
 _RECORDS_MAX = 4000
 """How many records a device keeps. A commit has up to four."""
@@ -31,39 +31,41 @@ class HookRecords:
         `change_key` identifies the hooks and the change, on whatever base. `inputs_key` identifies
         everything else that decides their result, except the message.
         """
-        self._directory = os.path.join(repository.store_dir, "hooks-passed")
+        self._store_dir = repository.store_dir
         self._change_key = change_key
         self.key = f"{change_key}{inputs_key}"
 
     def has_passed(self, message: str | None) -> bool:
         """Return whether the message hooks have accepted `message`, or with None, `pre-commit`."""
-        return read_cache_file(self._build_pass_path(message), bool) is True
+        name = self._build_pass_name(message)
+        return local_files.HOOK_RECORD.load(self._store_dir, bool, name) is True
 
     def record_pass(self, message: str | None) -> None:
         """Record that the message hooks have accepted `message`, or with None, `pre-commit`."""
-        self._write(self._build_pass_path(message), True)  # noqa: FBT003 - it is the content
+        self._write(self._build_pass_name(message), True)  # noqa: FBT003 - it is the content
 
     def find_edit(self, message: str) -> MessageEdit | None:
         """Return the edit that has `message` as its input or its result, on any base."""
-        stored = read_cache_file(self._build_path(f"{self._change_key}{message}"), MessageEdit)
+        name = self._build_name(f"{self._change_key}{message}")
+        stored = local_files.HOOK_RECORD.load(self._store_dir, MessageEdit, name)
         return stored or self._find_edit_of_earlier_version(message)
 
     def _find_edit_of_earlier_version(self, message: str) -> MessageEdit | None:
-        edited = read_cache_file(self._build_path(f"{self._change_key}{message}"), str)
+        name = self._build_name(f"{self._change_key}{message}")
+        edited = local_files.HOOK_RECORD.load(self._store_dir, str, name)
         return None if edited is None else MessageEdit(message, edited)
 
     def record_edit(self, edit: MessageEdit) -> None:
         """Record how the hooks have edited a message, so that no later run edits it again."""
         for message in {edit.original, edit.edited}:
-            self._write(self._build_path(f"{self._change_key}{message}"), edit)
+            self._write(self._build_name(f"{self._change_key}{message}"), edit)
 
-    def _build_pass_path(self, message: str | None) -> str:
-        return self._build_path(ascii((self.key, message)))
+    def _build_pass_name(self, message: str | None) -> str:
+        return self._build_name(ascii((self.key, message)))
 
-    def _build_path(self, key: str) -> str:
-        return os.path.join(self._directory, hashlib.sha256(key.encode()).hexdigest())
+    def _build_name(self, key: str) -> str:
+        return hashlib.sha256(key.encode()).hexdigest()
 
-    def _write(self, path: str, value: object) -> None:
-        os.makedirs(self._directory, exist_ok=True)
-        write_private_file(path, msgspec.json.encode(value).decode())
-        prune_cache(os.scandir(self._directory), _RECORDS_MAX)
+    def _write(self, name: str, value: object) -> None:
+        local_files.HOOK_RECORD.save(self._store_dir, value, name)
+        prune_cache(os.scandir(local_files.HOOK_RECORD.get_dir(self._store_dir)), _RECORDS_MAX)

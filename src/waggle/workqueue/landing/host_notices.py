@@ -6,19 +6,15 @@ host's hooks can print anything.
 
 from __future__ import annotations
 
-import os
 from functools import partial
 
-import msgspec
-
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.core.log.space import LocalSpace
 
 LINES_MAX = 20
 LINE_CHARS_MAX = 300
-_NOTICES_FILE = "host-notices.json"
 
 
 class HostNotice(Model, frozen=True, kw_only=True):
@@ -43,13 +39,13 @@ def record_host_notice(
         notice = HostNotice(remote=remote, branch=branch, commit=commit, lines=lines)
         notices.append(notice)
     if notices or stored:
-        write_cache_file(os.path.join(space.store_dir, _NOTICES_FILE), msgspec.json.encode(notices))
+        local_files.HOST_NOTICES.save(space.store_dir, notices)
     return notice
 
 
 def load_host_notices(store_dir: str) -> tuple[HostNotice, ...]:
     """Return the notice of this clone's last push of each target, if that push had one."""
-    return read_cache_file(os.path.join(store_dir, _NOTICES_FILE), tuple[HostNotice, ...]) or ()
+    return local_files.HOST_NOTICES.load(store_dir, tuple[HostNotice, ...]) or ()
 
 
 def clean_host_text(space: LocalSpace, text: str) -> str:

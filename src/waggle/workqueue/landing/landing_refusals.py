@@ -5,17 +5,13 @@ Like a host's notice, the explanation stays in the store and out of the permanen
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.actions import Reason
-from waggle.base.utils.files import read_cache_file, write_cache_file
-
-_REFUSALS_FILE = "landing-refusals.json"
+from waggle.base.utils import local_files
 
 
 class RefusedLanding(Struct, frozen=True, kw_only=True):
@@ -32,7 +28,7 @@ class RefusedLanding(Struct, frozen=True, kw_only=True):
 
 def load_refused_landings(store_dir: str) -> list[RefusedLanding]:
     """Return the refusal of each target whose last push from this clone was refused."""
-    return read_cache_file(os.path.join(store_dir, _REFUSALS_FILE), list[RefusedLanding]) or []
+    return local_files.LANDING_REFUSALS.load(store_dir, list[RefusedLanding]) or []
 
 
 def record_refused_landing(store_dir: str, refusal: RefusedLanding) -> None:
@@ -43,7 +39,7 @@ def record_refused_landing(store_dir: str, refusal: RefusedLanding) -> None:
             others.append(stored)
         elif is_still_refused(stored, refusal.candidates):
             refusal = replace(refusal, since_ms=stored.since_ms)
-    _save_refusals(store_dir, [*others, refusal])
+    local_files.LANDING_REFUSALS.save(store_dir, [*others, refusal])
 
 
 def is_still_refused(refusal: RefusedLanding, candidates: Sequence[str]) -> bool:
@@ -58,8 +54,4 @@ def forget_refused_landing(store_dir: str, onto: str) -> None:
     stored = load_refused_landings(store_dir)
     others = [refusal for refusal in stored if refusal.onto != onto]
     if others != stored:
-        _save_refusals(store_dir, others)
-
-
-def _save_refusals(store_dir: str, refusals: Sequence[RefusedLanding]) -> None:
-    write_cache_file(os.path.join(store_dir, _REFUSALS_FILE), msgspec.json.encode(refusals))
+        local_files.LANDING_REFUSALS.save(store_dir, others)

@@ -5,15 +5,13 @@ A branch is waggle's own while it points at a commit that this device put there.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping
 
-import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
-from waggle.base.utils.files import write_private_file
+from waggle.base.utils import local_files
 from waggle.isolation.worktree import lfs
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import push_errors, refs
@@ -125,10 +123,7 @@ def update_and_push_branch(
     pushed = refs.read_pull_request_commits(repository)
     commits = (*pushed.get(branch.name, [])[-_COMMITS_MAX:], branch.remote_commit, commit)
     pushed[branch.name] = list(dict.fromkeys(filter(None, commits)))
-    write_private_file(
-        os.path.join(repository.store_dir, refs.PULL_REQUEST_COMMITS_FILE),
-        msgspec.json.encode(pushed).decode(),
-    )
+    local_files.PULL_REQUEST_COMMITS.save(repository.store_dir, pushed)
     if moves_locally:
         open_common_git(repository).run("update-ref", branch.ref, commit, branch.local_commit)
     if branch.remote is None:

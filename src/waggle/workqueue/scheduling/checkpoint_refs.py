@@ -6,16 +6,14 @@ device whose record is empty has nothing to delete, and need not ask any remote.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-import msgspec
 from msgspec import Struct
 
 from waggle.agents.records.runs import filter_worker_tasks, iter_all_latest_checkpoints
 from waggle.base.git.remote import Remote, list_project_remotes
-from waggle.base.utils.files import read_cache_file, write_private_file
+from waggle.base.utils import local_files
 from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.log.space import LocalSpace
@@ -43,14 +41,14 @@ def get_checkpoint_ref(space: LocalSpace, replica: str) -> str:
 
 
 def get_record_path(space: LocalSpace) -> str:
-    return os.path.join(space.store_dir, f"checkpoints-{space.name}.json")
+    return local_files.CHECKPOINT_REFS.get_path(space.store_dir, space.name)
 
 
 @contextmanager
 def lock_record(space: LocalSpace) -> Iterator[list[CheckpointRef]]:
     """Yield the recorded refs while no other process can change them, or raise `busy`."""
     with hold_lock(space.store_dir, f"checkpoints-{space.name}", LOCK_WAIT_MS):
-        record = read_cache_file(get_record_path(space), list[CheckpointRef])
+        record = local_files.CHECKPOINT_REFS.load(space.store_dir, list[CheckpointRef], space.name)
         if record is None:
             record = _list_possible_refs(space)
             save_record(space, record)
@@ -59,7 +57,7 @@ def lock_record(space: LocalSpace) -> Iterator[list[CheckpointRef]]:
 
 def save_record(space: LocalSpace, record: Sequence[CheckpointRef]) -> None:
     """Durably replace the record, which the caller has locked."""
-    write_private_file(get_record_path(space), msgspec.json.encode(record).decode())
+    local_files.CHECKPOINT_REFS.save(space.store_dir, record, space.name)
 
 
 def _list_possible_refs(space: LocalSpace) -> list[CheckpointRef]:

@@ -8,6 +8,7 @@ from itertools import count
 from pathlib import Path
 
 from waggle.base.errors import BusyError
+from waggle.base.utils import local_files
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.log.journal.wakeup import is_lock_held
 
@@ -27,5 +28,5 @@ def hold_landing_lock(store_dir: str) -> Iterator[None]:
 
 def is_landing_under_way(store_dir: str) -> bool:
     """Return whether a process in this clone holds a landing lock."""
-    locks = Path(store_dir).glob(f"{_LOCK_PREFIX}*.lock")
+    locks = Path(store_dir).glob(local_files.LOCKS.pattern.format(f"{_LOCK_PREFIX}*"))
     return any(is_lock_held(store_dir, lock.stem) for lock in locks)

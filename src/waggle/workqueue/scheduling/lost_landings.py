@@ -8,18 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-import msgspec
-
 from waggle.base.git.locate import Repository
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration.target import Target
-from waggle.workqueue.integration.target_files import get_target_file
+from waggle.workqueue.integration.target_files import get_target_dir
 from waggle.workqueue.records.branch import LandingRecord
 
 REFLOG_ENTRIES_MAX = 200
 """How many of a target's earlier positions are searched for commits that it has lost."""
-_FILE = "lost-landings.json"
 
 
 def record_lost(store_dir: str, target: Target, records: Iterable[LandingRecord]) -> None:
@@ -29,8 +26,8 @@ def record_lost(store_dir: str, target: Target, records: Iterable[LandingRecord]
         return
     known = _load_keys(store_dir, target)
     if not keys <= known:
-        path = get_target_file(store_dir, target.selector, _FILE)
-        write_cache_file(path, msgspec.json.encode(sorted(known | keys)))
+        directory = get_target_dir(store_dir, target.selector)
+        local_files.LOST_LANDINGS.save(directory, sorted(known | keys))
 
 
 def filter_lost(
@@ -64,4 +61,5 @@ def _get_key(record: LandingRecord) -> str:
 
 
 def _load_keys(store_dir: str, target: Target) -> set[str]:
-    return read_cache_file(get_target_file(store_dir, target.selector, _FILE), set[str]) or set()
+    directory = get_target_dir(store_dir, target.selector)
+    return local_files.LOST_LANDINGS.load(directory, set[str]) or set()

@@ -14,11 +14,12 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.files import read_file
 from waggle.core.log.format.chain import Head
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.claims import group_active_claims_by_task
-from waggle.workqueue.integration.target_files import get_target_file, list_further_targets
+from waggle.workqueue.integration.target_files import get_target_dir, list_further_targets
 
 RETRY_MS = 600_000
 """A rebuild is repeated after this long, for what cannot be watched, such as a failed transfer."""
@@ -29,8 +30,7 @@ UNRELATED_KINDS = frozenset(
     | {"run.usage", "task.renew", "tree.claim"}
 )
 """The entries that change no task's state. A renewal can, but the active claims show that."""
-_WORK_FILE = "work.json"
-SETTINGS_FILES = (_WORK_FILE, "effects.toml", "removed-commits.json")
+SETTINGS_FILES = (local_files.WORK_SETTINGS, local_files.OFFERS, local_files.REMOVED_COMMITS)
 """The files of the store that a snapshot depends on. Their parsers are slow to load."""
 
 
@@ -92,10 +92,9 @@ def _hash_inputs(space: LocalSpace) -> str:
 
 
 def _list_settings_paths(store_dir: str) -> list[str]:
-    paths = [os.path.join(store_dir, name) for name in SETTINGS_FILES]
-    further = (
-        get_target_file(store_dir, name, _WORK_FILE) for name in list_further_targets(store_dir)
-    )
+    paths = [file.get_path(store_dir) for file in SETTINGS_FILES]
+    target_dirs = (get_target_dir(store_dir, name) for name in list_further_targets(store_dir))
+    further = map(local_files.WORK_SETTINGS.get_path, target_dirs)
     return [*paths, *filter(os.path.exists, further)]
 
 

@@ -14,20 +14,14 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.journal.wakeup import is_lock_held
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.task_actions import TaskNotice
 from waggle.core.votes.skipped_tests import SkippedTests
-from waggle.workqueue.integration.target_files import get_target_file, list_further_targets
+from waggle.workqueue.integration.target_files import get_target_dir, list_further_targets
 from waggle.workqueue.scheduling.snapshot_basis import SnapshotBasis
-
-_CACHE_FILE = "branch.json"
-_READER_DIR = "states"
-"""Has what readers have derived since. They have neither moved the branches nor recorded any
-landing, so a worker must not continue from that.
-"""
 
 
 class CachedTask(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True):
@@ -126,29 +120,30 @@ def select_races_outside_queue(
 
 def save_status(store_dir: str, status: CachedStatus, selector: str = "") -> None:
     """Store `status` until the next refresh of the target with this `selector`."""
-    write_cache_file(get_target_file(store_dir, selector, _CACHE_FILE), msgspec.json.encode(status))
+    local_files.QUEUE_STATUS.save(get_target_dir(store_dir, selector), status)
     with suppress(OSError):  # usually there is none
-        os.remove(_get_reader_path(store_dir, selector))
+        os.remove(local_files.QUEUE_STATUS.get_path(_get_reader_dir(store_dir, selector)))
 
 
 def save_reader_status(store_dir: str, status: CachedStatus, selector: str) -> None:
     """Store the `status` that a reader has derived, for the next reader."""
-    write_cache_file(_get_reader_path(store_dir, selector), msgspec.json.encode(status))
+    local_files.QUEUE_STATUS.save(_get_reader_dir(store_dir, selector), status)
 
 
 def load_reader_status(store_dir: str, selector: str) -> CachedStatus | None:
     """Return what a reader has derived since the last snapshot of a target, if anything."""
-    return read_cache_file(_get_reader_path(store_dir, selector), CachedStatus)
+    return local_files.QUEUE_STATUS.load(_get_reader_dir(store_dir, selector), CachedStatus)
 
 
-def _get_reader_path(store_dir: str, selector: str) -> str:
+def _get_reader_dir(store_dir: str, selector: str) -> str:
     # It is apart from the target's files, which show that a command has worked on that target.
-    return get_target_file(os.path.join(store_dir, _READER_DIR), selector, _CACHE_FILE)
+    # A reader has neither moved the branches nor recorded a landing, so no worker continues here.
+    return get_target_dir(local_files.READER_STATUSES.get_path(store_dir), selector)
 
 
 def load_status(store_dir: str, selector: str = "") -> CachedStatus | None:
     """Return the cached status of a target, by default the primary one; None if there is none."""
-    return read_cache_file(get_target_file(store_dir, selector, _CACHE_FILE), CachedStatus)
+    return local_files.QUEUE_STATUS.load(get_target_dir(store_dir, selector), CachedStatus)
 
 
 def list_statuses(store_dir: str) -> list[CachedStatus]:
@@ -166,14 +161,15 @@ def find_status(store_dir: str, onto: str) -> CachedStatus | None:
 
 def is_worker_running(store_dir: str) -> bool:
     """Return whether `waggle work` is running in this clone, which holds its name's lock."""
-    locks = Path(store_dir).glob(f"{WORKER_NAME_PREFIX}*.lock")
+    locks = Path(store_dir).glob(local_files.LOCKS.pattern.format(f"{WORKER_NAME_PREFIX}*"))
     return any(is_lock_held(store_dir, lock.stem) for lock in locks)
 
 
 def read_change_token(store_dir: str, selector: str = "") -> int:
     """Return a number that changes whenever a snapshot is stored."""
+    path = local_files.QUEUE_STATUS.get_path(get_target_dir(store_dir, selector))
     try:
-        return os.stat(get_target_file(store_dir, selector, _CACHE_FILE)).st_mtime_ns
+        return os.stat(path).st_mtime_ns
     except FileNotFoundError:
         return 0
 

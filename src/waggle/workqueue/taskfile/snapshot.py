@@ -6,17 +6,16 @@ import os
 from collections.abc import Mapping
 from typing import Final
 
-import msgspec
 from msgspec import Struct
 
-from waggle.base.utils.files import prune_cache, read_cache_file, write_private_file
+from waggle.base.utils import local_files
+from waggle.base.utils.files import prune_cache
 from waggle.base.utils.ids import is_hex, validate_space_name
 from waggle.workqueue.taskfile.header import DIGEST_CHARS
 from waggle.workqueue.taskfile.line import (
     QueueLine,
 )
 
-SNAPSHOTS_DIR = "rendered"
 MAX_SNAPSHOTS = 64
 """How many of the newest snapshots are kept. Each takes a few hundred bytes per line."""
 EDITABLE_FIELDS: Final = ("title", "depends", "priority", "labels", "state")
@@ -60,24 +59,18 @@ class QueueSnapshot(Struct, frozen=True, kw_only=True):
     """
 
 
-def _get_snapshots_dir(store_dir: str, space: str) -> str:
-    return os.path.join(store_dir, SNAPSHOTS_DIR, validate_space_name(space))
-
-
 def load_snapshot(store_dir: str, space: str, digest: str) -> QueueSnapshot | None:
     """Return a rendering's snapshot, or None if it was pruned or made in another clone."""
     if not is_hex(digest, DIGEST_CHARS):
         return None
-    return read_cache_file(
-        os.path.join(_get_snapshots_dir(store_dir, space), f"{digest}.json"), QueueSnapshot
+    return local_files.RENDERED_TASKS.load(
+        store_dir, QueueSnapshot, validate_space_name(space), digest
     )
 
 
 def save_snapshot(store_dir: str, space: str, digest: str, snapshot: QueueSnapshot) -> None:
     """Store a rendering's snapshot and prune old ones; raise `environment`."""
-    directory = _get_snapshots_dir(store_dir, space)
-    os.makedirs(directory, exist_ok=True)
-    path = os.path.join(directory, f"{digest}.json")
-    write_private_file(path, msgspec.json.encode(snapshot).decode())
+    local_files.RENDERED_TASKS.save(store_dir, snapshot, validate_space_name(space), digest)
+    directory = local_files.RENDERED_TASKS.get_dir(store_dir, space)
     snapshots = (entry for entry in os.scandir(directory) if entry.name.endswith(".json"))
     prune_cache(snapshots, MAX_SNAPSHOTS)

@@ -5,16 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.claims import group_active_claims_by_task
 from waggle.workqueue.integration import refs, target
 from waggle.workqueue.integration.remote_branches import LIST_TIMEOUT_S
-from waggle.workqueue.integration.target_files import get_target_file
+from waggle.workqueue.integration.target_files import get_target_dir
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.snapshot_basis import RETRY_MS, SnapshotBasis, is_basis_current
 
@@ -23,7 +22,6 @@ if TYPE_CHECKING:
 
 STATUS_AGE_MS_MAX = 60_000
 """How far the time in an unchanged status may lag behind the last check."""
-_CACHE_FILE = "refreshed.json"
 
 
 class _LastRefresh(Struct, frozen=True, kw_only=True):
@@ -69,7 +67,7 @@ class QueueRefresher:
             expires_ms=_find_next_deadline_ms(self._space, basis),
             status_token=self._read_status_token(),
         )
-        write_cache_file(self._path, msgspec.json.encode(self._own))
+        local_files.LAST_REFRESH.save(self._directory, self._own)
         return snapshot
 
     @property
@@ -88,7 +86,7 @@ class QueueRefresher:
 
     def _find_target_if_current(self) -> target.Target | None:
         """Return the target of the last rebuild, or None if anything else has changed since."""
-        space, last = self._space, read_cache_file(self._path, _LastRefresh)
+        space, last = self._space, local_files.LAST_REFRESH.load(self._directory, _LastRefresh)
         if last is None or last.status_token != self._read_status_token():
             return None
         own = self._own or last
@@ -105,18 +103,18 @@ class QueueRefresher:
     def update_status_time(self) -> None:
         """Record in the status that it is still current, unless it says so recently enough."""
         store_dir, now_ms = self._space.store_dir, self._space.runtime.now_ms()
-        last = read_cache_file(self._path, _LastRefresh)
+        last = local_files.LAST_REFRESH.load(self._directory, _LastRefresh)
         if last is None or now_ms - last.at_ms < STATUS_AGE_MS_MAX:
             return
         status = status_cache.load_status(store_dir, self._selector)
         if status is not None and last.status_token == self._read_status_token():
             status_cache.save_status(store_dir, replace(status, at_ms=now_ms), self._selector)
             last = replace(last, at_ms=now_ms, status_token=self._read_status_token())
-            write_cache_file(self._path, msgspec.json.encode(last))
+            local_files.LAST_REFRESH.save(self._directory, last)
 
     @property
-    def _path(self) -> str:
-        return get_target_file(self._space.store_dir, self._selector, _CACHE_FILE)
+    def _directory(self) -> str:
+        return get_target_dir(self._space.store_dir, self._selector)
 
     def _read_status_token(self) -> int:
         return status_cache.read_change_token(self._space.store_dir, self._selector)

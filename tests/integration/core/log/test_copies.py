@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from waggle.base.git.locate import Repository, find_repository
+from waggle.base.utils import local_files
 from waggle.core.log.audit import verify_logs
 from waggle.core.log.format.entry import Agent
-from waggle.core.log.journal.identity import KEY_FILE, NEXT_KEY_FILE
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.log.storage.segments import SegmentReader
 from waggle.core.log.storage.tips import advance_tip
@@ -294,7 +294,7 @@ def test_lost_key_creates_new_replica_and_loses_nothing(world: World) -> None:
     space, committed_task, candidate = create_store_with_work(world)
     old_replica = space.replica
     world.close()
-    os.remove(f"{space.store_dir}/{KEY_FILE}")
+    os.remove(f"{space.store_dir}/{local_files.KEY.pattern}")
     space = world.open_space(space.repository)
     world.add_task(space, "new")
     assert space.replica != old_replica
@@ -308,7 +308,7 @@ def test_corrupt_key_raises_and_nothing_is_written(world: World, text: str) -> N
 
     space = world.open_space()
     world.close()
-    with open(f"{space.store_dir}/{KEY_FILE}", "w", encoding="utf-8") as file:
+    with open(f"{space.store_dir}/{local_files.KEY.pattern}", "w", encoding="utf-8") as file:
         file.write(text)
     space = world.open_space(space.repository)
     with pytest.raises(WaggleError) as caught:
@@ -323,7 +323,7 @@ def test_key_file_is_readable_only_by_owner(world: World) -> None:
         repository = world.create_store()
     finally:
         os.umask(old)
-    assert os.stat(f"{repository.store_dir}/{KEY_FILE}").st_mode & 0o777 == 0o600
+    assert os.stat(f"{repository.store_dir}/{local_files.KEY.pattern}").st_mode & 0o777 == 0o600
 
 
 def test_key_survives_moving_and_touching_journal(world: World) -> None:
@@ -341,19 +341,19 @@ def test_key_survives_moving_and_touching_journal(world: World) -> None:
 def test_interrupted_key_rotation_is_completed(world: World) -> None:
     space = world.open_space()
     new = space.replica
-    key = f"{space.store_dir}/{KEY_FILE}"
+    key = f"{space.store_dir}/{local_files.KEY.pattern}"
     world.close()
-    os.rename(key, f"{space.store_dir}/{NEXT_KEY_FILE}")
+    os.rename(key, f"{space.store_dir}/{local_files.NEXT_KEY.pattern}")
     again = world.open_space(space.repository)
     world.add_task(again)
     assert again.replica == new
-    assert os.listdir(space.store_dir).count(NEXT_KEY_FILE) == 0
+    assert os.listdir(space.store_dir).count(local_files.NEXT_KEY.pattern) == 0
 
 
 def test_pending_key_that_journal_never_adopted_is_ignored(world: World) -> None:
     space = world.open_space()
     old_replica = space.replica
-    with open(f"{space.store_dir}/{NEXT_KEY_FILE}", "w", encoding="utf-8") as file:
+    with open(f"{space.store_dir}/{local_files.NEXT_KEY.pattern}", "w", encoding="utf-8") as file:
         json.dump({"replica": "ab" * 16, "seed": "cd" * 32, "inode": 1, "born": 1}, file)
     world.close()
     again = world.open_space(space.repository)

@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from waggle.base.git.subprocess_git import MissingObjectError
+from waggle.base.utils import local_files
 from waggle.core.log.audit import verify_logs
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
-from waggle.core.log.storage.commit import SIGNERS_FILE, JournalCommitter
+from waggle.core.log.storage.commit import JournalCommitter
 from waggle.core.log.storage.segments import SegmentReader
 from waggle.core.state.tasks import TaskAdd
 from waggle.core.votes.candidates import Candidate
@@ -58,7 +59,7 @@ def list_segments(space: LocalSpace) -> list[str]:
 
 
 def verify_commit(space: LocalSpace, oid: str) -> subprocess.CompletedProcess[str]:
-    signers = f"{space.store_dir}/{SIGNERS_FILE}"
+    signers = local_files.SIGNERS.get_path(space.store_dir)
     return subprocess.run(
         ["git", "-c", f"gpg.ssh.allowedSignersFile={signers}", "verify-commit", "-v", oid],
         cwd=space.repository.work_tree, capture_output=True, text=True, check=False,

@@ -29,7 +29,6 @@ from waggle.core.state.tasks import TaskAdd
 from waggle.core.sync.git_sync import GitSync
 from waggle.core.sync.replication_status import (
     REMOTE_EXPIRY_MS,
-    REMOTE_STATUS_DIR,
     Part,
     RemoteStatus,
     merge_statuses,
@@ -301,9 +300,9 @@ def test_truncated_sync_record_is_ignored(tmp_path: Path) -> None:
 
 
 def test_unwritable_sync_record_is_not_an_error(tmp_path: Path) -> None:
-    (tmp_path / REMOTE_STATUS_DIR).write_text("a file in place of a directory")
+    (tmp_path / "synced").write_text("a file in place of a directory")
     save_remote_statuses(str(tmp_path), "main", make_remote_status(1000))
-    assert (tmp_path / REMOTE_STATUS_DIR).is_file()
+    assert (tmp_path / "synced").is_file()
 
 
 def test_remote_that_is_no_longer_synced_is_forgotten() -> None:

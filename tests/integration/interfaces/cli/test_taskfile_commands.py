@@ -15,7 +15,6 @@ from tests.conftest import git
 from tests.support.race.workspace import Workspace
 
 from waggle.workqueue.taskfile.header import compute_digest
-from waggle.workqueue.taskfile.snapshot import SNAPSHOTS_DIR
 
 PAGES = ("QUEUE.md", "FACTS.md", "MEMBERS.md")
 
@@ -264,7 +263,7 @@ def test_import_cannot_release_claim_of_another_device(
 def test_ambiguous_edit_of_another_clones_file_suggests_a_working_command(
     workspace: Workspace, notes: Path
 ) -> None:
-    shutil.rmtree(workspace.repo_root / ".git" / "waggle" / SNAPSHOTS_DIR)
+    shutil.rmtree(workspace.repo_root / ".git" / "waggle" / "rendered")
     edit_queue_file(notes, lambda text: text.replace("[priority:7]", "[priority:2]"))
     _, error = workspace.expect_error("import", "notes/QUEUE.md")
     assert "differs from its task in priority" in error["message"]

@@ -7,13 +7,14 @@ from pathlib import Path
 import pytest
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.parsing import (
     InputLimitError,
     parse_toml,
     read_limited,
 )
 from waggle.core.ledger.requests import OFFERS_FILE, load_offered_effects
-from waggle.core.log.journal.config import CONFIG_BYTES_MAX, CONFIG_FILE, load_config
+from waggle.core.log.journal.config import CONFIG_BYTES_MAX, load_config
 
 DEEP_TOML = {
     "arrays": "a = " + "[" * 5000,
@@ -46,7 +47,8 @@ def test_deep_toml_is_refused(name: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "load"), [(CONFIG_FILE, load_config), (OFFERS_FILE, load_offered_effects)]
+    ("name", "load"),
+    [(local_files.CONFIG.pattern, load_config), (OFFERS_FILE, load_offered_effects)],
 )
 def test_settings_beyond_a_limit_are_refused(
     tmp_path: Path, name: str, load: Callable[[str], object]

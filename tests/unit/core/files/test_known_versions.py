@@ -6,6 +6,7 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
+from waggle.base.utils import local_files
 from waggle.core.files import known_versions
 from waggle.core.files.known_versions import VersionStore, compress_text
 from waggle.core.files.textmerge.versions import FileVersion
@@ -14,7 +15,7 @@ from waggle.core.files.textmerge.versions import FileVersion
 def test_version_1_database_is_migrated(tmp_path: Path) -> None:
     """Its table of texts had no `known` column."""
     old_schema = known_versions._SCHEMA.replace(",\n  known INTEGER NOT NULL DEFAULT 1", "")  # noqa: SLF001
-    with closing(sqlite3.connect(tmp_path / known_versions.DB_FILE)) as db:
+    with closing(sqlite3.connect(tmp_path / local_files.FILE_VERSIONS.pattern)) as db:
         db.executescript(f"{old_schema} PRAGMA user_version=1;")
         db.execute(
             "INSERT INTO held(path, at, text) VALUES('a.md', 1, ?)", (compress_text("- a\n"),)
@@ -33,7 +34,9 @@ def test_version_1_database_is_migrated(tmp_path: Path) -> None:
 def test_version_2_database_is_migrated(tmp_path: Path) -> None:
     """It had no stamps, and the version that wrote it goes on adding rows."""
     insert = "INSERT INTO held(path, at, text, known) VALUES('a.md', 1, ?, 1)"
-    with closing(sqlite3.connect(tmp_path / known_versions.DB_FILE, isolation_level=None)) as db:
+    with closing(
+        sqlite3.connect(tmp_path / local_files.FILE_VERSIONS.pattern, isolation_level=None)
+    ) as db:
         db.executescript(f"{known_versions._SCHEMA} PRAGMA user_version=2;")  # noqa: SLF001
         db.execute(insert, (compress_text("- a\n"),))
         with closing(VersionStore(str(tmp_path))) as store:

@@ -8,12 +8,12 @@ from typing import get_args
 
 import pytest
 
+from waggle.base.utils import local_files
 from waggle.interfaces.web.sign_in_page import build_refusal
 from waggle.interfaces.web.sign_ins import (
     LINK_VALID_MS,
     REMEMBERED_MS,
     SIGN_IN_VALID_MS,
-    SIGN_INS_FILE,
     SignIns,
     TokenState,
 )
@@ -26,7 +26,7 @@ class Clone:
 
     def __init__(self, directory: Path) -> None:
         self.now_ms = 0
-        self.file = directory / SIGN_INS_FILE
+        self.file = directory / local_files.SIGN_INS.pattern
         self.sign_ins = SignIns(str(directory), lambda: self.now_ms)
 
     def create_link(self) -> str:

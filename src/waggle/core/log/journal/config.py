@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import LOG_REF_PREFIX
+from waggle.base.utils import local_files
 from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX, CONTENT_BYTES_MAX
 from waggle.base.utils.files import decode_text, read_file, write_private_file
 from waggle.base.utils.ids import is_replica_id, validate_space_name
@@ -24,7 +25,6 @@ from waggle.base.utils.parsing import (
 )
 
 S = TypeVar("S", bound=Struct)
-CONFIG_FILE = "config.toml"
 CONFIG_BYTES_MAX = 256 * 1024
 """The maximum size of a settings file in the store."""
 # Compiled only when needed: every command imports this module, and few stores use these settings.
@@ -79,7 +79,7 @@ def parse_operator_key(text: str) -> str:
 
 def load_config(store_dir: str) -> Config:
     """Read the store's settings. Raise `invalid`, describing the problem, if they are wrong."""
-    path = os.path.join(store_dir, CONFIG_FILE)
+    path = local_files.CONFIG.get_path(store_dir)
     try:
         with open(path, "rb") as file:
             text = decode_text(read_limited(file, CONFIG_BYTES_MAX))
@@ -186,7 +186,7 @@ def update_config(store_dir: str, **changes: Any) -> None:  # noqa: ANN401 - set
 
     Raise `invalid` if the result would not be a valid configuration.
     """
-    path = os.path.join(store_dir, CONFIG_FILE)
+    path = local_files.CONFIG.get_path(store_dir)
     if not os.path.exists(path):
         save_config(store_dir, msgspec.structs.replace(Config(), **changes))
         return
@@ -256,9 +256,12 @@ mcp_commands = {_format_toml_value(config.mcp_commands)}
     text += "".join(
         f"{name} = {_format_toml_value(value)}\n" for name, value in config.live.items()
     )
-    write_private_file(os.path.join(store_dir, CONFIG_FILE), text)
+    write_private_file(local_files.CONFIG.get_path(store_dir), text)
 
 
 def _format_toml_value(value: object) -> str:
     """Format a string, number, boolean or list as TOML, which matches JSON except for DEL."""
     return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")
+
+
+CONFIG_FILE = "config.toml"

@@ -13,7 +13,6 @@ never below the wall clock in milliseconds, nor below its own record on a remote
 
 from __future__ import annotations
 
-import os
 import sqlite3
 from collections.abc import Iterable
 from typing import Any, Literal
@@ -22,6 +21,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.base.utils import local_files
 from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.sqlite import BUSY_TIMEOUT_MS, DisposableDatabase, make_schema_initializer
 from waggle.core.log.format.heartbeat import (
@@ -32,7 +32,6 @@ from waggle.core.log.format.heartbeat import (
     verify_record,
 )
 
-HEARTBEATS_DIR = "beats"
 SCHEMA_VERSION = 1
 RECORDS_MAX = 1024
 """The most records kept. Unknown replicas are evicted first, then the least recently received."""
@@ -102,7 +101,7 @@ class HeartbeatStore:
     def __init__(self, store_dir: str, space: str, wait_ms: int = BUSY_TIMEOUT_MS) -> None:
         """Set up the store. Calls raise `busy` after waiting `wait_ms` for other processes."""
         self.space = space
-        path = os.path.join(store_dir, HEARTBEATS_DIR, f"{space}.db")
+        path = local_files.HEARTBEATS.get_path(store_dir, space)
         self.database = DisposableDatabase(
             path,
             make_schema_initializer(SCHEMA, SCHEMA_VERSION),

@@ -16,6 +16,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.files import (
     fsync_directory,
     list_dir_if_present,
@@ -30,7 +31,6 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 
-KEY_FILE = "key"
 _STATX_BTIME = 0x800
 _AT_FDCWD = -100
 # The layout of `struct statx`; see statx(2).
@@ -102,20 +102,22 @@ def create_identity(seed: bytes, journal_path: str) -> Identity:
     )
 
 
-def save_identity(store_dir: str, identity: Identity, name: str = KEY_FILE) -> None:
-    """Write the key file, or a pending one under another `name`."""
+def save_identity(
+    store_dir: str, identity: Identity, file: local_files.LocalFile = local_files.KEY
+) -> None:
+    """Write the key file, or a pending one in another `file`."""
     fields = {
         "replica": identity.replica,
         "seed": identity.seed.hex(),
         "inode": identity.inode,
         "born": identity.birth_time_ns,
     }
-    write_private_file(os.path.join(store_dir, name), json.dumps(fields, indent=1) + "\n")
+    write_private_file(file.get_path(store_dir), json.dumps(fields, indent=1) + "\n")
 
 
 def load_identity(store_dir: str) -> Identity | None:
     """Read the key file. Return None if it is missing, and raise `damaged` if it is invalid."""
-    path = os.path.join(store_dir, KEY_FILE)
+    path = local_files.KEY.get_path(store_dir)
     try:
         fields = json.loads(read_file(path))
         seed = fields["seed"]
@@ -149,10 +151,6 @@ def load_identity(store_dir: str) -> Identity | None:
 # no later entry could be verified. Uncommitted entries are appended again under the new replica
 # with `was: <old id>`, and references are resolved through `was` (view/updater.py).
 
-NEXT_KEY_FILE = "key.next"
-DAMAGED_DIR = "damaged"
-"""The directory for the remains of corrupt lines, one file each."""
-
 
 def load_current_identity(store_dir: str, journal: Journal) -> Identity | None:
     """Return the identity that may write to `journal`, or None if a new one is needed."""
@@ -167,12 +165,12 @@ def load_current_identity(store_dir: str, journal: Journal) -> Identity | None:
 
 def _finish_key_rotation(store_dir: str, journal: Journal) -> None:
     """Install the pending key if the journal has already switched to its replica."""
-    pending_path = os.path.join(store_dir, NEXT_KEY_FILE)
+    pending_path = local_files.NEXT_KEY.get_path(store_dir)
     # There may be no pending key, or another process has just installed it. Readers of the key do
     # not take the lock.
     with suppress(FileNotFoundError):
         if json.loads(read_file(pending_path))["replica"] == journal.replica:
-            os.replace(pending_path, os.path.join(store_dir, KEY_FILE))
+            os.replace(pending_path, local_files.KEY.get_path(store_dir))
             fsync_directory(store_dir)
 
 
@@ -190,7 +188,7 @@ def rotate_identity(
     journal has switched.
     """
     new_identity = create_identity(entropy(32), journal.path)
-    save_identity(store_dir, new_identity, NEXT_KEY_FILE)
+    save_identity(store_dir, new_identity, local_files.NEXT_KEY)
     committed = reclaimed or {}
     with journal.transaction():
         pending_by_space = {}
@@ -239,14 +237,14 @@ def _is_referenced_by_next_line(entry_id: str, following: Sequence[tuple[int, st
 
 
 def _save_damaged_line(store_dir: str, name: str, line: bytes) -> None:
-    directory = os.path.join(store_dir, DAMAGED_DIR)
+    directory = local_files.DAMAGED_LINES.get_path(store_dir)
     os.makedirs(directory, exist_ok=True)
     write_private_file(os.path.join(directory, name), line.decode(errors="backslashreplace") + "\n")
 
 
 def list_damaged_files(store_dir: str) -> list[str]:
     """Return the files with remains of corrupt lines. They stay until the user removes them."""
-    directory = os.path.join(store_dir, DAMAGED_DIR)
+    directory = local_files.DAMAGED_LINES.get_path(store_dir)
     return [os.path.join(directory, name) for name in sorted(list_dir_if_present(directory))]
 
 
@@ -314,3 +312,7 @@ def resolve_agent_fields(
             "Choose a different name.",
         )
     return fields
+
+
+KEY_FILE = "key"
+DAMAGED_DIR = "damaged"

@@ -27,6 +27,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.clock import (
     DRIFT_MS_MAX,
     advance_clock,
@@ -51,7 +52,6 @@ Tip = tuple[str, int, str]
 SegmentRow = tuple[int, int, str | None, str | None]
 """A local segment: its first and last seq, its parent, and its commit once it is in git."""
 
-JOURNAL_FILE = "journal.db"
 SCHEMA_VERSION = 1
 _SCHEMA = """
 CREATE TABLE meta(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
@@ -114,7 +114,7 @@ class Journal:
 
     def __init__(self, store_dir: str, *, copy: bool = False) -> None:
         """Open the journal. With `copy`, open a read-only copy in memory."""
-        self.path = os.path.join(store_dir, JOURNAL_FILE)
+        self.path = local_files.JOURNAL.get_path(store_dir)
         if copy:
             self.db = load_in_memory_copy(self.path)
         else:
@@ -531,3 +531,6 @@ def _get_initial_head(db: sqlite3.Connection, space: str) -> tuple[int, str, int
     """Return the head of an empty log, whose clock continues from the previous replica's."""
     meta: dict[str, str] = dict(db.execute("SELECT name, value FROM meta").fetchall())
     return 0, compute_genesis_hash(space, meta.get("replica", "")), int(meta.get("clock", 0))
+
+
+JOURNAL_FILE = local_files.JOURNAL.pattern

@@ -17,6 +17,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.files import read_file, translate_write_errors, write_private_file
 from waggle.base.utils.ids import is_hex
 from waggle.base.utils.sqlite import hold_lock
@@ -37,7 +38,7 @@ def get_key_path(environ: Mapping[str, str]) -> str:
     if configured:
         return configured
     config_home = environ.get("XDG_CONFIG_HOME") or os.path.join(get_home_dir(environ), ".config")
-    return os.path.join(config_home, "waggle", "operator.key")
+    return local_files.OPERATOR_KEY.get_path(config_home)
 
 
 def ensure_public_key(

@@ -11,13 +11,12 @@ succeeded (sync/trial_push.py).
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from waggle.base.git.private_refs import PrivateKind, format_private_ref, list_private_refs
 from waggle.base.git.repo import PUBLISHED_REF_PREFIXES
-from waggle.base.utils.files import read_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_size
 
@@ -84,13 +83,9 @@ def list_withheld_commits(objects: Repo, space: str, kind: PrivateKind = "unpush
     return sorted(list_private_refs(objects.refs, kind, space).values())
 
 
-def get_trial_path(store_dir: str, commit: str) -> str:
-    return os.path.join(store_dir, "trial-pushes", commit)
-
-
 def read_refusal(store_dir: str, commit: str) -> str | None:
     """Return why the last trial push of `commit` was refused, "" if it was not, or else None."""
-    return read_cache_file(get_trial_path(store_dir, commit), str)
+    return local_files.TRIAL_PUSH.load(store_dir, str, commit)
 
 
 def summarize_withheld(objects: Objects, commits: Sequence[str]) -> WithheldCandidates | None:

@@ -17,16 +17,13 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import BusyError, WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.files import list_dir_if_present, read_file, write_private_file
 from waggle.base.utils.sqlite import hold_lock
 
 if TYPE_CHECKING:
     import socket
 
-WAKEUP_FILE = "bell"
-WATCHERS_DIR = "bells"
-"""Has a file for each process other than the daemon that wants to hear of new entries."""
-PID_FILE = "node.pid"
 DATAGRAM_BYTES_MAX = 512
 DRAIN_MAX = 1024
 """The most datagrams that one `drain` reads. If more are queued, the socket stays readable."""
@@ -37,14 +34,14 @@ LOOPBACK = "127.0.0.1"
 
 def wake_daemon(store_dir: str) -> None:
     """Wake the store's sync daemon if there is one. This never blocks or raises."""
-    path = os.path.join(store_dir, WAKEUP_FILE)
+    path = local_files.DAEMON_PORT.get_path(store_dir)
     if os.access(path, os.F_OK):  # every append asks, and a failed `open` costs far more
         _wake_listener(path)
 
 
 def wake_watchers(store_dir: str, skipped: str = "") -> None:
     """Wake the store's watchers, except the one named `skipped`. This never blocks or raises."""
-    directory = os.path.join(store_dir, WATCHERS_DIR)
+    directory = local_files.WATCHER_PORT.get_dir(store_dir)
     with suppress(OSError):  # a watcher that misses the wake-up polls eventually
         for name in list_dir_if_present(directory):
             if name != skipped:
@@ -70,14 +67,17 @@ def read_port(path: str) -> int:
 class WakeupListener:
     """A wake-up socket. Create and close it while holding the lock that goes with its file."""
 
-    def __init__(self, store_dir: str, file: str = WAKEUP_FILE, note: str = "") -> None:
-        """Bind a port, and publish it in `file` with a `note` for other processes.
+    def __init__(self, store_dir: str, watcher: str = "", note: str = "") -> None:
+        """Bind a port, and publish it with a `note`, as that of `watcher` or else the daemon.
 
         Raise OSError if binding fails, and `environment` if writing does.
         """
         import socket
 
-        self._path = os.path.join(store_dir, file)
+        if watcher:
+            self._path = local_files.WATCHER_PORT.get_path(store_dir, watcher)
+        else:
+            self._path = local_files.DAEMON_PORT.get_path(store_dir)
         self.socket: socket.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         try:
             self.socket.settimeout(0)
@@ -121,8 +121,8 @@ def watch_store(store_dir: str, name: str) -> Iterator[WakeupListener]:
     Raise as `WakeupListener` does.
     """
     with hold_lock(store_dir, _get_watcher_lock(name), DAEMON_LOCK_WAIT_MS):
-        os.makedirs(os.path.join(store_dir, WATCHERS_DIR), mode=0o700, exist_ok=True)
-        listener = WakeupListener(store_dir, os.path.join(WATCHERS_DIR, name))
+        os.makedirs(local_files.WATCHER_PORT.get_dir(store_dir), mode=0o700, exist_ok=True)
+        listener = WakeupListener(store_dir, name)
         try:
             yield listener
         finally:
@@ -131,12 +131,12 @@ def watch_store(store_dir: str, name: str) -> Iterator[WakeupListener]:
 
 def read_watcher_notes(store_dir: str) -> list[bytes]:
     """Return the note of each watcher that is running. A killed one leaves its file behind."""
-    directory = os.path.join(store_dir, WATCHERS_DIR)
+    directory = local_files.WATCHER_PORT.get_dir(store_dir)
     notes = []
     for name in sorted(list_dir_if_present(directory)):
         lock = _get_watcher_lock(name)
         # A temporary file has no lock, and must not get one by being tested.
-        has_lock_file = os.path.exists(os.path.join(store_dir, f"{lock}.lock"))
+        has_lock_file = local_files.LOCKS.exists(store_dir, lock)
         if has_lock_file and is_lock_held(store_dir, lock):
             with suppress(FileNotFoundError):  # it has just ended
                 notes.append(read_file(os.path.join(directory, name)).partition(b" ")[2])
@@ -144,7 +144,7 @@ def read_watcher_notes(store_dir: str) -> list[bytes]:
 
 
 def _get_watcher_lock(name: str) -> str:
-    return f"{WAKEUP_FILE}-{name}"
+    return f"bell-{name}"
 
 
 @contextmanager
@@ -154,7 +154,7 @@ def hold_daemon_lock(store_dir: str) -> Iterator[None]:
     The lock is released if the process dies. Raise `busy` after DAEMON_LOCK_WAIT_MS if another
     process holds it, and `environment` if the store is not writable.
     """
-    path = os.path.join(store_dir, PID_FILE)
+    path = local_files.DAEMON_PID.get_path(store_dir)
     with ExitStack() as stack:
         try:
             stack.enter_context(hold_lock(store_dir, "node", DAEMON_LOCK_WAIT_MS))

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.files import (
     read_file,
     remove_if_present,
@@ -20,8 +21,6 @@ from waggle.base.utils.files import (
 from waggle.base.utils.sqlite import hold_lock
 
 _LOCK = "page"
-_FILE = "page.link"
-_PUBLIC_URL_FILE = "page.public"
 
 
 @contextmanager
@@ -33,7 +32,7 @@ def publish_web_url(store_dir: str, url: str) -> Iterator[None]:
         except WaggleError:  # another web UI has the lock, or the disk is full; the URL is optional
             yield
             return
-        path = os.path.join(store_dir, _FILE)
+        path = local_files.WEB_URL.get_path(store_dir)
         write_private_file(path, url)
         stack.callback(_remove_url_file, path)
         yield
@@ -47,7 +46,7 @@ def _remove_url_file(path: str) -> None:
 def get_running_web_url(store_dir: str) -> str | None:
     """Return the URL of the running web UI, or None. A leftover file is ignored."""
     try:
-        url = read_file(os.path.join(store_dir, _FILE)).decode()
+        url = read_file(local_files.WEB_URL.get_path(store_dir)).decode()
         with hold_lock(store_dir, _LOCK, wait_ms=0):
             return None
     except FileNotFoundError:
@@ -59,17 +58,17 @@ def get_running_web_url(store_dir: str) -> str | None:
 def read_public_url(store_dir: str) -> str | None:
     """Return the origin that `waggle web --public-url` last used in this clone, or None."""
     try:
-        return read_file(os.path.join(store_dir, _PUBLIC_URL_FILE)).decode().strip() or None
+        return read_file(local_files.PUBLIC_URL.get_path(store_dir)).decode().strip() or None
     except (OSError, UnicodeDecodeError):  # a link is optional, so its absence is never an error
         return None
 
 
 def save_public_url(store_dir: str, origin: str) -> None:
     """Record `origin`, which has no trailing slash, for `read_public_url`."""
-    write_private_file(os.path.join(store_dir, _PUBLIC_URL_FILE), origin)
+    write_private_file(local_files.PUBLIC_URL.get_path(store_dir), origin)
 
 
 def forget_public_url(store_dir: str) -> None:
     """Remove the recorded origin, if there is one."""
     with translate_write_errors(store_dir):
-        remove_if_present(os.path.join(store_dir, _PUBLIC_URL_FILE))
+        remove_if_present(local_files.PUBLIC_URL.get_path(store_dir))

@@ -35,6 +35,7 @@ from waggle.base.git.subprocess_git import (
     GitFailedError,
     MissingObjectError,
 )
+from waggle.base.utils import local_files
 from waggle.base.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX, timestamp_to_millis
 from waggle.base.utils.files import read_file, write_private_file
 from waggle.base.utils.ids import compute_next_hash
@@ -61,7 +62,6 @@ from waggle.core.log.storage.segments import (
 # replica's line is added when its log is first verified and never changes, because a replica's id
 # is a digest of its key.
 
-SIGNERS_FILE = "allowed_signers"
 _PRINCIPAL_DOMAIN = "@waggle.invalid"
 
 
@@ -70,7 +70,7 @@ def add_allowed_signers(store_dir: str, keys: Mapping[str, str]) -> str:
 
     `keys` maps replicas to one-line public keys.
     """
-    path = f"{store_dir}/{SIGNERS_FILE}"
+    path = local_files.SIGNERS.get_path(store_dir)
     rows = {f'{replica}{_PRINCIPAL_DOMAIN} namespaces="git" {key}' for replica, key in keys.items()}
     existing = _read_line_set(path)
     if existing is None or not rows <= existing:
@@ -87,7 +87,7 @@ def refresh_allowed_signers(journal: Journal, logs: SegmentReader) -> str:
     store_dir = os.path.dirname(journal.path)
     listed_replicas = {
         row.partition(_PRINCIPAL_DOMAIN)[0]
-        for row in _read_line_set(f"{store_dir}/{SIGNERS_FILE}") or ()
+        for row in _read_line_set(local_files.SIGNERS.get_path(store_dir)) or ()
     }
     tips = [item for space in journal.list_spaces() for item in journal.get_all_tips(space).items()]
     keys = {}

@@ -22,6 +22,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.clock import SEGMENT_BYTES_MAX, SEGMENT_ENTRIES_MAX
 from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.sqlite import (
@@ -40,7 +41,6 @@ if TYPE_CHECKING:
     from waggle.core.log.format.signed_lines import SignedHead, SignedLines
     from waggle.core.log.storage.tips import LogKey
 
-LIVE_BUFFER_DIR = "heard"
 MESSAGE_BYTES_MAX = SEGMENT_BYTES_MAX
 """The maximum size of the lines in one message, including newlines."""
 SCHEMA_VERSION = 1
@@ -69,7 +69,7 @@ class LiveBuffer:
 
     def __init__(self, store_dir: str, space: str) -> None:
         self.space = space
-        self.path = os.path.join(store_dir, LIVE_BUFFER_DIR, f"{space}.db")
+        self.path = local_files.LIVE_BUFFER.get_path(store_dir, space)
         self._db: sqlite3.Connection | None = None
         self._inode = 0
         self._open_count = 0

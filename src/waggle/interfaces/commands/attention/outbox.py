@@ -6,7 +6,6 @@ which is better than losing it.
 
 from __future__ import annotations
 
-import os
 import sqlite3
 import threading
 import time
@@ -14,12 +13,11 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils import local_files
 from waggle.base.utils.process import start_daemon_thread
 from waggle.base.utils.repeats import limit_repeats
 from waggle.base.utils.sqlite import hold_lock
@@ -49,7 +47,6 @@ IDLE_LOOK_S = 25.0
 """How often the list is read without news, since a failure or the time can add an item too."""
 IDLE_CPU_SHARE_MAX = 0.005
 """How much of an idle worker's time may go into that."""
-_SIGHTINGS_DIR = "sightings"
 _AUTHOR = Agent(name=f"{WORKER_NAME_PREFIX}notices")
 _LOCK = "notices"
 
@@ -131,15 +128,14 @@ class Outbox:
         self, space: LocalSpace, listed: Collection[str], facts: AttentionFacts
     ) -> Mapping[str, Sighting]:
         """Record for this and later workers which subjects are `listed`, and which are gone."""
-        path = os.path.join(space.store_dir, _SIGHTINGS_DIR, f"{space.name}.json")
-        saved = read_cache_file(path, dict[str, Sighting]) or {}
+        saved = local_files.SIGHTINGS.load(space.store_dir, dict[str, Sighting], space.name) or {}
         sightings = add_listed(saved, listed, facts.now_ms)
         # An exiting worker has withdrawn its plans, but their obstacles are still there.
         if facts.plans or not facts.has_worker:
             read_sent_ms = partial(self._read_sent_ms, space)
             sightings = mark_missing(sightings, listed, facts.now_ms, read_sent_ms)
         if sightings != saved:
-            write_cache_file(path, msgspec.json.encode(sightings))
+            local_files.SIGHTINGS.save(space.store_dir, sightings, space.name)
         return sightings
 
     def _read_sent_ms(self, space: LocalSpace, subject: str) -> int:

@@ -13,12 +13,12 @@ from typing import Annotated
 from waggle import __version__
 from waggle.base.errors import WaggleError
 from waggle.base.secretscan.scanner import scan_text
+from waggle.base.utils import local_files
 from waggle.base.utils.files import translate_write_errors
 from waggle.base.utils.model import Model
 from waggle.base.utils.process import run_process
 from waggle.base.utils.user_dirs import get_home_dir
 from waggle.core.log.format.device_labels import hide_device_names
-from waggle.core.log.journal.journal import JOURNAL_FILE
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import arg, operation
 from waggle.interfaces.diagnostics.device import run_checks
@@ -77,7 +77,7 @@ def _build_report(context: Context) -> Iterator[str]:
     yield f"- {', '.join(f'{name} {packages[name]}' for name in relevant)}"
     installed = [name for name in _TOOLS if shutil.which(name, path=context.environ.get("PATH"))]
     yield f"- other tools: {', '.join(installed) or 'none detected'}"
-    if os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE)):
+    if local_files.JOURNAL.exists(context.repository.store_dir):
         kinds = Counter(
             link.envelope.kind
             for replica in context.space.updater.get_log_ends()

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import os
-
+from waggle.base.utils import local_files
 from waggle.core.log.journal import operator_key
 from waggle.core.log.journal.identity import Identity
-from waggle.core.log.journal.journal import JOURNAL_FILE
 from waggle.core.log.store_creation import initialize_store
 from waggle.interfaces.commands.context import Context
 
@@ -27,7 +25,7 @@ def create_store(context: Context) -> tuple[Identity, bool, str | None]:
 
 def has_store(context: Context) -> bool:
     """Return whether `init` has run in this repository."""
-    return os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE))
+    return local_files.JOURNAL.exists(context.repository.store_dir)
 
 
 def ensure_store(context: Context) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 from functools import partial
@@ -14,6 +13,7 @@ from waggle.base.errors import EXIT_PARTIAL, WaggleError
 from waggle.base.git.remote import Remote
 from waggle.base.git.remote_errors import REFUSAL_CHARS_MAX
 from waggle.base.git.transport import Transport
+from waggle.base.utils import local_files
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.core.log.format.device_labels import format_device
@@ -188,7 +188,7 @@ def _read_finished_questions(space: LocalSpace) -> None:
 def _refresh_queue_if_used(context: Context) -> None:
     """Rebuild `waggle/next` with the new entries, if any device has run the queue."""
     space = context.space
-    has_settings = os.path.exists(os.path.join(space.store_dir, "work.json"))
+    has_settings = local_files.WORK_SETTINGS.exists(space.store_dir)
     if not (has_settings or has_worker_candidates(space.refresh_view())):
         return
     from waggle.workqueue.workers.sync_upkeep import refresh_integration_branch

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import re
 import sqlite3
 from collections.abc import Iterator
 from typing import Annotated
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.text import ELLIPSIS, sanitize_line
 from waggle.core.state.fact_search import FileLine, search_facts_and_lines
 from waggle.core.state.facts import SearchHit
@@ -25,7 +25,7 @@ from waggle.interfaces.commands.facts.facts import (
     format_fact_value,
 )
 from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
-from waggle.interfaces.commands.shared_files.scan import DATABASE_FILE, sync_shared_files
+from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 
 LEADING_CHARS_SHOWN = 80
 """How much of a long line is shown before its first match."""
@@ -106,7 +106,7 @@ def fact_search(
 
 def _load_lines(context: Context) -> list[FileLine]:
     """Return the current lines of the shared files. A failure does not keep facts from showing."""
-    if not os.path.exists(os.path.join(context.repository.store_dir, DATABASE_FILE)):
+    if not local_files.FILE_VERSIONS.exists(context.repository.store_dir):
         return []
     from waggle.core.files.shared_lines import load_shared_lines  # slow to import
 

@@ -6,14 +6,13 @@ it also makes up for a process that was killed, and for a device that cannot sav
 
 from __future__ import annotations
 
-import os
 import sqlite3
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.files import read_cache_file, write_private_file
+from waggle.base.utils import local_files
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.view.mentions import MentionCursor, get_mention_cursor, read_mentions_since
 from waggle.core.state.file_saves import (
@@ -31,7 +30,6 @@ if TYPE_CHECKING:
     from waggle.core.log.space import LocalSpace
     from waggle.workqueue.decisions.accepted_edits import EditStep
 
-PROGRESS_FILE = "accepted-edits.json"
 CURSOR_LAG_BATCHES_MAX = 100
 """Until it lags this far, reading the batches again is cheaper than saving the cursor."""
 
@@ -57,7 +55,9 @@ def keep_accepted_edits(context: Context, started_ms: int) -> None:
         progress, task_ids = _find_tasks_to_examine(space, started_ms)
         if task_ids and is_package_present("workqueue"):
             waiting = _take_due_steps(context, task_ids, progress)
-            _save_progress(space, msgspec.structs.replace(progress, waiting=waiting))
+            local_files.ACCEPTED_EDITS.save(
+                space.store_dir, msgspec.structs.replace(progress, waiting=waiting)
+            )
     except (WaggleError, OSError, sqlite3.Error) as error:
         context.emit("warning", f"shared files were not updated: {error}")
 
@@ -93,10 +93,10 @@ def _find_tasks_to_examine(
     space: LocalSpace, started_ms: int
 ) -> tuple[AcceptanceProgress, set[str]]:
     """Return the tasks with edits that may have news, and the progress once they are examined."""
-    saved = read_cache_file(os.path.join(space.store_dir, PROGRESS_FILE), AcceptanceProgress)
+    saved = local_files.ACCEPTED_EDITS.load(space.store_dir, AcceptanceProgress)
     if saved is None:
         saved = AcceptanceProgress(since_ms=started_ms)
-        _save_progress(space, saved)
+        local_files.ACCEPTED_EDITS.save(space.store_dir, saved)
     if not has_offers(space.view.db):
         return saved, set()
     with space.hold_snapshot():
@@ -109,7 +109,7 @@ def _find_tasks_to_examine(
         progress = msgspec.structs.replace(saved, cursor=cursor, trust_digest=view.trust_digest)
     is_behind = mentioned is None or cursor[0] - saved.cursor[0] > CURSOR_LAG_BATCHES_MAX
     if is_behind and not task_ids:
-        _save_progress(space, progress)
+        local_files.ACCEPTED_EDITS.save(space.store_dir, progress)
     return progress, task_ids
 
 
@@ -125,11 +125,6 @@ def _list_tasks_with_edits(db: sqlite3.Connection, mentioned: set[str] | None) -
         if any(has_candidate_file_edits(db, candidate) for candidate in candidates):
             tasks.add(task)
     return tasks
-
-
-def _save_progress(space: LocalSpace, progress: AcceptanceProgress) -> None:
-    path = os.path.join(space.store_dir, PROGRESS_FILE)
-    write_private_file(path, msgspec.json.encode(progress).decode())
 
 
 def _take_due_steps(

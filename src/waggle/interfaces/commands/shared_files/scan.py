@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import os
 import sqlite3
 import time
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
 
 if TYPE_CHECKING:
     from waggle.core.files.synchronizer import FileSynchronizer
 
-DATABASE_FILE = "files.db"
-"""Copied from the shared_files package, which most commands do not import."""
 SETTLE_TIMEOUT_S = 3.0
 """The longest that a command waits for a recently written file to stop changing."""
 _POLL_INTERVAL_S = 0.1
@@ -24,7 +22,7 @@ def may_share_files(context: Context) -> bool:
     """Return whether the caller's device has ever shared a file, and the caller can reach it."""
     if context.in_race or context.space_name != DEFAULT_SPACE:
         return False
-    return os.path.exists(os.path.join(context.repository.store_dir, DATABASE_FILE))
+    return local_files.FILE_VERSIONS.exists(context.repository.store_dir)
 
 
 def sync_shared_files(context: Context, *, wait_until_stable: bool = False) -> None:

@@ -7,21 +7,18 @@ only if some device has used the queue.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
+from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes.candidates import has_worker_candidates
 from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
-
-_SNAPSHOT_PATHS = ("branch.json", "targets")
-"""Where `status_cache` keeps the snapshot of the primary target, and those of the others."""
 
 
 class Queues(Struct, frozen=True):
@@ -109,8 +106,8 @@ def _has_queue_entries(space: LocalSpace) -> bool:
 
 def _has_local_snapshot(space: LocalSpace) -> bool:
     """Return whether the queue has run in this clone, which need not have left any entry."""
-    paths = (os.path.join(space.store_dir, name) for name in _SNAPSHOT_PATHS)
-    if not any(map(os.path.exists, paths)):
+    files = (local_files.QUEUE_STATUS, local_files.TARGETS)
+    if not any(file.exists(space.store_dir) for file in files):
         return False
     from waggle.workqueue.scheduling.status_cache import list_statuses
 

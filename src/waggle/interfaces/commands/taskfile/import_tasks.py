@@ -11,9 +11,9 @@ from typing import Annotated, cast, get_args
 import msgspec
 
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
-from waggle.core.log.journal.journal import JOURNAL_FILE
 from waggle.core.state.fences import update_fences
 from waggle.core.state.task_entries import State, TaskAdd
 from waggle.core.state.tasks import list_tasks_by_id, read_latest_edits
@@ -202,7 +202,7 @@ def _run_routine(context: Context, name: str, *, dry_run: bool) -> Imported:
 
 
 def _has_store(context: Context) -> bool:
-    return os.path.exists(os.path.join(context.repository.store_dir, JOURNAL_FILE))
+    return local_files.JOURNAL.exists(context.repository.store_dir)
 
 
 def _parse_status_option(text: str) -> tuple[str, State]:

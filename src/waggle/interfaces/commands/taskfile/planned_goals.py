@@ -7,12 +7,12 @@ from collections.abc import Sequence
 
 import msgspec
 
+from waggle.base.utils import local_files
 from waggle.base.utils.files import read_saved_file, write_private_file
 from waggle.core.state.task_entries import TaskAdd
 from waggle.interfaces.commands.context import Context
 from waggle.workqueue.goals.rounds import GoalTerms, add_first_round
 
-PLANS_DIR = "plans"
 _GOAL_SUFFIX = ".goal.json"
 
 
@@ -24,7 +24,7 @@ def save_goal(plan_path: str, terms: GoalTerms) -> None:
 def load_goal(context: Context, path: str) -> GoalTerms | None:
     """Return the goal of the file `path`, if `plan` has written that file with one."""
     path = os.path.realpath(path)
-    plans_dir = os.path.realpath(os.path.join(context.repository.store_dir, PLANS_DIR))
+    plans_dir = os.path.realpath(local_files.PLANS.get_path(context.repository.store_dir))
     if os.path.dirname(path) != plans_dir or context.in_race:
         return None
     return read_saved_file(path + _GOAL_SUFFIX, GoalTerms, "run `waggle plan` again")

@@ -18,6 +18,7 @@ from waggle.agents.races import run_planning
 from waggle.agents.runs.query import query_agent
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
 from waggle.base.git.revisions import resolve_head_commit
+from waggle.base.utils import local_files
 from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.model import Model
@@ -29,7 +30,7 @@ from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.sandbox_options import SandboxOpt
 from waggle.interfaces.commands.taskfile.import_tasks import import_queue_file
-from waggle.interfaces.commands.taskfile.planned_goals import PLANS_DIR, save_goal
+from waggle.interfaces.commands.taskfile.planned_goals import save_goal
 from waggle.interfaces.commands.tasks.goal_trial import GoalTrial
 from waggle.interfaces.commands.worker import plan_goal
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
@@ -245,7 +246,8 @@ def _load_or_request_proposal(
     """Return the path of the plan and its proposal. A retry with the same key pays no agent."""
     key = context.get_stored_idempotency_key()
     name = blake2b(key.encode() if key else context.runtime.entropy(16), digest_size=4)
-    path = os.path.join(context.space.store_dir, PLANS_DIR, f"{name.hexdigest()}.md")
+    plans_dir = local_files.PLANS.get_path(context.space.store_dir)
+    path = os.path.join(plans_dir, f"{name.hexdigest()}.md")
     if key and (cached := read_cache_file(f"{path}.json", StoredProposal)):
         return path, cached
     proposal = _request_proposal(context, prompt, agent, path, options)

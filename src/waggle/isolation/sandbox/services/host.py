@@ -29,6 +29,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.utils import local_files
 from waggle.base.utils.files import (
     fsync_paths,
     read_cache_file,
@@ -42,7 +43,6 @@ from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.service_spec import Service, ServiceError, Services
 from waggle.isolation.sandbox.services import compose_rules, keeper
 
-CONSENT_DIR = "allowed-services"
 MESSAGE_CHARS_MAX = 1500
 SWEEPS_CONCURRENT_MAX = 4
 _DIR_PREFIX = "host-service-"
@@ -131,7 +131,7 @@ def _check_host_services(services: Services) -> dict[str, Service]:
 def _get_consent_path(repository: Repository, services: Services, service: Service) -> str:
     content = [service.start, service.stop, sorted(get_files(services, service).items())]
     digest = hashlib.sha256(msgspec.json.encode(content)).hexdigest()
-    return os.path.join(repository.store_dir, CONSENT_DIR, digest)
+    return local_files.SERVICE_CONSENT.get_path(repository.store_dir, digest)
 
 
 # --- Starting and stopping ---------------------------------------------------------------------

@@ -11,6 +11,7 @@ import pytest
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import find_repository
+from waggle.base.utils import local_files
 from waggle.base.utils.clock import AUTO_COMMIT_ENTRIES, CONTENT_BYTES_HARD_MAX
 from waggle.core.log.audit import verify_logs
 from waggle.core.log.format.entry import Agent
@@ -195,7 +196,7 @@ KEY = "ssh-ed25519 " + "A" * 68
 
 
 def write_config(store_dir: str, data: bytes) -> None:
-    with open(f"{store_dir}/{config.CONFIG_FILE}", "wb") as file:
+    with open(f"{store_dir}/{local_files.CONFIG.pattern}", "wb") as file:
         file.write(data)
 
 
@@ -231,7 +232,7 @@ def test_settings_round_trip_and_have_defaults(world: World) -> None:
 
 
 def test_edited_settings_take_effect_immediately(tmp_path: Path) -> None:
-    directory, file = str(tmp_path), tmp_path / config.CONFIG_FILE
+    directory, file = str(tmp_path), tmp_path / local_files.CONFIG.pattern
     for remotes in (("a",), ("b",), ("b",)):
         file.write_text(f"remotes = {list(remotes)}\n[live]\nsince = 1979-05-27\n")
         assert config.load_config(directory).remotes == remotes

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from waggle.base.errors import WaggleError
-from waggle.core.log.journal import wakeup
+from waggle.base.utils import local_files
 from waggle.core.log.journal.wakeup import (
     WakeupListener,
     hold_daemon_lock,
@@ -114,7 +114,7 @@ def test_wakeup_does_not_block_when_daemon_is_not_reading(
 
 
 def test_stray_datagrams_are_drained(tmp_path: Path, listener: WakeupListener) -> None:
-    assert (tmp_path / wakeup.WAKEUP_FILE).stat().st_mode & 0o077 == 0
+    assert (tmp_path / local_files.DAEMON_PORT.pattern).stat().st_mode & 0o077 == 0
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
         for data in (b"", b"x" * 32, b"x" * 9000):
             sender.sendto(data, listener.socket.getsockname())
@@ -124,7 +124,7 @@ def test_stray_datagrams_are_drained(tmp_path: Path, listener: WakeupListener) -
 
 
 def test_older_daemon_is_woken(tmp_path: Path, listener: WakeupListener) -> None:
-    path = tmp_path / wakeup.WAKEUP_FILE
+    path = tmp_path / local_files.DAEMON_PORT.pattern
     path.write_bytes(path.read_bytes() + b" 0123abcd")
     wake_daemon(str(tmp_path))
     assert wait_for_wakeup(listener)
@@ -135,17 +135,17 @@ def test_older_daemon_is_woken(tmp_path: Path, listener: WakeupListener) -> None
     [b"", b"no port", b"-1 t", b"0 t", b"65536 t", b"9" * 64, b"\xff 1", b" ", b"1\0 t", b"1"],
 )
 def test_malformed_wakeup_file_is_harmless(content: bytes, tmp_path: Path) -> None:
-    (tmp_path / wakeup.WAKEUP_FILE).write_bytes(content)
+    (tmp_path / local_files.DAEMON_PORT.pattern).write_bytes(content)
     wake_daemon(str(tmp_path))
-    assert (tmp_path / wakeup.WAKEUP_FILE).read_bytes() == content
+    assert (tmp_path / local_files.DAEMON_PORT.pattern).read_bytes() == content
 
 
 def test_wakeup_without_daemon_is_harmless(tmp_path: Path) -> None:
     wake_daemon(str(tmp_path))
     wake_daemon(str(tmp_path / "no such folder"))
-    (tmp_path / wakeup.WAKEUP_FILE).mkdir()
+    (tmp_path / local_files.DAEMON_PORT.pattern).mkdir()
     wake_daemon(str(tmp_path))
-    assert os.listdir(tmp_path) == [wakeup.WAKEUP_FILE]
+    assert os.listdir(tmp_path) == [local_files.DAEMON_PORT.pattern]
 
 
 def test_killed_daemon_leaves_harmless_file_and_next_daemon_works(tmp_path: Path) -> None:
@@ -217,7 +217,7 @@ def test_append_wakes_every_watcher_but_the_one_that_made_it(world, space) -> No
 
 
 def test_only_running_watchers_have_notes(tmp_path: Path) -> None:
-    path = tmp_path / wakeup.WATCHERS_DIR / "killed"
+    path = tmp_path / "bells" / "killed"
     with watch_store(str(tmp_path), "killed") as watcher:
         watcher.publish_note("two words")
         assert read_watcher_notes(str(tmp_path)) == [b"two words"]
