@@ -89,6 +89,7 @@ from waggle.core.votes.skipped_tests import SkippedFile, SkippedTests
 from waggle.core.votes.tiebreak import Answer, Value
 from waggle.core.votes.verdicts import Verdict, VerdictRecord
 from waggle.core.votes.votes import Vote
+from waggle.core.winners.answer_decisions import AnswerConsequences
 from waggle.core.winners.answer_shapes import AnswerShape, TaskAnswers, VoteShape
 from waggle.core.winners.reopened import ReopenedTask
 from waggle.interfaces.commands.context import Durable
@@ -245,7 +246,6 @@ from waggle.workqueue.attention.next_actors import NextActor
 from waggle.workqueue.attention.queue_notices import QueueNotice
 from waggle.workqueue.attention.summary_shapes import Morning, QueueSummary, WaitingTask
 from waggle.workqueue.attention.unreviewed_changes import UnreviewedChange
-from waggle.workqueue.decisions.answers import AnswerConsequences
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.landing.host_notices import HostNotice
 from waggle.workqueue.records.branch import (

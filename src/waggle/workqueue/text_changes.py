@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from waggle.agents.races.outdated_candidates import format_revision_hint
 from waggle.agents.records.runs import list_runs
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import get_writer_replica
@@ -17,7 +18,6 @@ from waggle.core.winners.chosen_answers import (
     find_outdated_candidates,
 )
 from waggle.core.winners.representatives import find_landed_candidate
-from waggle.workqueue.scheduling.queue_findings import format_revision_hint
 
 
 def require_open_task(space: LocalSpace, task: Task) -> None:

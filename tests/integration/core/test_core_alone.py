@@ -1,14 +1,12 @@
 """The core needs nothing of the coding product, whether that is installed or deleted."""
 
 import json
-import os
-import shutil
 import subprocess
 import sys
 
 import pytest
 from tests.conftest import git
-from tests.support.source_tree import SOURCE
+from tests.support.partial_copy import copy_source_without
 
 PRODUCT = ("isolation", "testrunner", "agents", "workqueue", "forge")
 
@@ -44,13 +42,7 @@ def test_opening_publishing_voting_and_choosing_load_nothing_of_the_product(tmp_
 def waggle_alone(tmp_path):
     """Return a function that runs a command from a copy of the source without the product."""
 
-    def list_product(directory, _names):
-        return PRODUCT if directory == str(SOURCE) else ()
-
-    shutil.copytree(SOURCE, tmp_path / "source" / "waggle", ignore=list_product)
-    environ = {**os.environ, "PYTHONPATH": str(tmp_path / "source")}
-    probe = [sys.executable, "-c", "import waggle.workqueue"]
-    assert subprocess.run(probe, env=environ, capture_output=True, check=False).returncode
+    environ = copy_source_without(tmp_path / "source", PRODUCT)
 
     def run(device, *arguments):
         argv = [sys.executable, "-m", "waggle", *arguments, "--json"]

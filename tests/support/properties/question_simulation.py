@@ -50,12 +50,11 @@ from waggle.core.winners.answer_states import (
     record_states_after_write,
 )
 from waggle.core.winners.chosen_answers import AnswerReader
-from waggle.core.winners.operator_decisions import sign_rejection, sign_ruling
+from waggle.core.winners.operator_decisions import build_reopen_edits, sign_rejection, sign_ruling
 from waggle.core.winners.step_result import DecidedStep, OpenQuestionError
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.tasks.places import let_rule_decide
 from waggle.isolation.sandbox.process import ProcessEnd
-from waggle.workqueue.decisions.rulings import build_reopen_edits
 
 OPERATOR_KEY = Ed25519PrivateKey.from_private_bytes(b"\x2a" * 32)
 OPERATOR = format_public_key(OPERATOR_KEY.public_key().public_bytes_raw())

@@ -18,6 +18,7 @@ step_transcripts   the prompts and replies of a step
 transcripts        finds, reads and follows an agent's output
 feedback           sends a candidate back to its agent with review comments
 revision_requests  checks those comments, and finds that agent
+outdated_candidates  refuses a candidate that is out of date
 resume             resumes an agent whose question was answered
 open_questions     which questions this device can answer
 single_attempt     executes one attempt outside a race or a worker

@@ -17,6 +17,7 @@ reopened            the decisions that a change of trust has undone
 samples             builds the entry of an answer, with the conclusion that counts
 publishing          publishes an answer, a text or files as a candidate
 operator_decisions  checks and signs the operator's rulings and rejections
+answer_decisions    what those mean for an answer and its dependents
 kept_results        keeps candidates valid after an edit that only corrects the text
 task_answers        collects the answers to a task, with their authors and votes
 answer_shapes       those answers, as commands return them

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -10,8 +11,10 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.format import statements
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.task_lists import add_twins
-from waggle.core.state.tasks import find_task
+from waggle.core.state.tasks import find_task, read_task_fields
 from waggle.core.votes import candidates, rulings
 from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.winners.chosen_answers import AnswerReader
@@ -141,3 +144,16 @@ def find_other_landed_candidate(space: LocalSpace, task: str, candidate: str | N
     """Return the candidate of `task` that has landed, unless that is `candidate`."""
     landed = find_landed_candidate(space, task)
     return landed if landed != candidate else None
+
+
+def build_reopen_edits(
+    space: LocalSpace, tasks: Iterable[str], rejected: Collection[str]
+) -> list[TaskEdit]:
+    """Return an edit that reopens each of `tasks` that a `rejected` candidate completed."""
+    edits = []
+    for task in sorted(tasks):
+        fields = read_task_fields(space.refresh_view(), task)
+        if get_task_state_candidate(fields) in rejected:
+            heads = tuple(head.id for head in fields["state"].heads)
+            edits.append(TaskEdit(task=task, over=heads, state="open"))
+    return edits

@@ -3,8 +3,7 @@
 selection     finds the candidate, or the unfinished work, that a task stands for
 review_diffs  the changes to test files in a candidate under review
 approvals     which candidate an approval means, and whether it can still be approved
-rulings       signs rulings and rejections
-answers       what those mean for an answer and its dependents
+rulings       which candidate a rejection means
 tie_breaks    finds an input that separates tied candidates, and records the correct value
 combining     merges two candidates into a new one
 applying      copies a candidate into the working tree, and undoes that

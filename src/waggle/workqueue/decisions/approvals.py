@@ -2,65 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
-from functools import cache
+from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING
 
+from waggle.agents.races.outdated_candidates import require_current_text
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.core.winners import leaderboard
-from waggle.core.winners.operator_decisions import require_well_formed
-from waggle.workqueue.decisions.answers import find_answer_to_approve, require_answer
 from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.records.branch import ResultReoffered
-from waggle.workqueue.scheduling.queue_findings import require_current_text
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot
     from waggle.workqueue.scheduling.status_cache import CachedTask
 
 
-def select_candidates_to_approve(
+def select_change_to_approve(
     space: LocalSpace,
-    requested: Iterable[tuple[Task, str | None]],
-    queued: Mapping[str, CachedTask],
+    task: str,
+    named: str | None,
+    queued: CachedTask | None,
     rebuild_snapshot: Callable[[str], Snapshot],
-) -> tuple[dict[str, str], dict[str, Snapshot]]:
-    """Return the candidate to approve for each task, and the snapshots of those in a queue.
-
-    `requested` pairs each task with a candidate, or with None for the one in review.
-    `queued` has their current states. `rebuild_snapshot` is called at most once for each target.
-    """
-    chosen: dict[str, str] = {}
-    snapshots = {}
-    rebuild = cache(rebuild_snapshot)
-    for task, named in requested:
-        candidate = named
-        ballot = leaderboard.load_ballot(space, task.id, with_track_records=False)
-        cached = queued.get(task.id)
-        is_held = cached is not None and cached.state == "waiting"
-        if task.body.wants_answer:
-            candidate = candidate or find_answer_to_approve(space, task)
-            require_well_formed(space, candidate, "Nothing was approved.")
-            require_answer(ballot.get_candidate(candidate), task)
-        elif is_held or any(is_from_queue_worker(space, entry.id) for entry in ballot.candidates):
-            snapshots[task.id] = rebuild(find_task_target(space, task.id))
-        snapshot = snapshots.get(task.id)
-        candidate = candidate or _find_candidate_in_review(space, task.id, snapshot)
-        require_current_text(space, task.id, candidate, "nothing was approved")
-        if snapshot is not None:
-            _require_up_to_date_candidate(snapshot, candidate)
-        if chosen.setdefault(task.id, candidate) != candidate:
-            raise WaggleError(
-                "invalid",
-                f"{shorten_id(chosen[task.id])} and {shorten_id(candidate)} are both candidates "
-                f"of task {shorten_id(task.id)}, which can accept only one",
-                "Nothing was approved. Repeat the command with one of them.",
-            )
-    return chosen, snapshots
+) -> tuple[str, Snapshot | None]:
+    """Return the candidate `named` or the one in review, and the snapshot if `task` is queued."""
+    ballot = leaderboard.load_ballot(space, task, with_track_records=False)
+    is_held = queued is not None and queued.state == "waiting"
+    snapshot = None
+    if is_held or any(is_from_queue_worker(space, entry.id) for entry in ballot.candidates):
+        snapshot = rebuild_snapshot(find_task_target(space, task))
+    candidate = named or _find_candidate_in_review(space, task, snapshot)
+    require_current_text(space, task, candidate, "nothing was approved")
+    if snapshot is not None:
+        _require_up_to_date_candidate(snapshot, candidate)
+    return candidate, snapshot
 
 
 def is_from_queue_worker(space: LocalSpace, candidate: str) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from waggle.agents.races.outdated_candidates import require_current_text
 from waggle.agents.runs.author_reports import combine_reports
 from waggle.agents.runs.publish import publish_commit
 from waggle.base.errors import WaggleError
@@ -26,7 +27,6 @@ from waggle.isolation.merge.tree_merge import (
 )
 from waggle.isolation.worktree import commits
 from waggle.workqueue.decisions.selection import refuse_text
-from waggle.workqueue.scheduling.queue_findings import require_current_text
 
 
 def require_combinable(space: LocalSpace, task: Task, parts: Sequence[BallotCandidate]) -> None:

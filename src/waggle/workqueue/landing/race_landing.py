@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from waggle.agents.races.outdated_candidates import require_current_text
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.revisions import resolve_head_commit
@@ -24,7 +25,6 @@ from waggle.workqueue.integration.task_targets import find_task_target, map_task
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan
 from waggle.workqueue.records.branch import TreeCheck
-from waggle.workqueue.scheduling.queue_findings import require_current_text
 
 
 def plan_race_landing(

@@ -32,5 +32,5 @@ start_point        chooses the commit that an attempt starts from
 checkpoint_sync    shares unfinished work with other devices
 checkpoint_refs    records which remotes may have that work
 contention         how rival claims on a task or a tree take turns
-queue_findings     a task's finding after rebases, and what to do about outdated work
+queue_findings     a task's finding after rebases and revisions
 """

@@ -1,46 +1,15 @@
-"""What a task's ranking means once its candidates are rebased, revised or out of date."""
+"""What a task's ranking means once its candidates are rebased or revised."""
 
 from __future__ import annotations
 
 import msgspec
 
-from waggle.agents.records.runs import list_race_tasks, list_rebases
-from waggle.base.errors import WaggleError
-from waggle.base.utils.text import shorten_id
+from waggle.agents.records.runs import list_rebases
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.tasks import find_task
 from waggle.core.votes import candidates
 from waggle.core.votes.findings import RankingFinding
-from waggle.core.winners.leaderboard import load_ballot, rank_among, rank_candidates
-from waggle.core.winners.operator_decisions import require_not_withdrawn, require_premises_of_step
-from waggle.core.winners.text_versions import OUTDATED_REASON
+from waggle.core.winners.leaderboard import rank_among, rank_candidates
 from waggle.workqueue.records.forge import read_revision_runs
-
-
-def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: str) -> None:
-    """Raise `invalid` if `candidate` is out of date. `refusal` says what did not happen."""
-    require_not_withdrawn(space, candidate, refusal)
-    require_premises_of_step(space, task, refusal)
-    ballot = load_ballot(space, task, with_track_records=False)
-    if any(item.id == candidate and item.is_outdated for item in ballot.candidates):
-        raise WaggleError(
-            "invalid",
-            f"{refusal}: {shorten_id(candidate)} is {OUTDATED_REASON}",
-            f"{format_revision_hint(space, task, candidate)}.",
-        )
-
-
-def format_revision_hint(space: LocalSpace, task: str, candidate: str) -> str:
-    """Return what can be done about an out-of-date candidate. Workers leave a race's task alone."""
-    db = space.refresh_view()
-    is_queued = candidates.get_origin(db, candidate).is_from_worker
-    if find_task(db, task).body.wants_answer:
-        is_queued = task not in list_race_tasks(db)
-    command = "work" if is_queued else f"race --resume --task {shorten_id(task)}"
-    return (
-        f"`waggle {command}` has an agent revise it, and `waggle task edit {shorten_id(task)} "
-        "--keep` accepts it for the edited text"
-    )
 
 
 def load_finding(space: LocalSpace, task: str, candidate: str | None = None) -> RankingFinding:

@@ -1,13 +1,17 @@
-"""The `approve` and `reject` commands, which record the operator's decisions on candidates."""
+"""The `approve` and `reject` commands, which record the operator's decisions on candidates.
+
+An answer needs no merge queue, so the queue's code is loaded only for changes.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
+from waggle.agents.races.outdated_candidates import require_current_text
 from waggle.base.actions import format_reason
 from waggle.base.errors import WaggleError
 from waggle.base.git.table_dirs import is_table_name
@@ -24,8 +28,14 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import last_shown, leaderboard, samples
+from waggle.core.winners.answer_decisions import (
+    AnswerConsequences,
+    find_consequences,
+    select_answer_to_approve,
+)
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.operator_decisions import (
+    build_reopen_edits,
     find_other_landed_candidate,
     sign_rejection,
     sign_ruling,
@@ -44,16 +54,7 @@ from waggle.interfaces.commands.states.status_refresh import (
     refresh_snapshot,
 )
 from waggle.interfaces.commands.table_lookup import find_table_stores
-from waggle.workqueue.decisions.answers import AnswerConsequences, find_consequences
-from waggle.workqueue.decisions.approvals import (
-    build_reoffers,
-    is_from_queue_worker,
-    list_held_tasks_now_done,
-    select_candidates_to_approve,
-)
-from waggle.workqueue.decisions.rulings import build_reopen_edits, find_candidate_to_reject
-from waggle.workqueue.integration.task_targets import format_onto_option
-from waggle.workqueue.scheduling.owed_reviews import explain_due_review
+from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -95,11 +96,9 @@ def _build_decision_model(context: Context, candidate: str, snapshot: Snapshot |
             verdict=None,
             answer=find_consequences(context.space, task),
         )
-    queued = (
-        snapshot.tasks.get(task.id)
-        if snapshot and is_from_queue_worker(context.space, candidate)
-        else None
-    )
+    queued = None
+    if snapshot and candidates.get_origin(context.space.refresh_view(), candidate).is_from_worker:
+        queued = snapshot.tasks.get(task.id)
     return Decision(
         candidate=candidate,
         task=task.id,
@@ -191,6 +190,8 @@ def _format_approvals(result: Approvals) -> Iterator[str]:
         yield SYNC_HINT
     if all(decision.state is None for decision in result.approved):
         return
+    from waggle.workqueue.integration.task_targets import format_onto_option
+
     onto = format_onto_option(result.onto)
     if result.released:
         yield f"unblocked {format_count(len(result.released), 'dependent task')}"
@@ -221,6 +222,37 @@ def _publish_own_answer(
     key = context.get_stored_idempotency_key("answer")
     written = publish_answer(context.space, task, context.agent, text, claims=Claims(), key=key)
     return task, written.id
+
+
+def _select_candidates(
+    context: Context, requested: Sequence[tuple[Task, str | None]]
+) -> tuple[dict[str, str], dict[str, Snapshot]]:
+    """Return the candidate to approve for each task, and the snapshots of those in a queue."""
+    space = context.space
+    chosen: dict[str, str] = {}
+    snapshots = {}
+    queued = read_queue_tasks(space)
+    task_ids = [task.id for task, _ in requested]
+    rebuild = cache(partial(rebuild_queue_snapshot, context, tasks=task_ids))
+    for task, named in requested:
+        if task.body.wants_answer:
+            candidate = select_answer_to_approve(space, task, named)
+            require_current_text(space, task.id, candidate, "nothing was approved")
+        else:
+            from waggle.workqueue.decisions.approvals import select_change_to_approve
+
+            state = queued.get(task.id)
+            candidate, snapshot = select_change_to_approve(space, task.id, named, state, rebuild)
+            if snapshot is not None:
+                snapshots[task.id] = snapshot
+        if chosen.setdefault(task.id, candidate) != candidate:
+            raise WaggleError(
+                "invalid",
+                f"{shorten_id(chosen[task.id])} and {shorten_id(candidate)} are both candidates "
+                f"of task {shorten_id(task.id)}, which can accept only one",
+                "Nothing was approved. Repeat the command with one of them.",
+            )
+    return chosen, snapshots
 
 
 @operation(
@@ -262,21 +294,29 @@ def approve(
     requested = [context.resolve_task_or_candidate(name) for name in result]
     if text is not None:
         requested = [_publish_own_answer(context, requested, text)]
-    rebuild = partial(rebuild_queue_snapshot, context, tasks=[task.id for task, _ in requested])
-    queued = read_queue_tasks(context.space)
-    chosen, snapshots = select_candidates_to_approve(context.space, requested, queued, rebuild)
+    chosen, snapshots = _select_candidates(context, requested)
     bodies = [
         sign_ruling(context.space, key, task, candidate, reason)
         for task, candidate in chosen.items()
     ]
     before = next(iter(snapshots.values()), None)
-    written, _ = context.append(*bodies, *build_reoffers(chosen, snapshots))
+    reoffers = []
+    if snapshots:
+        from waggle.workqueue.decisions.approvals import build_reoffers
+
+        reoffers = build_reoffers(chosen, snapshots)
+    written, _ = context.append(*bodies, *reoffers)
     record_states_after_write(context.space, chosen)
     context.space.commit_journal()
     for task, candidate in chosen.items():
         last_shown.record_leader(context.space, context.agent, task, candidate)
     after = refresh_snapshot(context, *chosen)
     decisions = [_build_decision_model(context, candidate, after) for candidate in chosen.values()]
+    released = []
+    if before and after:
+        from waggle.workqueue.decisions.approvals import list_held_tasks_now_done
+
+        released = list_held_tasks_now_done(before, after, chosen)
     return Approvals(
         ruling=written.id,
         task=decisions[0].task,
@@ -286,7 +326,7 @@ def approve(
         durable=Durable(frame=True),
         approved=decisions,
         needs_sync=_needs_sync(context, decisions),
-        released=list_held_tasks_now_done(before, after, chosen) if before and after else [],
+        released=released,
         in_review=sum(task.state == "review" for task in after.tasks.values()) if after else 0,
         to_land=len(after.for_landing().branch.candidates) if after else 0,
         onto=after.target.selector if after else "",
@@ -322,6 +362,8 @@ def _format_rejections(result: Rejected) -> Iterator[str]:
         else:
             yield f"  {_format_task_after_rejection(decision, result.instead)}"
     if result.landed:
+        from waggle.workqueue.integration.task_targets import format_onto_option
+
         names = format_truncated_list(list(map(shorten_id, result.landed)), 3)
         onto = format_onto_option(result.onto)
         yield f"`waggle land{onto}` will revert {names} on the target branch"
@@ -343,10 +385,28 @@ def _format_task_after_rejection(decision: Decision, instead: Mapping[str, str |
         return f"the task has no attempts left: `{edit}` allows new ones"
     leader = instead[decision.task]
     if decision.due_review:
+        from waggle.workqueue.scheduling.owed_reviews import explain_due_review
+
         return format_reason(explain_due_review(decision.due_review))
     if decision.state in {"ready", "running"} or (decision.state == "waiting" and not leader):
         return "`waggle work` will retry the task, and its agent will be given your reason"
     return f"{shorten_id(leader)} now ranks first" if leader else "no passing candidate is left"
+
+
+def _find_candidate_to_reject(context: Context, task: Task) -> str:
+    from waggle.workqueue.decisions.rulings import find_candidate_to_reject
+
+    queued = read_queue_tasks(context.space).get(task.id)
+    return find_candidate_to_reject(context.space, task, queued)
+
+
+def _describe_deployments(context: Context, rejected: Sequence[str]) -> Iterator[str]:
+    if not is_package_present("workqueue"):
+        return
+    from waggle.workqueue.effects.deployments import describe_deployments
+
+    for candidate in rejected:
+        yield from describe_deployments(context.space, candidate)
 
 
 @operation(
@@ -369,8 +429,6 @@ def reject(
 
     Only the operator can reject. The next best candidate takes over, or the task is retried.
     """
-    from waggle.workqueue.effects.deployments import describe_deployments  # slow to load
-
     space = context.space
     key = context.load_operator_key()
     if not results:
@@ -378,7 +436,7 @@ def reject(
             "usage", "no candidate was specified", "Run `waggle choose` to see the candidates."
         )
     rejected = dict.fromkeys(
-        candidate or find_candidate_to_reject(space, task, read_queue_tasks(space).get(task.id))
+        candidate or _find_candidate_to_reject(context, task)
         for task, candidate in map(context.resolve_task_or_candidate, results)
     )
     bodies = [sign_rejection(space, key, candidate, reason) for candidate in rejected]
@@ -398,7 +456,7 @@ def reject(
         instead=new_leaders,
         onto=snapshot.target.selector if snapshot else "",
         landed=sorted(rejected.keys() & landed),
-        deployed=[line for body in bodies for line in describe_deployments(space, body.candidate)],
+        deployed=list(_describe_deployments(context, [body.candidate for body in bodies])),
         durable=Durable(frame=True),
         rejected=decisions,
         needs_sync=_needs_sync(context, decisions),

@@ -255,7 +255,7 @@ def record_ruling(
     if candidate:
         require_not_withdrawn(context.space, candidate, "no ruling was made")
     if candidate in find_outdated_candidates(context.space, context.resolve_task(task)):
-        from waggle.workqueue.scheduling.queue_findings import require_current_text
+        from waggle.agents.races.outdated_candidates import require_current_text
 
         require_current_text(context.space, task, candidate or "", "no ruling was made")
     if candidate:

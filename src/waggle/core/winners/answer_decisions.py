@@ -14,6 +14,8 @@ from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.corrections import is_same_answer, list_overruled_uses
+from waggle.core.winners.leaderboard import load_ballot
+from waggle.core.winners.operator_decisions import require_well_formed
 from waggle.core.winners.representatives import find_landed_candidate
 
 
@@ -32,7 +34,16 @@ class AnswerConsequences(Model, frozen=True, kw_only=True):
     """Which effects those are and what to do about them, until a person has confirmed it."""
 
 
-def find_answer_to_approve(space: LocalSpace, task: Task) -> str:
+def select_answer_to_approve(space: LocalSpace, task: Task, named: str | None) -> str:
+    """Return the answer `named`, or the one that `task` stands for, if it can be chosen."""
+    answer = named or _find_answer_to_approve(space, task)
+    require_well_formed(space, answer, "Nothing was approved.")
+    ballot = load_ballot(space, task.id, with_track_records=False)
+    _require_answer(ballot.get_candidate(answer), task)
+    return answer
+
+
+def _find_answer_to_approve(space: LocalSpace, task: Task) -> str:
     """Return the answer that the id of `task` stands for; raise `not_found` or `ambiguous`."""
     decision = AnswerReader(space).read_decision(task)
     if answer := decision.chosen or decision.in_review:
@@ -48,7 +59,7 @@ def find_answer_to_approve(space: LocalSpace, task: Task) -> str:
     )
 
 
-def require_answer(candidate: BallotCandidate, task: Task) -> None:
+def _require_answer(candidate: BallotCandidate, task: Task) -> None:
     """Raise `invalid` unless `candidate` is a text. An older version can publish a change."""
     if not is_answer(candidate):
         raise WaggleError(
