@@ -82,7 +82,7 @@ def test_table_tutorial_output_matches(shell_session: ShellSession) -> None:
     with model_server.run_model_server(models, reply) as server:
         shell_session.env["OLLAMA_HOST"] = server.url
         run_examples(shell_session, TABLE_TUTORIAL, DOCUMENTS[TABLE_TUTORIAL].read_text())
-    assert len(server.chat_requests) == (6 * 3 + 4 * 2) + (6 * 3 + 2 * 2) + 2 * 2
+    assert len(server.chat_requests) == (6 * 3 + 4 * 2) + (6 * 3 + 2 * 2)
 
 
 def test_expected_documents_exist() -> None:
