@@ -27,6 +27,7 @@ GENERATORS = {
     "docs/reference/errors.md": "error_reference:generate_error_reference",
     "docs/reference/limits.md": "limits_reference:generate_limits_reference",
     "docs/reference/mcp.md": "mcp_reference:generate_mcp_reference",
+    "docs/reference/refs-and-files.md": "files_reference:generate_files_reference",
 }
 """The function in tools/generators that returns each file.
 

@@ -8,6 +8,7 @@ package_stub     the type stub of the `waggle` package
 cli_guides       the pages to which docs/reference/cli.md links from each command
 cli_reference    docs/reference/cli.md
 error_reference  docs/reference/errors.md
+files_reference  the list of local files in docs/reference/refs-and-files.md
 kinds_reference  docs/reference/entry-kinds.md
 limits_reference docs/reference/limits.md
 mcp_reference    docs/reference/mcp.md

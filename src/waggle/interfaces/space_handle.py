@@ -12,7 +12,7 @@ import os
 from collections.abc import Callable
 from functools import lru_cache
 
-from waggle.core.log.journal.journal import JOURNAL_FILE
+from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
 
 
@@ -56,7 +56,7 @@ class SpaceHandle:
 
 @lru_cache(maxsize=16)  # joining the paths takes as long as checking the files
 def _list_watched_paths(store_dir: str) -> tuple[str, str]:
-    return os.path.join(store_dir, JOURNAL_FILE), os.path.join(store_dir, "config.toml")
+    return local_files.JOURNAL.get_path(store_dir), local_files.CONFIG.get_path(store_dir)
 
 
 def _get_file_identity(path: str, *, track_changes: bool = False) -> tuple[int, ...] | None:

@@ -43,7 +43,7 @@ from waggle.core.votes import candidates
 from waggle.core.winners.publishing import AuthorKind, Claims, hash_task_prompt
 from waggle.isolation.clients.output import answer_reader, answer_text, final_message
 from waggle.isolation.clients.output.reply import ModelReply
-from waggle.isolation.clients.output.transcript_parser import MESSAGE_CHARS_MAX, sanitize_line
+from waggle.isolation.clients.output.transcript_parser import MESSAGE_CHARS_MAX, flatten_output
 from waggle.isolation.sandbox import process, split_output
 from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.isolation.sandbox.service_spec import ServiceError
@@ -243,7 +243,7 @@ class AttemptRunner(AgentRun):
         elif reader.summary.error:  # only a known client has one
             last = reader.summary.error.message
         elif reader.has_events:
-            last = sanitize_line(reader.read_reply().select().text, MESSAGE_CHARS_MAX)
+            last = flatten_output(reader.read_reply().select().text, MESSAGE_CHARS_MAX)
         else:
             last = read_stream_end(self.stdout_path)
         return "" if self.space.scan_for_secrets(last, place="note") else last

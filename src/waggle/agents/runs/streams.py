@@ -6,7 +6,7 @@ import os
 
 from waggle.isolation.clients.output.erasures import apply_erasures
 from waggle.isolation.clients.output.final_message import CUT_MARK, WHOLE_MESSAGE_CHARS_MAX
-from waggle.isolation.clients.output.transcript_parser import LAST_LINES, sanitize_line
+from waggle.isolation.clients.output.transcript_parser import LAST_LINES, flatten_output
 
 
 def read_stream(path: str, bytes_max: int = WHOLE_MESSAGE_CHARS_MAX) -> str:
@@ -29,4 +29,4 @@ def read_stream_end(path: str) -> str:
     if not os.path.exists(path):
         return ""
     lines = [line for line in read_stream(path).split("\n") if line.strip()]
-    return "\n".join(sanitize_line(apply_erasures(line)) for line in lines[-LAST_LINES:]).strip()
+    return "\n".join(flatten_output(apply_erasures(line)) for line in lines[-LAST_LINES:]).strip()

@@ -217,9 +217,9 @@ WORKTREES = LocalFile("waggle/worktrees/", "working directories", Loss.WORK, Pla
 PERSONAL_REPOSITORY = LocalFile(
     "waggle/personal.git/", "tables outside repositories", Loss.WORK, Place.DATA
 )
-OPERATOR_KEY = LocalFile("waggle/operator.key", "you", Loss.IDENTITY, Place.CONFIG)
+OPERATOR_KEY = LocalFile("waggle/operator.key", "your operator key", Loss.IDENTITY, Place.CONFIG)
 DAEMON_ADDRESSES = LocalFile("waggle/", "daemons' addresses", Loss.COORDINATION, Place.RUNTIME)
-FALLBACK_ADDRESSES = LocalFile("waggle-up/", "its fallback", Loss.COORDINATION, Place.CACHE)
+FALLBACK_ADDRESSES = LocalFile("waggle-up/", "their fallback", Loss.COORDINATION, Place.CACHE)
 
 
 def list_local_files() -> list[LocalFile]:

@@ -12,6 +12,7 @@ from typing import Any, TypeAlias, TypeVar
 import msgspec
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 
 T = TypeVar("T")
 Transaction: TypeAlias = Callable[[sqlite3.Connection], T]
@@ -318,7 +319,7 @@ def hold_lock(store_dir: str, name: str, wait_ms: int = BUSY_TIMEOUT_MS) -> Iter
 
     The lock is an exclusive transaction on a tiny file, so it is released if its holder dies.
     """
-    path = os.path.join(store_dir, f"{name}.lock")
+    path = local_files.LOCKS.get_path(store_dir, name)
     try:
         timeout_s = min(wait_ms, LOCK_ATTEMPT_MS) / 1000
         db = open_connection(path, is_lock=True, isolation_level=None, timeout=timeout_s)

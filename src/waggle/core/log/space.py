@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.secretscan.local_values import LocalSecrets
+from waggle.base.utils import local_files
 from waggle.base.utils.clock import AUTO_COMMIT_ENTRIES, is_in_future, timestamp_to_millis
 from waggle.base.utils.ids import validate_space_name
 from waggle.base.utils.sqlite import hold_lock, is_unwritable_error
@@ -102,7 +103,7 @@ class LocalSpace:
         self.name = validate_space_name(name)
         self.runtime = runtime
         self.store_dir = repository.store_dir
-        if not os.path.exists(os.path.join(self.store_dir, "journal.db")):
+        if not local_files.JOURNAL.exists(self.store_dir):
             raise WaggleError(
                 "not_initialised",
                 f"waggle is not set up in {repository.common_dir}",
@@ -180,7 +181,7 @@ class LocalSpace:
 
     def get_run_path(self, task: str, *names: str) -> str:
         """Return the directory for a task's local race and test files, or a path inside it."""
-        return os.path.join(self.store_dir, "runs", task[:16], *names)
+        return os.path.join(local_files.RUNS.get_path(self.store_dir), task[:16], *names)
 
     @cached_property
     def _local_secrets(self) -> LocalSecrets:
@@ -473,7 +474,7 @@ class LocalSpace:
         raise WaggleError(
             "damaged",
             "disk corruption damaged entries that existed only on this device; their remains are "
-            f"in {os.path.join(self.store_dir, identity.DAMAGED_DIR)}, and all other entries are "
+            f"in {local_files.DAMAGED_LINES.get_path(self.store_dir)}, and all other entries are "
             "intact",
             "Check the disk and write the lost entries again, then rerun the command.",
         )

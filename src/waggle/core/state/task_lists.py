@@ -320,10 +320,6 @@ def list_stuck_tasks(db: sqlite3.Connection, limit: int) -> list[Task]:
     return [row_to_task(db, row) for row in db.execute(query, (limit,))]
 
 
-def count_stuck(db: sqlite3.Connection) -> int:
-    return _count_with_index(db, "task_stuck", STUCK)
-
-
 def count_tasks_by_state(db: sqlite3.Connection, now_ms: int) -> Counts:
     """Count the tasks that were not removed, by their state at `now_ms`."""
     states = dict(

@@ -9,10 +9,10 @@ from contextlib import closing, suppress
 
 from waggle.base.git.private_refs import list_private_refs
 from waggle.base.git.subprocess_git import MissingObjectError
+from waggle.base.utils import local_files
 from waggle.base.utils.ids import compute_next_hash
 from waggle.base.utils.text import format_count
 from waggle.core.log.journal import config, identity, quarantine
-from waggle.core.log.journal.journal import JOURNAL_FILE
 from waggle.core.log.storage.segments import InvalidSegmentError, SegmentReader
 from waggle.core.log.view.files import list_views_by_space
 from waggle.core.log.view.view import get_folded_seq_and_faulty_count
@@ -38,7 +38,7 @@ def check_format(device: DeviceState) -> Diagnoses:
 
 def check_store(device: DeviceState) -> Diagnoses:
     """Waggle is initialized in this repository."""
-    if not os.path.exists(os.path.join(device.store_dir, JOURNAL_FILE)):
+    if not local_files.JOURNAL.exists(device.store_dir):
         message = f"{device.common_dir} has no waggle store"
         yield make_warning("store", message, "Run `waggle init`, or start a race, which does that.")
     elif not os.access(device.store_dir, os.W_OK):
@@ -53,7 +53,7 @@ def check_config(device: DeviceState) -> Diagnoses:
     if unknown:
         hint = "Check the spelling. The settings may also belong to a newer version of waggle."
         yield make_warning(
-            "config", f"{config.CONFIG_FILE}: {config.format_unknown_settings(unknown)}", hint
+            "config", f"config.toml: {config.format_unknown_settings(unknown)}", hint
         )
 
 
@@ -95,7 +95,7 @@ def _find_corrupt_entries(device: DeviceState, space: str) -> Iterator[int]:
 
 def check_key(device: DeviceState) -> Diagnoses:
     """This device's signing key is readable only by you."""
-    path = os.path.join(device.store_dir, identity.KEY_FILE)
+    path = local_files.KEY.get_path(device.store_dir)
     owner = identity.load_identity(device.store_dir)
     new_device_hint = "No action is needed: the next write continues as a new device."
     if owner is None:

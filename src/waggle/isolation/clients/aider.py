@@ -11,7 +11,7 @@ from waggle.isolation.clients.output.events import dollars_to_microusd
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
     TranscriptReader,
-    sanitize_line,
+    flatten_output,
 )
 
 _STATUS = re.compile(
@@ -49,7 +49,7 @@ def _parse_status(reader: TranscriptReader, text: str) -> None:
 def _parse_line(reader: TranscriptReader, text: str) -> str | None:
     _parse_status(reader, text)
     reader.is_past_banner |= text.startswith("Repo-map:")
-    return None if reader.summary.tokens is None else sanitize_line(text)  # it is only a banner
+    return None if reader.summary.tokens is None else flatten_output(text)  # it is only a banner
 
 
 AIDER = Client(

@@ -21,7 +21,7 @@ from waggle.isolation.clients.output.events import ClientEvent, iter_records, jo
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
     TranscriptReader,
-    sanitize_line,
+    flatten_output,
 )
 from waggle.isolation.clients.strict_schemas import fits_strict_mode
 from waggle.isolation.onboarding.installer import MCP_SERVER_NAME, Preset
@@ -90,7 +90,7 @@ def _read_session(reader: TranscriptReader, read_files: ReadFiles) -> None:
     text = read_files(".codex/sessions", f"{reader.summary.session}.jsonl")
     for record in iter_records(text, "turn_context"):
         if record["type"] == "turn_context":
-            reader.update_summary(model=sanitize_line(record["payload"]["model"], NAME_CHARS_MAX))
+            reader.update_summary(model=flatten_output(record["payload"]["model"], NAME_CHARS_MAX))
     if not reader.has_final_usage:
         infos = [record["payload"].get("info") for record in iter_records(text, "token_count")]
         *_, info = filter(None, infos)

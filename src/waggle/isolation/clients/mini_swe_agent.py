@@ -16,7 +16,7 @@ from waggle.isolation.clients.output.events import dollars_to_microusd, join_tex
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
     TranscriptReader,
-    sanitize_line,
+    flatten_output,
 )
 
 _DIRECTORIES = (".config/mini-swe-agent", "Library/Application Support/mini-swe-agent")
@@ -52,7 +52,7 @@ def _read_session(reader: TranscriptReader, read_files: ReadFiles) -> None:
     trajectory = msgspec.json.decode(text)
     info, messages = trajectory["info"], trajectory["messages"]
     model = info["config"]["model"]["model_name"]
-    reader.update_summary(model=sanitize_line(model, NAME_CHARS_MAX))
+    reader.update_summary(model=flatten_output(model, NAME_CHARS_MAX))
     responses = filter(None, (message.get("extra", {}).get("response") for message in messages))
     tokens = sum(int(response["usage"]["total_tokens"]) for response in responses)
     cost = float(info["model_stats"]["instance_cost"])

@@ -17,7 +17,7 @@ from waggle.isolation.clients.output.events import (
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
     TranscriptReader,
-    sanitize_line,
+    flatten_output,
 )
 from waggle.isolation.onboarding.installer import ARGUMENTS, COMMAND, MCP_SERVER_NAME, Preset
 from waggle.isolation.onboarding.jsonc import JsonEntry
@@ -57,7 +57,7 @@ def _read_session(reader: TranscriptReader, read_files: ReadFiles) -> None:
     """Record the model, which OpenCode does not print."""
     text = read_files(".local/share/opencode", "opencode.db")
     model, provider = re.findall(r'"modelID":"([^"]+)","providerID":"([^"]+)"', text)[-1]
-    reader.update_summary(model=sanitize_line(f"{provider}/{model}", NAME_CHARS_MAX))
+    reader.update_summary(model=flatten_output(f"{provider}/{model}", NAME_CHARS_MAX))
 
 
 OPENCODE = Client(

@@ -48,15 +48,6 @@ class Withheld(Struct, frozen=True):
     """Whether the command complained about it, rather than merely mentioned it."""
 
 
-def list_withheld(sandbox: Sandbox) -> list[Withheld]:
-    """Return the variables and settings that `sandbox` withholds from a command."""
-    return [
-        *_find_withheld_variables(sandbox).values(),
-        *_list_redacted_files(sandbox),
-        *_find_hidden_variable_paths(sandbox).values(),
-    ]
-
-
 def find_suspects(sandbox: Sandbox, command: str, output: str) -> list[Withheld]:
     """Return what `sandbox` withholds and a failed `command` or its `output` points to."""
     output = output[-OUTPUT_CHARS_MAX:]

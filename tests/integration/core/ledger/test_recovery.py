@@ -16,6 +16,7 @@ from tests.support.ledger.fixtures import Devices
 from tests.support.ledger.ledger_hosts import Device, create_hub
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.core.ledger import factory
 from waggle.core.ledger.resolution import resolve_effect
 from waggle.core.log.journal.config import update_config
@@ -190,6 +191,9 @@ def test_effect_in_a_distrusted_log_is_in_doubt_in_a_new_ledger(
     for key in (KEY, "arrives later"):
         with pytest.raises(WaggleError, match="may have happened"):
             system.run_effect(replacement, key)
+        shutil.rmtree(
+            local_files.LOGGED_ATTEMPTS.get_dir(replacement.space.store_dir, "main")
+        )  # disposable
     assert system.happened == ["earlier", KEY, "new", "arrives later"]
     resolve_effect(replacement.space, KEY, ANN, "checked", is_done=False, is_runner_gone=False)
     assert system.run_effect(replacement).runner == replacement.space.replica

@@ -19,8 +19,10 @@ from tests.support.tables import QUESTION, Panel, build_rows, decide, list_statu
 import waggle
 from waggle.agents.runs import endpoint_calls
 from waggle.agents.tables import table_run
+from waggle.agents.tables.listing import RULES_VERSION
 from waggle.agents.tables.table_reader import read_table, read_table_summary, summarize_table
 from waggle.agents.tables.table_report import list_rows_to_review
+from waggle.base.utils import local_files
 from waggle.interfaces.commands.race.table_output import format_table_summary
 
 MODELS = ("one", "two", "three")
@@ -379,6 +381,22 @@ def test_the_cached_report_equals_the_one_that_is_read_afresh(space, top, seed):
                 table = read_table(local)
                 os.rename(f"{local.store_dir}/rows.kept", f"{local.store_dir}/rows.json")
             assert (cached, summary) == (table, summarize_table(table))
+
+
+@pytest.mark.parametrize("rules", ["", " 2"])
+def test_a_summary_that_was_made_under_other_rules_is_made_again(space, top, rules):
+    table = decide(space, build_rows(2), Panel(lambda *_: "x").get_agents("abc"))
+    with waggle.open(top, table.name) as opened, opened.stored() as local:
+        summary = read_table_summary(local)
+        saved = local_files.TABLE_SUMMARY.load(local.store_dir, dict)
+        assert set(saved) == {"premises", "summary"}  # earlier versions read these
+        saved["summary"]["name"] = "stale"
+        local_files.TABLE_SUMMARY.save(local.store_dir, saved)
+        assert read_table_summary(local).name == "stale"
+
+        saved["premises"] = saved["premises"].removesuffix(f" {RULES_VERSION}") + rules
+        local_files.TABLE_SUMMARY.save(local.store_dir, saved)
+        assert read_table_summary(local) == summary
 
 
 def test_rows_stay_here_until_they_are_shared_and_another_device_then_goes_on(space, top):

@@ -262,6 +262,3 @@ mcp_commands = {_format_toml_value(config.mcp_commands)}
 def _format_toml_value(value: object) -> str:
     """Format a string, number, boolean or list as TOML, which matches JSON except for DEL."""
     return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")
-
-
-CONFIG_FILE = "config.toml"

@@ -312,7 +312,3 @@ def resolve_agent_fields(
             "Choose a different name.",
         )
     return fields
-
-
-KEY_FILE = "key"
-DAMAGED_DIR = "damaged"

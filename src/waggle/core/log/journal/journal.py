@@ -531,6 +531,3 @@ def _get_initial_head(db: sqlite3.Connection, space: str) -> tuple[int, str, int
     """Return the head of an empty log, whose clock continues from the previous replica's."""
     meta: dict[str, str] = dict(db.execute("SELECT name, value FROM meta").fetchall())
     return 0, compute_genesis_hash(space, meta.get("replica", "")), int(meta.get("clock", 0))
-
-
-JOURNAL_FILE = local_files.JOURNAL.pattern

@@ -11,9 +11,9 @@ from contextlib import suppress
 from hashlib import blake2b
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils import local_files
 from waggle.base.utils.sqlite import delete_unused_database
 
-VIEW_DIR = "view"
 _SUFFIX = ".sqlite"
 _FORMER_SUFFIX = ".db"
 PREVIOUS_VIEW_KEPT_S = 7 * 24 * 3600
@@ -22,12 +22,12 @@ PREVIOUS_VIEW_KEPT_S = 7 * 24 * 3600
 
 def get_view_path(store_dir: str, space: str, version: str) -> str:
     digest = blake2b(version.encode(), digest_size=8).hexdigest()
-    return os.path.join(store_dir, VIEW_DIR, f"{space}.{digest}{_SUFFIX}")
+    return os.path.join(local_files.VIEWS.get_path(store_dir), f"{space}.{digest}{_SUFFIX}")
 
 
 def list_views_by_space(store_dir: str) -> dict[str, list[str]]:
     """Return the paths of the views of all versions, by space."""
-    directory = os.path.join(store_dir, VIEW_DIR)
+    directory = local_files.VIEWS.get_path(store_dir)
     views: dict[str, list[str]] = {}
     with suppress(FileNotFoundError):
         for name in sorted(os.listdir(directory)):

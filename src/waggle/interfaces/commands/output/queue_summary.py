@@ -41,7 +41,6 @@ from waggle.interfaces.commands.output.change_rows import (
     format_readiness,
 )
 from waggle.interfaces.commands.states.forge_links import read_forge_links
-from waggle.interfaces.commands.states.queue_state import read_queues
 from waggle.interfaces.commands.states.stage_reader import read_queue_stages
 from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
 from waggle.workqueue.attention.unreviewed_changes import UnreviewedChange, list_unreviewed_changes
@@ -61,12 +60,6 @@ TITLE_CHARS_MAX = 60
 
 UNREVIEWED_TITLES_MAX = 2
 UNREVIEWED_TITLE_CHARS_MAX = 24
-
-
-def build_queue_summary(context: Context) -> QueueSummary | None:
-    """Return the queue's summary, or None if no device has used the queue or it is unknown."""
-    cached = read_queues(context.space).statuses.get("")
-    return summarize_queue(context, cached) if cached else None
 
 
 def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | None:

@@ -16,7 +16,7 @@ from waggle.base.utils.parsing import get_nested, get_table
 from waggle.isolation.clients.endpoints.requests import ServerAddress
 from waggle.isolation.clients.endpoints.spec import OLLAMA, ModelEndpoint
 from waggle.isolation.clients.output.client_errors import ClientErrorKind, classify_error
-from waggle.isolation.clients.output.transcript_parser import sanitize_line
+from waggle.isolation.clients.output.transcript_parser import flatten_output
 
 SERVER_MESSAGE_CHARS_MAX = 300
 CLASSIFIED_CHARS_MAX = 4096
@@ -144,7 +144,7 @@ def quote_error(error: ServerError, server: ServerAddress) -> str:
     """Return the status and the message of `error` in one line, without secrets of `server`."""
     if error.kind == "login" and error.status != 403:  # its message may repeat a part of the key
         return str(error.status)
-    detail = sanitize_line(server.remove_secrets(error.message), SERVER_MESSAGE_CHARS_MAX)
+    detail = flatten_output(server.remove_secrets(error.message), SERVER_MESSAGE_CHARS_MAX)
     return f"{error.status}: {detail.rstrip('.')}" if detail else str(error.status)
 
 

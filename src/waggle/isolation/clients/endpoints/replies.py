@@ -30,7 +30,7 @@ from waggle.isolation.clients.output.events import ClientEvent, join_texts
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
     TranscriptReader,
-    sanitize_line,
+    flatten_output,
 )
 from waggle.isolation.clients.providers import ALL_HOSTS
 
@@ -146,7 +146,7 @@ def read_completion(
     failure = failure or _detect_unfinished_reply(endpoint, prompt, choice)
     return EndpointReply(
         text=_read_text(choice.message or _Message()),
-        model=sanitize_line(completion.model or "", NAME_CHARS_MAX) or None,
+        model=flatten_output(completion.model or "", NAME_CHARS_MAX) or None,
         tokens=usage.billed_tokens or None,
         cost_microusd=compute_cost_microusd(endpoint, usage),
         failure=failure or _detect_shifted_context(endpoint, usage, context_size),
@@ -210,7 +210,7 @@ def _detect_unfinished_reply(
         reason = error_responses.read_native_end(choice.provider_specific_fields) or reason
     refusal = choice.message.refusal if choice.message else None
     if refusal or reason.startswith(_REFUSED_ENDS):
-        detail = sanitize_line(refusal or reason, SERVER_MESSAGE_CHARS_MAX)
+        detail = flatten_output(refusal or reason, SERVER_MESSAGE_CHARS_MAX)
         next_step = "Reword the prompt, or use another model."
         if field := _REASONING_FIELD.search(prompt):
             next_step = (
@@ -226,7 +226,7 @@ def _detect_unfinished_reply(
         next_step = "Raise the agent's --max-tokens, or ask for a shorter reply."
     return EndpointFailure(
         kind="cut_off",
-        message=f"the reply was cut off (finish_reason is {sanitize_line(reason, 40)}), "
+        message=f"the reply was cut off (finish_reason is {flatten_output(reason, 40)}), "
         "so it does not count",
         next_step=next_step,
     )

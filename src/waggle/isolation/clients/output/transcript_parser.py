@@ -22,6 +22,7 @@ from typing import IO, Any
 import msgspec
 from msgspec import Struct
 
+from waggle.base.utils.text import replace_control_chars, sanitize_line
 from waggle.isolation.clients.output.client_errors import (
     ClientErrorKind,
     ClientFailure,
@@ -90,7 +91,7 @@ class OutputFormat(Struct, frozen=True, kw_only=True):
     """Whether consecutive messages are pieces of one."""
 
 
-_PLAIN_TEXT = OutputFormat(parse_line=lambda _reader, text: sanitize_line(text))
+_PLAIN_TEXT = OutputFormat(parse_line=lambda _reader, text: flatten_output(text))
 _BLANK = b" \t\r\n\v\f\0"
 """Bytes to strip from a line. NULs appear where part of the log file was deallocated."""
 _MALFORMED_EVENT_ERRORS = (
@@ -100,13 +101,11 @@ _MALFORMED_EVENT_ERRORS = (
 _SESSION_ID = re.compile(r"\w[\w-]{0,127}")
 
 
-def sanitize_line(text: object, limit: int = ACTIVITY_CHARS_MAX) -> str:
-    """Return `text` as a single printable line of at most `limit` characters."""
-    collapsed = " ".join(str(text)[: limit * 4].split())
-    printable = collapsed
-    if not collapsed.isprintable():
-        printable = "".join(char if char.isprintable() else "\ufffd" for char in collapsed)
-    return printable if len(printable) <= limit else printable[: limit - 1] + "…"
+def flatten_output(text: object, limit: int = ACTIVITY_CHARS_MAX) -> str:
+    """Return a client's `text` as `sanitize_line` does, without its layout."""
+    start = str(text)[: limit * 4]  # a line can have megabytes
+    words = replace_control_chars(start).split()
+    return sanitize_line(" ".join(words), limit)
 
 
 def _has_too_many_values(line: bytes) -> bool:
@@ -275,7 +274,7 @@ class TranscriptReader:
             return self.record_error(next(filter(None, error_match.groups())), None)
         self._detect_reply(notice)
         activity = self._format.parse_line(self, text)
-        self._lines.append(sanitize_line(text))
+        self._lines.append(flatten_output(text))
         if self._format.parse_event is None or self.summary.error is None:
             self.update_summary(last_message="\n".join(self._lines))
         return activity
@@ -295,7 +294,7 @@ class TranscriptReader:
 
     def record_last_message(self, message: object) -> None:
         """Record the client's last message, replacing any output that followed it."""
-        self.update_summary(last_message=sanitize_line(message, MESSAGE_CHARS_MAX), error=None)
+        self.update_summary(last_message=flatten_output(message, MESSAGE_CHARS_MAX), error=None)
 
     def record_message(self, message: object) -> str:
         """Record a message from the model, and return it as the current activity."""
@@ -306,7 +305,7 @@ class TranscriptReader:
         else:
             self.reply.add_message(str(message))
             self.record_last_message(message)
-        return sanitize_line(message)
+        return flatten_output(message)
 
     def record_thinking(self) -> str:
         """Record that the model is reasoning, and return that as the current activity."""
@@ -322,7 +321,7 @@ class TranscriptReader:
         if not self.is_in_subagent:
             self.reply.close_message("tool")
         self.update_summary(error=None)
-        description = sanitize_line(self._describe_tool_call(tool, tool_input))
+        description = flatten_output(self._describe_tool_call(tool, tool_input))
         self.refusals.add_call(str(call_id), description)
         return description
 
@@ -342,13 +341,13 @@ class TranscriptReader:
 
     def record_refusal(self, call_id: object) -> str:
         """Record that the client refused a tool call, and return that as the current activity."""
-        return sanitize_line(f"was refused: {self.refusals.add_refusal(str(call_id))}")
+        return flatten_output(f"was refused: {self.refusals.add_refusal(str(call_id))}")
 
     def record_error(
         self, message: object, kind: ClientErrorKind | None, until_ms: int | None = None
     ) -> str:
         """Record why the client cannot work, and return that as the current activity."""
-        text = sanitize_line(message, MESSAGE_CHARS_MAX)
+        text = flatten_output(message, MESSAGE_CHARS_MAX)
         kind = kind or classify_error(text) or "failed"
         previous_error = self.summary.error
         if until_ms is None and previous_error and previous_error.kind == kind == "limit":
@@ -360,7 +359,7 @@ class TranscriptReader:
         self.update_summary(
             last_message=text, error=ClientFailure(kind=kind, message=text, until_ms=until_ms)
         )
-        return sanitize_line(text)
+        return flatten_output(text)
 
     def record_step_usage(self, step: str | None, tokens: int, microusd: int | None = None) -> None:
         """Add the usage of one step. A step that is reported again under its ID is counted once."""

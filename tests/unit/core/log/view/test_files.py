@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from waggle.base.utils import sqlite
-from waggle.core.log.view.files import PREVIOUS_VIEW_KEPT_S, VIEW_DIR, list_views_by_space
+from waggle.core.log.view.files import PREVIOUS_VIEW_KEPT_S, list_views_by_space
 from waggle.core.log.view.view import View
 
 RELEASED_PROCESS = """
@@ -47,7 +47,7 @@ def test_only_the_previous_view_is_kept_and_not_forever(tmp_path: Path) -> None:
     leave_view(tmp_path, "c", 2 + PREVIOUS_VIEW_KEPT_S)
     assert list_views(tmp_path) == {previous.path, current}
     open_view(tmp_path, "c").close()
-    assert set(map(str, (tmp_path / VIEW_DIR).iterdir())) == {current, other_space}
+    assert set(map(str, (tmp_path / "view").iterdir())) == {current, other_space}
 
 
 def test_a_view_that_this_process_has_open_is_kept(tmp_path: Path) -> None:
@@ -59,7 +59,7 @@ def test_a_view_that_this_process_has_open_is_kept(tmp_path: Path) -> None:
 
 
 def test_a_released_versions_view_is_kept_until_its_idle_process_dies(tmp_path: Path) -> None:
-    path = tmp_path / VIEW_DIR / "main.db"
+    path = tmp_path / "view" / "main.db"
     path.parent.mkdir()
     argv = [sys.executable, "-c", RELEASED_PROCESS, str(path)]
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as old:

@@ -158,9 +158,9 @@ def test_summary_is_supplemented_from_the_client_home(tmp_path: Path) -> None:
 
 def test_plain_command_has_a_last_message() -> None:
     reader = TranscriptReader(FORMATS[None], lambda: NOW)
-    assert reader.feed(b"one\ntwo\x1b[31m\x07\nthr") == "two\ufffd"
+    assert reader.feed(b"one\ntwo\x1b[31m\x07\nthr") == "two"
     summary = reader.finish(0)
-    assert summary == TranscriptSummary(last_message="one\ntwo\ufffd\nthr")
+    assert summary == TranscriptSummary(last_message="one\ntwo\nthr")
 
 
 def read_output(client: str | None, *lines: object, exit_status: int = 0) -> TranscriptReader:
@@ -360,3 +360,10 @@ def test_pass_count_is_read_from_earlier_plain_output() -> None:
     reader = TranscriptReader(FORMATS[None], lambda: NOW)
     assert reader.feed(b"passing 3/4\nand on it goes\n") == "and on it goes"
     assert reader.pass_count == (3, 4)
+
+
+def test_persian_text_keeps_its_joiners() -> None:
+    word = "\u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645"
+    reader = TranscriptReader(None, lambda: NOW)
+    assert reader.feed(f"  {word} \t a\u202eb\n".encode()) == f"{word} a b"
+    assert reader.record_message(word) == word
