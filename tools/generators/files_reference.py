@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from waggle.base.utils.local_files import LocalFile, Loss, Place, list_local_files
+from waggle.base.utils.local_files import FileRoot, LocalFile, Loss, list_local_files
 
 _PAGE = Path(__file__).resolve().parents[2] / "docs/reference/refs-and-files.md"
 _START = "| What is lost | Files |\n|---|---|\n"
-_PREFIXES = {Place.STORE: "", Place.TARGET: "TARGET/", Place.TABLE: "TABLE/"}
+_PREFIXES = {FileRoot.STORE: "", FileRoot.TARGET: "TARGET/", FileRoot.TABLE: "TABLE/"}
 
 
 def generate_files_reference() -> str:
@@ -23,5 +23,5 @@ def generate_files_reference() -> str:
 
 
 def _format_file(file: LocalFile) -> str:
-    prefix = _PREFIXES.get(file.place, f"{file.place.value}/")
+    prefix = _PREFIXES.get(file.root, f"{file.root.value}/")
     return f"`{prefix}{file.pattern.replace('{}', '*')}` ({file.purpose})"

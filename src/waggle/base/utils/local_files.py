@@ -23,7 +23,7 @@ from waggle.base.utils.files import (
 T = TypeVar("T")
 
 
-class Place(Enum):
+class FileRoot(Enum):
     """The directory that a file's pattern starts from."""
 
     STORE = "store"
@@ -59,15 +59,15 @@ class LocalFile(Struct, frozen=True):
     """A file, a family of files, or a directory whose content one package manages."""
 
     pattern: str
-    """The path below `place`. Each `{}` is a variable part, and a directory ends with a slash."""
+    """The path below `root`. Each `{}` is a variable part, and a directory ends with a slash."""
     purpose: str
     loss: Loss
-    place: Place = Place.STORE
+    root: FileRoot = FileRoot.STORE
     is_durable: bool = False
     """Whether `save` makes the file private, syncs it to disk and reports a failure."""
 
     def get_path(self, root: str, *parts: str) -> str:
-        """Return the path below `root`, the directory of `place`, with `parts` filled in."""
+        """Return the path below the directory `root`, with `parts` filled in."""
         return os.path.join(root, self.pattern.format(*parts).removesuffix("/"))
 
     def get_dir(self, root: str, *parts: str) -> str:
@@ -155,6 +155,7 @@ RUNS = LocalFile("runs/", "transcripts, races' options, baselines", Loss.WORK)
 UNDO_LOG = LocalFile("applied/", "undo records", Loss.WORK)
 SHOWN_LEADERS = LocalFile("shown.json", "winners you saw", Loss.SAFEGUARDS)
 SERVICE_CONSENT = LocalFile("allowed-services/{}", "consent", Loss.DECISIONS)
+DRAFTS = LocalFile("draft-{}/", "drafted settings", Loss.WORK)
 CASE_OUTCOMES = LocalFile("tests/{}.json", "outcomes", Loss.EVIDENCE)
 FLAKY_TESTS = LocalFile("tests/flaky.json", "flaky tests", Loss.EVIDENCE)
 PASS_HISTORY = LocalFile("tests/passed-{}.json", "earlier passes", Loss.EVIDENCE)
@@ -163,11 +164,11 @@ PASS_HISTORY = LocalFile("tests/passed-{}.json", "earlier passes", Loss.EVIDENCE
 
 TARGETS = LocalFile("targets/", "further targets", Loss.DECISIONS)
 WORK_SETTINGS = LocalFile(
-    "work.json", "worker options", Loss.DECISIONS, Place.TARGET, is_durable=True
+    "work.json", "worker options", Loss.DECISIONS, FileRoot.TARGET, is_durable=True
 )
-QUEUE_STATUS = LocalFile("branch.json", "the queue", Loss.NEWS, Place.TARGET)
-LAST_REFRESH = LocalFile("refreshed.json", "the last rebuild", Loss.NOTHING, Place.TARGET)
-LOST_LANDINGS = LocalFile("lost-landings.json", "vanished landings", Loss.NEWS, Place.TARGET)
+QUEUE_STATUS = LocalFile("branch.json", "the queue", Loss.NEWS, FileRoot.TARGET)
+LAST_REFRESH = LocalFile("refreshed.json", "the last rebuild", Loss.NOTHING, FileRoot.TARGET)
+LOST_LANDINGS = LocalFile("lost-landings.json", "vanished landings", Loss.NEWS, FileRoot.TARGET)
 READER_STATUSES = LocalFile("states/", "task states", Loss.NOTHING)
 WORKER_RECORD = LocalFile("worker-records/{}.json", "workers", Loss.NEWS)
 SEEN_BRANCHES = LocalFile("target-branches.json", "known targets", Loss.SAFEGUARDS)
@@ -204,22 +205,24 @@ SIGN_INS = LocalFile("page.sign-ins", "browsers", Loss.IDENTITY, is_durable=True
 
 TABLES = LocalFile("tables/{}/", "tables", Loss.WORK)
 TABLE_LISTING = LocalFile(
-    "listing.json", "rows and known answers", Loss.WORK, Place.TABLE, is_durable=True
+    "listing.json", "rows and known answers", Loss.WORK, FileRoot.TABLE, is_durable=True
 )
-TABLE_PLACES = LocalFile("places.json", "output files", Loss.SAFEGUARDS, Place.TABLE)
-TABLE_ANSWERS = LocalFile("written.json", "written answers", Loss.SAFEGUARDS, Place.TABLE)
-TABLE_ROWS = LocalFile("rows.json", "rows' states", Loss.NOTHING, Place.TABLE)
-TABLE_SUMMARY = LocalFile("summary.json", "totals", Loss.NOTHING, Place.TABLE)
+TABLE_PLACES = LocalFile("places.json", "output files", Loss.SAFEGUARDS, FileRoot.TABLE)
+TABLE_ANSWERS = LocalFile("written.json", "written answers", Loss.SAFEGUARDS, FileRoot.TABLE)
+TABLE_ROWS = LocalFile("rows.json", "rows' states", Loss.NOTHING, FileRoot.TABLE)
+TABLE_SUMMARY = LocalFile("summary.json", "totals", Loss.NOTHING, FileRoot.TABLE)
 
 # --- outside any repository ----------------------------------------------------------------------
 
-WORKTREES = LocalFile("waggle/worktrees/", "working directories", Loss.WORK, Place.CACHE)
+WORKTREES = LocalFile("waggle/worktrees/", "working directories", Loss.WORK, FileRoot.CACHE)
 PERSONAL_REPOSITORY = LocalFile(
-    "waggle/personal.git/", "tables outside repositories", Loss.WORK, Place.DATA
+    "waggle/personal.git/", "tables outside repositories", Loss.WORK, FileRoot.DATA
 )
-OPERATOR_KEY = LocalFile("waggle/operator.key", "your operator key", Loss.IDENTITY, Place.CONFIG)
-DAEMON_ADDRESSES = LocalFile("waggle/", "daemons' addresses", Loss.COORDINATION, Place.RUNTIME)
-FALLBACK_ADDRESSES = LocalFile("waggle-up/", "their fallback", Loss.COORDINATION, Place.CACHE)
+OPERATOR_KEY = LocalFile(
+    "waggle/operator.key", "your operator key, beside its `.pub`", Loss.IDENTITY, FileRoot.CONFIG
+)
+DAEMON_ADDRESSES = LocalFile("waggle/", "daemons' addresses", Loss.COORDINATION, FileRoot.RUNTIME)
+FALLBACK_ADDRESSES = LocalFile("waggle-up/", "their fallback", Loss.COORDINATION, FileRoot.CACHE)
 
 
 def list_local_files() -> list[LocalFile]:
