@@ -165,6 +165,7 @@ NEW_NAMES = {
     "view": "core.log.view",
     "web": "interfaces.web",
     "workqueue.decisions.answers": "core.winners.answer_decisions",
+    "workqueue.decisions.rulings": "interfaces.commands.results.leading_candidate",
     "workqueue.monitoring.standing_notices": "workqueue.monitoring.goal_news",
     "workqueue.project": "workqueue.settings",
     "workqueue.scheduling.budget": "agents.budget",

@@ -27,6 +27,7 @@ from waggle.core.log.format.entry import Agent
 {imports}
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import AnyOperation
+from waggle.interfaces.commands.parameters import RequestSchema
 
 class ContextOpener(Protocol):
     def __call__(
@@ -38,7 +39,7 @@ METHODS: tuple[str, ...]
 def to_python_name(name: str) -> str: ...
 def build_signature(operation: AnyOperation) -> Signature: ...
 def build_request(
-    operation: AnyOperation, args: Sequence[object], kwargs: dict[str, object]
+    operation: AnyOperation | RequestSchema, args: Sequence[object], kwargs: dict[str, object]
 ) -> Struct: ...
 '''
 

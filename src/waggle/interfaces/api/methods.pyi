@@ -52,6 +52,7 @@ from waggle.interfaces.commands.members.pools import Invited, Revoked
 from waggle.interfaces.commands.members.retirement import Retired
 from waggle.interfaces.commands.members.trust import MemberList, TrustDecisionRecorded
 from waggle.interfaces.commands.operation import AnyOperation
+from waggle.interfaces.commands.parameters import RequestSchema
 from waggle.interfaces.commands.race.clean import Cleaned
 from waggle.interfaces.commands.race.message import SentMessage
 from waggle.interfaces.commands.race.stop import StoppedRace
@@ -98,7 +99,7 @@ METHODS: tuple[str, ...]
 def to_python_name(name: str) -> str: ...
 def build_signature(operation: AnyOperation) -> Signature: ...
 def build_request(
-    operation: AnyOperation, args: Sequence[object], kwargs: dict[str, object]
+    operation: AnyOperation | RequestSchema, args: Sequence[object], kwargs: dict[str, object]
 ) -> Struct: ...
 
 class RaceOptions(TypedDict, total=False):

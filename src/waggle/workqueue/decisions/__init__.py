@@ -1,9 +1,8 @@
 """What a person does with the candidates of a race or a queue.
 
-selection     finds the candidate, or the unfinished work, that a task stands for
+selection     finds the files of a candidate, or the unfinished work that a task stands for
 review_diffs  the changes to test files in a candidate under review
 approvals     which candidate an approval means, and whether it can still be approved
-rulings       which candidate a rejection means
 tie_breaks    finds an input that separates tied candidates, and records the correct value
 combining     merges two candidates into a new one
 applying      copies a candidate into the working tree, and undoes that

@@ -1,4 +1,4 @@
-"""Finds the candidate, or the unfinished work, that a task stands for."""
+"""Finds the files of a candidate, or the unfinished work that a task stands for."""
 
 from __future__ import annotations
 
@@ -9,51 +9,16 @@ from waggle.agents.races.running import list_running_agents
 from waggle.agents.records.runs import list_runs
 from waggle.agents.runs.checkpointer import UnfinishedWork, find_unfinished_work
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import quote_untrusted, sanitize_line, shorten_id
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.entry_files import find_entry_files
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners import leaderboard
-from waggle.workqueue.scheduling.representatives import find_queue_representative
 
 _UNFINISHED = frozenset({None, "paused", "stopped"})
 """The statuses of a run whose agent may continue."""
-
-
-def find_leading_candidate(space: LocalSpace, task: Task) -> BallotCandidate:
-    """Return the task's top candidate; raise `not_found` if it has none or it is not synced."""
-    outcome = leaderboard.rank_candidates(space, task.id)
-    if outcome.winner is not None:
-        leaderboard.require_candidate_files(space, outcome.winner)
-        return outcome.winner
-    ballot = leaderboard.load_ballot(space, task.id)
-    # The queue excuses tests that already fail.
-    if queued_id := find_queue_representative(space, ballot, include_review=True):
-        queued = ballot.get_candidate(queued_id)
-        leaderboard.require_candidate_files(space, queued)
-        return queued
-    if not outcome.places:
-        raise WaggleError(
-            "not_found",
-            f"task {shorten_id(task.id)} {quote_untrusted(task.body.title, 60)} has no candidates "
-            "yet",
-            "Run `waggle task list` (--all adds finished tasks) and specify another task.",
-        )
-    if task.body.wants_answer:
-        raise WaggleError(
-            "not_found",
-            f"task {shorten_id(task.id)} has no answer that can be chosen",
-            f"`waggle show {shorten_id(task.id)}` lists its answers and says why.",
-        )
-    best_id = shorten_id(outcome.places[0].candidate.id)
-    raise WaggleError(
-        "not_found",
-        sanitize_line(outcome.said, 300),
-        f"`waggle diff {best_id}` shows the best candidate's changes, and `waggle apply "
-        f"{best_id}` applies them anyway.",
-    )
 
 
 def resolve_candidate_revision(space: LocalSpace, candidate: BallotCandidate) -> str | None:

@@ -49,7 +49,7 @@ async def main():
     answers = {place.candidate.id for place in space.choose(task).places}
     space.approve(max(answers))
     assert (await space.decide("Tie?", agents=crash, attempts=2)).candidate == max(answers)
-    assert space.reject(max(answers), reason="wrong").instead == {task: min(answers)}
+    assert space.reject(task, reason="wrong").instead == {task: min(answers)}
 
     with raises(ZeroDivisionError):
         await space.decide("Crash?", agents=crash)
@@ -113,6 +113,10 @@ assert space.after(step).once("assign", str, step.value) == "billing"
 space.approve(step.task, text="legal")
 with raises(waggle.NotRunError):
     space.after(step).once("notify", crash, "")
+
+request = space.ask("deploy").request
+assert [row.allowed for row in space.effects().requests] == [None]
+assert space.effects.approve(request).allowed
 """
 
 PROGRAMS = """

@@ -11,6 +11,7 @@ approve         `approve` and `reject`
 apply           `diff` and `apply`
 review_diff     the changes to test files that `show` prints
 lookup          finds the candidate that an argument names
+leading_candidate  finds the one that a task stands for
 output          result types and text for candidates and rankings
 task_tests      compares a task's candidates after a test run
 """

@@ -30,6 +30,7 @@ from waggle.core.winners.chosen_answers import read_answer_text
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import CANDIDATE, Arg, Tool, arg, operation, opt
 from waggle.interfaces.commands.output.answer_text import format_text
+from waggle.interfaces.commands.results.leading_candidate import find_leading_candidate
 from waggle.interfaces.commands.results.lookup import load_candidate
 from waggle.interfaces.commands.results.output import format_sensitive_files
 from waggle.interfaces.commands.shared_files.candidate_edits import (
@@ -50,7 +51,6 @@ from waggle.workqueue.decisions.applying import (
     undo_latest_apply,
 )
 from waggle.workqueue.decisions.selection import (
-    find_leading_candidate,
     resolve_candidate_revision,
     select_unfinished_work,
 )

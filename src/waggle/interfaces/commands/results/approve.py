@@ -48,6 +48,7 @@ from waggle.interfaces.commands.output.last_sync import find_last_sync
 from waggle.interfaces.commands.output.verdict_text import format_heading_with_reason
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
+from waggle.interfaces.commands.results.leading_candidate import find_candidate_to_reject
 from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 from waggle.interfaces.commands.states.status_refresh import (
     rebuild_queue_snapshot,
@@ -393,13 +394,6 @@ def _format_task_after_rejection(decision: Decision, instead: Mapping[str, str |
     return f"{shorten_id(leader)} now ranks first" if leader else "no passing candidate is left"
 
 
-def _find_candidate_to_reject(context: Context, task: Task) -> str:
-    from waggle.workqueue.decisions.rulings import find_candidate_to_reject
-
-    queued = read_queue_tasks(context.space).get(task.id)
-    return find_candidate_to_reject(context.space, task, queued)
-
-
 def _describe_deployments(context: Context, rejected: Sequence[str]) -> Iterator[str]:
     if not is_package_present("workqueue"):
         return
@@ -436,7 +430,7 @@ def reject(
             "usage", "no candidate was specified", "Run `waggle choose` to see the candidates."
         )
     rejected = dict.fromkeys(
-        candidate or _find_candidate_to_reject(context, task)
+        candidate or find_candidate_to_reject(space, task)
         for task, candidate in map(context.resolve_task_or_candidate, results)
     )
     bodies = [sign_rejection(space, key, candidate, reason) for candidate in rejected]

@@ -41,12 +41,12 @@ from waggle.interfaces.commands.race.launch import run_race_slots, try_run_in_ac
 from waggle.interfaces.commands.race.message import SentMessage
 from waggle.interfaces.commands.race.options import require_runnable_agent
 from waggle.interfaces.commands.results import lookup, output
+from waggle.interfaces.commands.results.leading_candidate import find_leading_candidate
 from waggle.interfaces.commands.results.output import CandidateShape
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.interfaces.commands.worker.single_run import run_single_attempt
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import build_patch, format_change_size
-from waggle.workqueue.decisions.selection import find_leading_candidate
 from waggle.workqueue.text_changes import require_open_task
 
 CHANGED_LINES_MAX = 12

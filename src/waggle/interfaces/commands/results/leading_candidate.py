@@ -1,0 +1,60 @@
+"""Finds the candidate that the id of a task stands for."""
+
+from __future__ import annotations
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import quote_untrusted, sanitize_line, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.tasks import Task
+from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.winners import leaderboard
+from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.interfaces.commands.states.queue_state import read_queue_tasks
+from waggle.interfaces.registry import is_package_present
+
+
+def find_leading_candidate(space: LocalSpace, task: Task) -> BallotCandidate:
+    """Return the task's top candidate; raise `not_found` if it has none or it is not synced."""
+    outcome = leaderboard.rank_candidates(space, task.id)
+    if outcome.winner is not None:
+        leaderboard.require_candidate_files(space, outcome.winner)
+        return outcome.winner
+    if is_package_present("workqueue"):  # the queue excuses tests that already fail
+        from waggle.workqueue.scheduling.representatives import find_queue_representative
+
+        ballot = leaderboard.load_ballot(space, task.id)
+        if queued_id := find_queue_representative(space, ballot, include_review=True):
+            queued = ballot.get_candidate(queued_id)
+            leaderboard.require_candidate_files(space, queued)
+            return queued
+    if not outcome.places:
+        raise WaggleError(
+            "not_found",
+            f"task {shorten_id(task.id)} {quote_untrusted(task.body.title, 60)} has no candidates "
+            "yet",
+            "Run `waggle task list` (--all adds finished tasks) and specify another task.",
+        )
+    if task.body.wants_answer:
+        raise WaggleError(
+            "not_found",
+            f"task {shorten_id(task.id)} has no answer that can be chosen",
+            f"`waggle show {shorten_id(task.id)}` lists its answers and says why.",
+        )
+    best_id = shorten_id(outcome.places[0].candidate.id)
+    raise WaggleError(
+        "not_found",
+        sanitize_line(outcome.said, 300),
+        f"`waggle diff {best_id}` shows the best candidate's changes, and `waggle apply "
+        f"{best_id}` applies them anyway.",
+    )
+
+
+def find_candidate_to_reject(space: LocalSpace, task: Task) -> str:
+    """Return the candidate of `task` that `status` shows; raise `not_found`."""
+    if task.body.wants_answer:
+        in_review = AnswerReader(space).read_decision(task).in_review
+        return (in_review or find_leading_candidate(space, task)).id
+    queued = read_queue_tasks(space).get(task.id)
+    if queued and queued.result:
+        return queued.result
+    return find_leading_candidate(space, task).id
