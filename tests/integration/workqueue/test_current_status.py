@@ -11,6 +11,7 @@ from tests.support.attention import open_context
 from tests.support.queue.project_life import ProjectLife
 
 from waggle.base.git.removed_commits import record_removed_commits
+from waggle.base.utils import local_files
 from waggle.core.ledger.requests import OFFERS_FILE
 from waggle.core.state.claims import TaskClaim, TaskRenew
 from waggle.core.state.facts import FactAssert
@@ -132,7 +133,7 @@ def test_each_input_causes_one_rebuild(life: ProjectLife, rebuild: Mock) -> None
 def test_a_store_that_cannot_be_written_is_rebuilt_once(
     life: ProjectLife, rebuild: Mock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(status_cache, "write_cache_file", Mock())
+    monkeypatch.setattr(local_files, "write_cache_file", Mock())
     life.publish(task := life.add())
     assert [read_stage(life.space, task) for _ in range(3)] == ["accepted"] * 3
     assert rebuild.call_count == 1

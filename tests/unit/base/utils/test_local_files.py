@@ -29,6 +29,8 @@ def builds_store_path(node: ast.AST) -> bool:
         if isinstance(node.func, ast.Attribute) and node.func.attr == "joinpath":
             return is_store(node.func.value)
         return len(node.args) > 1 and is_store(node.args[0]) and ast.unparse(node.func) in JOINERS
+    if isinstance(node, ast.keyword):
+        return node.arg == "dir" and is_store(node.value)
     if isinstance(node, ast.BinOp):
         return is_store(node.left)
     if isinstance(node, ast.JoinedStr):
@@ -54,6 +56,7 @@ def test_no_module_builds_a_path_in_the_store() -> None:
         "Path(self._store_dir, NAME)",
         "Path(store_dir) / NAME",
         "Path(store_dir).joinpath(NAME)",
+        "tempfile.mkdtemp(dir=store_dir)",
         "store_dir + '/new.json'",
         "f'{store_dir}/new.json'",
     ],

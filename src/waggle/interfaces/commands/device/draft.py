@@ -17,6 +17,7 @@ from waggle.agents.runs.answer_copies import refer_to_copies
 from waggle.agents.runs.query import ClientAnswer, query_agent
 from waggle.base.errors import FailedError, WaggleError
 from waggle.base.git.revisions import resolve_head_commit
+from waggle.base.utils import local_files
 from waggle.base.utils.files import decode_text, translate_write_errors, write_private_file
 from waggle.base.utils.text import format_count
 from waggle.core.events import Event
@@ -80,7 +81,10 @@ class SettingsDrafter:
                 "`waggle doctor --quick` says how to get one. Or use `waggle init --write`.",
             )
         announce_allow_list(context.checkout, sandbox)
-        self.directory = tempfile.mkdtemp(prefix="draft-", dir=context.repository.store_dir)
+        parent, prefix = os.path.split(
+            local_files.DRAFTS.get_path(context.repository.store_dir, "")
+        )
+        self.directory = tempfile.mkdtemp(prefix=prefix, dir=parent)
         self.draft_path = os.path.join(self.directory, "waggle.toml")
         self.log_path = os.path.join(self.directory, "agent.log")
 
