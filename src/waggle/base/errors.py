@@ -244,9 +244,14 @@ def _identify_installation() -> tuple[int, int] | None:
 _INSTALLATION_AT_START = _identify_installation()
 
 
-def is_installation_replaced() -> bool:
+def _is_installation_replaced() -> bool:
     """Return whether a module that is imported now may belong to another version of waggle."""
     return _identify_installation() != _INSTALLATION_AT_START
+
+
+def needs_restart(error: WaggleError) -> bool:
+    """Return whether `error` may come from mixing two versions' code, which no retry undoes."""
+    return error.code == "internal" and _is_installation_replaced()
 
 
 def wrap_unexpected_error(error: BaseException, report_hint: str) -> WaggleError:
@@ -265,7 +270,7 @@ def wrap_unexpected_error(error: BaseException, report_hint: str) -> WaggleError
             next_step,
         )
     message = f"{type(error).__name__}: {error}"
-    if is_installation_replaced():
+    if _is_installation_replaced():
         return WaggleError(
             "internal",
             f"waggle's files were replaced while this process was running, and then it failed with "

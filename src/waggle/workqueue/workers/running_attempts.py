@@ -11,7 +11,7 @@ from functools import partial
 from msgspec import Struct, field
 
 from waggle.agents.reviews.answer_jury import QuestionStalledError
-from waggle.base.errors import WaggleError, is_installation_replaced
+from waggle.base.errors import WaggleError, needs_restart
 from waggle.base.utils.text import format_local_time
 from waggle.core.log.space import Draft
 from waggle.workqueue.integration.model import AttemptPlan, BranchPrefix
@@ -261,7 +261,7 @@ class RunningAttempts:
     async def _record_error(self, task: str, error: WaggleError, *, is_stopped: bool) -> None:
         message = f"{error.message}. {error.next_step}"
         plain = WaggleError(error.code, error.message, error.next_step)
-        if error.code == "internal" and is_installation_replaced():
+        if needs_restart(error):
             self._crashes.append(plain)  # only a restart helps, whichever task comes next
             return
         if isinstance(error, NotJudgedError):

@@ -30,7 +30,7 @@ from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions, p
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
 from waggle.agents.runs.task_text import load_prompt_with_answers
-from waggle.base.errors import WaggleError
+from waggle.base.errors import WaggleError, needs_restart
 from waggle.core.events import Event
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
@@ -263,7 +263,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
                 if error.code in REFUSAL_CODES:
                     raise
                 message = f"the agent's work is kept, but could not be judged: {error.message}"
-                if not delays_s:
+                if not delays_s or needs_restart(error):
                     next_step = f"{error.next_step} The next `waggle work` here judges it again."
                     raise NotJudgedError(error.code, message, next_step) from cause
             message += f"; trying again in {delays_s[0]:g} s"
