@@ -236,7 +236,7 @@ def _identify_installation() -> tuple[int, int] | None:
     package_dir = os.path.dirname(os.path.dirname(__file__))
     try:
         status = os.stat(os.path.join(package_dir, "__init__.py"))
-    except OSError:
+    except OSError:  # it is being replaced, or has been uninstalled
         return None
     return status.st_ino, status.st_mtime_ns
 
