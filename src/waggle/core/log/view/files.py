@@ -29,7 +29,7 @@ def list_views_by_space(store_dir: str) -> dict[str, list[str]]:
     """Return the paths of the views of all versions, by space."""
     directory = local_files.VIEWS.get_path(store_dir)
     views: dict[str, list[str]] = {}
-    with suppress(FileNotFoundError):
+    with suppress(FileNotFoundError):  # no space has been opened yet
         for name in sorted(os.listdir(directory)):
             if name.endswith((_SUFFIX, _FORMER_SUFFIX)):
                 space = name.partition(".")[0]
