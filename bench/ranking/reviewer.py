@@ -186,6 +186,17 @@ def _estimate_mean(values: Iterable[tuple[str, float]]) -> tuple[float, float, f
     return estimate_percent([(sum(group), len(group)) for group in by_task.values()])
 
 
+def _estimate_right_choices(
+    reviewed: Sequence[ReviewedPair], choose: Chooser
+) -> tuple[float, float, float]:
+    chances = []
+    for item in reviewed:
+        chosen = choose(item)
+        task = item.pair.task
+        chances.append((task.id, len(task.right.intersection(chosen)) / len(chosen)))
+    return _estimate_mean(chances)
+
+
 def _format_estimate(estimate: Iterable[float], form: str) -> str:
     value, low, high = estimate
     return f"{value:{form}} ({low:{form}} to {high:{form}})"
@@ -210,23 +221,29 @@ def format_choices(
         "| Choice | Right in those pairs, in percent | Points over a random pick, in all pairs |"
         " Share of the gap, in percent |\n|---|---|---|---|"
     )
+    choose_stronger_agent = _build_stronger_agent_chooser(pairs)
     choosers: dict[str, Chooser] = {
         "Without a reviewer": choose_without_reviewer,
         "After the comparison": choose_by_comparison,
         "After the comparison and both reviews": choose_by_all_reviews,
-        "Always the stronger agent, known in hindsight": _build_stronger_agent_chooser(pairs),
+        "Always the stronger agent, known in hindsight": choose_stronger_agent,
     }
     for label, choose in choosers.items():
-        chances = []
-        for item in mixed:
-            chosen, task = choose(item), item.pair.task
-            chances.append((task.id, len(task.right.intersection(chosen)) / len(chosen)))
-        right = _estimate_mean(chances)
+        right = _estimate_right_choices(mixed, choose)
         shares = [2 * percent - 100 for percent in right]
         points = [share * gap / 100 for share in shares]
         yield (
             f"| {label} | {_format_estimate(right, '.0f')} | {_format_estimate(points, '+.1f')} |"
             f" {_format_estimate(shares, '.0f')} |"
+        )
+    upsets = [
+        item for item in mixed if item.pair.task.right.isdisjoint(choose_stronger_agent(item))
+    ]
+    if upsets:
+        right = _estimate_right_choices(upsets, choose_by_comparison)
+        yield (
+            f"\nIn {len(upsets)} of those pairs the weaker agent was right. There, the choice after"
+            f" the comparison was right in {_format_estimate(right, '.0f')} percent."
         )
 
 
