@@ -2,6 +2,7 @@
 
 actions       what a person can do about something, as data
 errors        the error types, and their exit statuses
+unexpected    turns an uncaught exception into one of those errors
 utils         general helpers
 git           access to the repository and its remotes
 secretscan    detects secrets in text

@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from tests.support.queue.queue_project import TEST, QueueProject, queue_project
 
-from waggle.base import errors
+from waggle.base import unexpected
 from waggle.core.log.view import view
 from waggle.interfaces.registry import REGISTRY
 from waggle.workqueue.workers import delivery, running_attempts, task_runner
@@ -44,7 +44,7 @@ def test_a_worker_whose_files_were_replaced_stops_and_a_restart_finishes(
     queue_project.task(CHANGE)
     publish = Mock(side_effect=ImportError("cannot import name 'newer'"))
     with monkeypatch.context() as upgrade:
-        upgrade.setattr(errors, "_INSTALLATION_AT_START", (0, 0))
+        upgrade.setattr(unexpected, "_INSTALLATION_AT_START", (0, 0))
         upgrade.setattr(delivery, "publish_commit", publish)
         stopped = queue_project.work(*TEST, status=1)
     assert "Restart this process" in stopped.result["error"]["next"]

@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 
 from waggle.base import errors
-from waggle.base.errors import ERROR_KINDS, DamagedError, WaggleError, wrap_unexpected_error
+from waggle.base.errors import ERROR_KINDS, DamagedError, WaggleError
 from waggle.base.git.subprocess_git import MissingObjectError
+from waggle.base.unexpected import wrap_unexpected_error
 
 STATUSES = {
     "internal": 1,

@@ -26,7 +26,8 @@ from typing import IO, NoReturn
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import BusyError, UnknownOutcomeError, WaggleError, wrap_unexpected_error
+from waggle.base.errors import BusyError, UnknownOutcomeError, WaggleError
+from waggle.base.unexpected import wrap_unexpected_error
 from waggle.base.utils.keep_awake import keep_awake
 from waggle.base.utils.parsing import decode_json, prepare_type
 from waggle.base.utils.polling import iter_poll_intervals

@@ -13,7 +13,8 @@ import click
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError, wrap_unexpected_error
+from waggle.base.errors import WaggleError
+from waggle.base.unexpected import wrap_unexpected_error
 from waggle.base.utils.signals import get_termination_signals, reset_signals_for_children
 from waggle.base.utils.sqlite import is_unwritable_error
 from waggle.base.utils.text import (

@@ -14,7 +14,8 @@ from urllib.parse import unquote
 import msgspec
 from msgspec import NODEFAULT, Meta, Struct, ValidationError
 
-from waggle.base.errors import WaggleError, wrap_unexpected_error
+from waggle.base.errors import WaggleError
+from waggle.base.unexpected import wrap_unexpected_error
 from waggle.base.utils.clock import NAME_CHARS_MAX
 from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import escape_invisible, replace_control_chars, truncate_text

@@ -15,7 +15,8 @@ from starlette.responses import HTMLResponse, PlainTextResponse, RedirectRespons
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
-from waggle.base.errors import WaggleError, wrap_unexpected_error
+from waggle.base.errors import WaggleError
+from waggle.base.unexpected import wrap_unexpected_error
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.named_output import use_cached_names
 from waggle.interfaces.web import (

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError, wrap_unexpected_error
+from waggle.base.errors import WaggleError
+from waggle.base.unexpected import wrap_unexpected_error
 from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import describe_validation_error
 from waggle.core.log.journal import operator_key

@@ -8,7 +8,8 @@ import traceback
 from collections.abc import Coroutine, Iterator
 from typing import Any
 
-from waggle.base.errors import WaggleError, wrap_unexpected_error
+from waggle.base.errors import WaggleError
+from waggle.base.unexpected import wrap_unexpected_error
 
 
 @contextlib.contextmanager

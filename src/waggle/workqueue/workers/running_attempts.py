@@ -11,7 +11,8 @@ from functools import partial
 from msgspec import Struct, field
 
 from waggle.agents.reviews.answer_jury import QuestionStalledError
-from waggle.base.errors import WaggleError, needs_restart
+from waggle.base.errors import WaggleError
+from waggle.base.unexpected import needs_restart
 from waggle.base.utils.text import format_local_time
 from waggle.core.log.space import Draft
 from waggle.workqueue.integration.model import AttemptPlan, BranchPrefix

@@ -30,7 +30,8 @@ from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions, p
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
 from waggle.agents.runs.task_text import load_prompt_with_answers
-from waggle.base.errors import WaggleError, needs_restart
+from waggle.base.errors import WaggleError
+from waggle.base.unexpected import needs_restart
 from waggle.core.events import Event
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace

@@ -13,7 +13,8 @@ from typing import Annotated, NoReturn
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.errors import EXIT_FAILED, WaggleError, wrap_unexpected_error
+from waggle.base.errors import EXIT_FAILED, WaggleError
+from waggle.base.unexpected import wrap_unexpected_error
 from waggle.base.utils.model import Model
 from waggle.base.utils.signals import get_termination_signals, schedule_on_signal
 from waggle.base.utils.text import shorten_id
