@@ -32,11 +32,16 @@ GENERATED_MARKER = "<!-- waggle:"
 """The prefix of every line of metadata in the Markdown files that waggle generates."""
 
 
+def _find_joiners(text: str) -> set[int]:
+    """Return the positions of the joiners that belong to the spelling of a word or an emoji."""
+    return {match.start() for match in re.finditer(_JOINER_PATTERN, text)}
+
+
 def replace_control_chars(text: str) -> str:
     """Replace unprintable characters with spaces, so that `text` cannot control a terminal."""
     if text.isprintable():
         return text
-    joiner_positions = {match.start() for match in re.finditer(_JOINER_PATTERN, text)}
+    joiner_positions = _find_joiners(text)
     return "".join(
         char if char.isprintable() or char == "\t" or index in joiner_positions else " "
         for index, char in enumerate(text)
@@ -47,7 +52,7 @@ def sanitize_line(text: str, limit: int = 200) -> str:
     """Return `text` on one line of at most `limit` characters, none invisible or control."""
     sanitized = replace_control_chars(text).replace("\t", " ")
     if not sanitized.isascii():
-        joiner_positions = {match.start() for match in re.finditer(_JOINER_PATTERN, sanitized)}
+        joiner_positions = _find_joiners(sanitized)
         sanitized = re.sub(
             INVISIBLE_CHARS,
             lambda match: match[0] if match.start() in joiner_positions else " ",
@@ -58,7 +63,7 @@ def sanitize_line(text: str, limit: int = 200) -> str:
 
 def remove_invisible(text: str) -> str:
     """Return `text` without invisible and control characters. Line feeds and tabs stay."""
-    joiner_positions = {match.start() for match in re.finditer(_JOINER_PATTERN, text)}
+    joiner_positions = _find_joiners(text)
 
     def replace_char(match: re.Match[str]) -> str:
         char = match[0]
@@ -160,7 +165,10 @@ def escape_invisible(text: str) -> str:
     """
     if text.isprintable() and not re.search(INVISIBLE_CHARS, text):
         return text
-    return "".join(map(_escape_char, text))
+    joiner_positions = _find_joiners(text)
+    return "".join(
+        char if index in joiner_positions else _escape_char(char) for index, char in enumerate(text)
+    )
 
 
 def escape_confusables(name: str) -> str:
@@ -169,11 +177,10 @@ def escape_confusables(name: str) -> str:
     This distinguishes `cl\u0430ude` from `claude`. A name written entirely in another script is
     unchanged.
     """
-    return (
-        name
-        if name.isascii()
-        else re.sub(r"[^\W\d_]+", _escape_confusable_word, escape_invisible(name))
-    )
+    if name.isascii():
+        return name
+    visible = "".join(map(_escape_char, name))  # even a joiner makes it another name
+    return re.sub(r"[^\W\d_]+", _escape_confusable_word, visible)
 
 
 def _escape_confusable_word(word: re.Match[str]) -> str:

@@ -11,7 +11,13 @@ import pytest
 from tests.support.race.workspace import Workspace
 from tests.support.terminal import is_harmless
 
-from waggle.base.utils.text import escape_json_controls, replace_control_chars, sanitize_line
+from waggle.base.utils.text import (
+    escape_confusables,
+    escape_invisible,
+    escape_json_controls,
+    replace_control_chars,
+    sanitize_line,
+)
 from waggle.interfaces.cli import click_app
 from waggle.interfaces.cli.main import main
 
@@ -30,9 +36,13 @@ PLAIN = "Maß & ☃ 日本 🐝\tindented"
 )
 def test_single_joiners_in_text_and_emoji_are_kept(text: str) -> None:
     """A Persian word needs its joiner, but repeated or misplaced joiners can hide data."""
-    assert sanitize_line(text) == replace_control_chars(text) == text
+    assert sanitize_line(text) == replace_control_chars(text) == escape_invisible(text) == text
+    assert escape_confusables(text) != text
     for hidden in ("a\u200cb", f"{text[0]}\u200d\u200d{text[-1]}", "a\ufe0f"):
-        assert not {"\u200c", "\u200d", "\ufe0f"} & {*sanitize_line(hidden)}
+        assert not {"\u200c", "\u200d", "\ufe0f"} & {
+            *sanitize_line(hidden),
+            *escape_invisible(hidden),
+        }
 
 
 def test_visible_escapes_only_control_characters() -> None:
