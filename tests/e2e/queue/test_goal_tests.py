@@ -90,6 +90,21 @@ def test_a_suite_whose_acceptance_test_does_not_even_load_holds_no_round(team):
     assert "TIP = 1" in team.git("show", "main:shop.py")
 
 
+def test_a_race_beside_an_open_goal_says_that_it_needs_the_goals_test_and_passes_nothing(team):
+    team.commit(
+        {
+            ".waggle.toml": f'tests = ["{PYTEST} checks"]\n',
+            "checks/test_other.py": "def test_other():\n    pass\n",
+            "checks/test_goal.py": "def test_goal():\n    assert False\n",
+        }
+    )
+    plan(team, "- Write pears.txt pears", f"{PYTEST} checks/test_goal.py")
+    agent = team.write_agent("racer", "open('plums.py', 'w').write('PLUMS = 1')")
+    ran = team.waggle("race", "Add plums", "--agent", agent)
+    assert "test_goal, which an open goal has yet to do" in " ".join((ran.out + ran.err).split())
+    assert ran.status == 10, ran
+
+
 def test_a_mistyped_test_pays_no_author_until_a_person_corrects_it(team):
     team.commit({"goal.sh": "test -e pears.txt\n"})
     ran = plan(team, "- Write pears.txt pears", "sh gaol.sh")

@@ -29,7 +29,7 @@ def validate_name(name: str) -> str:
         raise WaggleError(
             "invalid",
             f"{name[:40]!r} is not a valid name for an effect or a lock; nothing was run",
-            f"Use 1 to {KEY_CHARS_MAX} printable characters.",
+            f"Use 1 to {KEY_CHARS_MAX} printable characters. An invisible joiner is not one.",
         )
     return name
 

@@ -61,7 +61,7 @@ def build_briefing_cards(
 
 
 def _build_offer(origin: Task, text: str, by: str, existing: Sequence[Task]) -> FollowUpOffer:
-    text = escape_invisible(" ".join(text.split()))  # as the form will send it
+    text = escape_invisible(" ".join(text.split()))  # the task gets only what the page shows
     title = truncate_at_word(text, TITLE_CHARS_MAX)
     prompt = f"{text}\n\nAn agent suggested this as a follow-up to task {shorten_id(origin.id)}."
     matches = (

@@ -129,7 +129,7 @@ class Site:
             with_device_names=label_sentence,
             writer_name=self._format_writer_name,
             truncate_at_word=truncate_at_word,
-            verbatim=escape,  # for a value that a form must send back as it is
+            verbatim=_keep_verbatim,
             riskiest_first=briefing_text.sort_riskiest_first,
         )
         templates.globals.update(
@@ -287,6 +287,11 @@ def _has_try_table(context: Context) -> bool:
 def count_accepted_entries(heads: Mapping[str, Head]) -> int:
     """Return the number of accepted entries. A page rendered at a lower count is stale."""
     return sum(head.seq for head in heads.values())
+
+
+def _keep_verbatim(value: object) -> Markup:
+    """Prepare a value that a form sends back. Escapes of invisible characters would be stored."""
+    return escape("" if value is None else value)
 
 
 def _reveal_invisible_characters(value: object) -> object:

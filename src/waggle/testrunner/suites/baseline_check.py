@@ -313,6 +313,13 @@ def _list_race_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list[s
             ", although `known_failures` lists that. A race excuses it only in the project's own "
             "`tests`, and only if another test passes."
         )
+    is_expected = suite_runner.settings.excuses.is_expected
+    if expected := sorted(filter(is_expected, baseline.failing - excused)):
+        warnings.append(
+            f"no candidate passes unless it fixes {format_test_names(expected, NAMES_MAX)}, which "
+            "an open goal has yet to do. If that is not this race's task, stop it and queue the "
+            "task with `waggle task add`, or race with a --test command that leaves that out."
+        )
     return warnings + list_skipped_steps(suite_runner, baseline, excused)
 
 

@@ -162,7 +162,7 @@ def _build_fact_conflict_item(register: Register[Fact], replica: str) -> Attenti
         options.append(PossibleAnswer(value=head.value, by=author + source))
     seen = ",".join(head.id[:12] for head in register.heads)
     actions = _list_fact_actions(current, options, seen)
-    cause = "agents recorded different values for this fact"
+    cause = "different values were recorded for this fact"
     item = build_item("fact conflict", current.entity, current.attribute, Reason(cause, actions))
     return replace(
         item,

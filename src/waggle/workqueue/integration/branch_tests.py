@@ -230,7 +230,10 @@ class QueueTests:
                 format_count(len(excused), "test"),
                 format_test_names(sorted(excused), 3),
             )
-            warnings.append(f"{amount} already failing on the target will be ignored: {names}")
+            warnings.append(
+                f"{amount} already failing on the target will be ignored: {names}. A task with "
+                "tests of its own, such as that of a race, must still pass all of those."
+            )
         return warnings
 
     async def check_start_commit(self, prefix: BranchPrefix) -> TreeCheck | None:

@@ -10,6 +10,7 @@ import re
 from collections.abc import Sequence
 from functools import lru_cache
 
+from waggle.base.utils.text import replace_control_chars
 from waggle.isolation.merge import authorship
 
 CANDIDATE_TRAILER, REVERT_TRAILER, AGENT_TRAILER = (
@@ -45,7 +46,7 @@ def build_commit_message(title: str, message: str, agent: str, candidate: str) -
 
 def format_subject(text: str) -> str:
     """Return `text` as one short line that cannot be mistaken for one of waggle's trailers."""
-    line = " ".join("".join(char if char.isprintable() else " " for char in text).split())
+    line = " ".join(replace_control_chars(text).split())
     if _RESERVED_KEY.match(line):
         line = line.replace(":", "")
     return line if len(line) <= SUBJECT_CHARS_MAX else f"{line[: SUBJECT_CHARS_MAX - 1]}…"

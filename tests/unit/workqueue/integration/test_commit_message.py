@@ -51,3 +51,8 @@ def test_no_text_names_another_candidate(tmp_path: Path, seed: int) -> None:
             )
             found = [line for line in parsed.split("\n") if line.lower().startswith("waggle-")]
             assert found == TRAILERS.splitlines()
+
+
+def test_a_title_keeps_the_joiner_that_its_spelling_needs():
+    title = "\u0645\u06cc\u200c\u0631\u0648\u0645"
+    assert build_commit_message(f"{title}\x1b\t", "", "claude", OWN).splitlines()[0] == title

@@ -33,6 +33,7 @@ from waggle.interfaces.commands.race.options import RaceRequest, anchor_agent_sp
 from waggle.interfaces.commands.race.request import merge_saved_request
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.workqueue.integration.goal_runs import list_expected_failures
 from waggle.workqueue.settings import allow_list
 from waggle.workqueue.settings.policy_sources import read_checkout_policy
 from waggle.workqueue.settings.precedence import (
@@ -121,6 +122,7 @@ def run_race(
         commands=task.body.tests,
         setup=task.body.setup or config.settings.setup,
         report_globs=task.body.results,
+        excuses=replace(config.settings.excuses, expected=list_expected_failures(space)),
     )
     planned = [run.command for run in race_status.select_runs(space, task, ())]
     participants = list(filter(None, (*planned, *request.agent, request.judge)))
