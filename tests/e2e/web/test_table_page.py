@@ -29,6 +29,7 @@ def test_rapid_keys_settle_rows_in_order_and_can_be_corrected(
     table = decide_table(web_project, texts)
     page.goto(web_project.start_web_ui())
     expect(page.locator("#tables")).to_contain_text(f"{count} open")
+    expect(page.locator("h1")).to_have_text("A table needs you")
     page.locator("#tables").get_by_role("link").click()
     expect(page.locator("#rows > li")).to_have_count(ROWS_PER_PAGE)
     expect(page.locator("#scores")).to_contain_text("which is not accuracy")

@@ -11,6 +11,7 @@ labels            turns a person's labels into approvals
 label_sources     finds those labels in another table, or in an edited output
 saved_rows        tells a person's answers in an output from waggle's
 saved_cells       tells an edit from what a spreadsheet does to a cell
+renamed_agents    the samples that a model has given under another name
 row_sampler       asks the agents about one row
 table_run         asks about all rows, within a budget
 agent_changes     says that the agents differ from those that gave the samples

@@ -39,7 +39,7 @@ _ROW_ERROR_CODES = frozenset({"held", "invalid", "limit"})
 _REASON_PREFIX = "a label from "
 _FILE_CLOCK_LAG_MS = 20
 """The time of a file comes from a coarser clock."""
-TO_OVERRULE = "`waggle approve ROW --text ANSWER` changes that"
+TO_OVERRULE = "`waggle approve ID --text ANSWER`, with the row's answer_task as ID, changes that"
 
 
 class RowLabel(Struct, frozen=True, kw_only=True):

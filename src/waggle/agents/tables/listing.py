@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from waggle.base.utils import local_files
 
-RULES_VERSION = 3
+RULES_VERSION = 4
 """Raise this when the same log and listing give other records of rows, or another summary."""
 
 
@@ -20,6 +20,14 @@ class ListedRow(Struct, frozen=True, array_like=True, gc=False):
     """Its known answer, as JSON."""
     problem: str = ""
     """Why the last run could not ask about it, or not every agent."""
+
+
+class EarlierInput(Struct, frozen=True):
+    """Those rows of an earlier run that no later one has had."""
+
+    source: str
+    out: str
+    rows: list[ListedRow]
 
 
 class TableListing(Struct, frozen=True, kw_only=True):
@@ -50,10 +58,33 @@ class TableListing(Struct, frozen=True, kw_only=True):
     remembered: list[ListedRow] = []
     """The known rows of an earlier run, if this one has none. They only score the agents."""
     remembered_source: str = ""
+    out: str = ""
+    """The real path of the output, which tells apart inputs with the same name."""
+    earlier_inputs: list[EarlierInput] = []
 
     def list_steps(self) -> list[str]:
         """Return the steps whose records a report needs."""
-        return [row.step for row in (*self.rows, *self.remembered)]
+        earlier = (row for item in self.earlier_inputs for row in item.rows)
+        return [row.step for row in (*self.rows, *self.remembered, *earlier)]
+
+    def list_present_steps(self) -> set[str]:
+        """Return the steps on which the agents of this run are judged."""
+        return {row.step for row in (*self.rows, *self.remembered)}
+
+
+def remember_inputs(listing: TableListing, earlier: TableListing | None) -> TableListing:
+    """Return `listing` with the rows of the other files that the table has been run on."""
+    if earlier is None:
+        return listing
+    present = {"", *(row.step for row in listing.rows)}
+    inputs = []
+    for item in (EarlierInput(earlier.source, earlier.out, earlier.rows), *earlier.earlier_inputs):
+        # A row that the same file no longer has was edited or deleted, and needs nobody.
+        is_same_file = item.source == listing.source and item.out in {listing.out, ""}
+        rows = [row for row in item.rows if row.step not in present]
+        if rows and not is_same_file:
+            inputs.append(replace(item, rows=rows))
+    return replace(listing, earlier_inputs=inputs)
 
 
 def remember_known_rows(listing: TableListing, earlier: TableListing | None) -> TableListing:

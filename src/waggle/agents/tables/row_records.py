@@ -103,7 +103,8 @@ def _read_answer(
 ) -> RecordedAnswer:
     chosen_id = decision.chosen.id if decision.chosen else None
     shown = next((item for item in conclusion.answers if item.id == chosen_id), conclusion.first)
-    samples = [answer for answer in conclusion.answers if answer.raced]
+    counted = decision.tally.authors
+    samples = [item for item in conclusion.answers if item.raced and item.author in counted]
     return RecordedAnswer(
         candidate=shown.id,
         value=json_values.format_json(read_answer_value(space, task, shown)),

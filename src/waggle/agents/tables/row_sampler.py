@@ -16,6 +16,7 @@ from waggle.agents.steps.step_agents import SampleTurn, takes_sample_number
 from waggle.agents.steps.step_outages import find_pauses
 from waggle.agents.tables.listing import TableListing
 from waggle.agents.tables.panel import find_agent_name, iter_turns
+from waggle.agents.tables.renamed_agents import find_present_names
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.unusable_replies import UnusableReply, list_unspent, read_uncounted
 from waggle.base.errors import WaggleError
@@ -25,6 +26,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
+from waggle.core.votes.answer_tally import merge_repeated_turns
 from waggle.core.winners.chosen_answers import AnswerReader
 
 
@@ -67,6 +69,7 @@ class RowSampler(StepSampler):
         )
         self.unusable: Sequence[UnusableReply] = ()
         """The row's replies that cannot count, as last read."""
+        self._present_names: dict[str, str] = {}
         body = plan.build_row_body(prompt, row_round.attempts)
         super().__init__(request, body, row_round.open_space, self._race_programs)
 
@@ -92,15 +95,23 @@ class RowSampler(StepSampler):
         decision = reader.read_decision(task)
         uncounted = read_uncounted(space, reader, task, decision)
         self.unusable = uncounted.unusable
+        if not self._round.is_scoring:  # a score belongs to an agent with its name and options
+            agents = self._round.plan.agents
+            self._present_names = find_present_names(space, task.id, decision.answers, agents)
+            decision = replace(
+                decision, tally=merge_repeated_turns(decision.tally, self._name_turn)
+            )
         unspent = len(list_unspent(self.unusable, self._round.listing)) + uncounted.rejected_people
         return decision.with_attempts(min(self._round.attempts + unspent, SAMPLES_MAX))
+
+    def _name_turn(self, author: str) -> str:
+        return self._present_names.get(author) or get_writer_name(author)
 
     def _count_samples(self, decision: AnswerDecision) -> Counter[str]:
         listing = self._round.listing
         unspent = list_unspent(self.unusable, listing)
-        authors = (get_writer_name(author) for author in decision.tally.authors)
-        spent = (author for author in authors if author not in unspent)
-        return Counter(find_agent_name(author, listing.agents) for author in spent)
+        spent = (item for item in decision.tally.authors if get_writer_name(item) not in unspent)
+        return Counter(find_agent_name(self._name_turn(item), listing.agents) for item in spent)
 
     def _list_unheard(self, decision: AnswerDecision) -> list[str]:
         """Return the agents that have yet to be scored on this row, and have not failed."""
@@ -143,7 +154,8 @@ class RowSampler(StepSampler):
         if len(names) > count and find_pauses([self._agents[name] for name in names[:count]]):
             paused = find_pauses(self._request.agents)
             names.sort(key=lambda name: str(self._agents[name]) in paused)
-        taken = set(map(get_writer_name, decision.tally.authors))
+        authors = {*decision.tally.authors, *self._present_names}
+        taken = {*map(get_writer_name, authors), *self._present_names.values()}
         turns = []
         for name in names[:count]:
             agent = self._agents[name]

@@ -181,8 +181,8 @@ def find_typed_answer(
     if _is_only_answer(row, record):
         return None
     raise NoLabelError(
-        "waggle may have written its answer, on another device or in an earlier version; if the "
-        f"answer is yours, write `approved` as its {STATUS_COLUMN}"
+        "this device cannot tell whether the answer was edited. If it was not, nothing is lost; "
+        f"if it is yours, write `approved` as its {STATUS_COLUMN}"
     )
 
 
@@ -238,7 +238,7 @@ def _compare_with_closest(row: SavedRow, answers: Sequence[str]) -> TypedAnswer:
     if CellChange.UNCLEAR in changes.values():
         raise NoLabelError(
             "the program that saved it may have changed its answer; if you did, use "
-            "`waggle approve ROW --text ANSWER`"
+            "`waggle approve ID --text ANSWER`, with the row's answer_task as ID"
         )
     edits = {field: read_cell_text(row.cells[field]) for field in changes}
     return TypedAnswer(decode_json(closest), edits)

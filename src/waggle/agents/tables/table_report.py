@@ -28,11 +28,13 @@ from waggle.agents.tables.track_record import KnownOutcome
 from waggle.agents.tables.unusable_replies import UnusableReply, list_unspent
 from waggle.base.errors import InvalidError
 from waggle.base.utils.grouping import group_by
+from waggle.base.utils.text import sanitize_line
 from waggle.core.votes.conclusions import normalize_value
 from waggle.core.votes.json_values import decode_json
 
 PROBLEMS_SHOWN_MAX = 3
 SETTLED_STATUSES = frozenset({"decided", "approved", "known"})
+_UNSETTLED = ("disputed", "open", "failed")
 
 
 class TableStanding:
@@ -221,6 +223,7 @@ class TableStanding:
             scores_from=listing.remembered_source,
             overruled_approvals=tuple(overruled),
             ignored_decisions=(*ignored, *self._list_disputes()),
+            earlier_inputs=tuple(self._describe_earlier_inputs()),
             rows=rows,
         )
 
@@ -231,6 +234,23 @@ class TableStanding:
             if record and record.dispute:
                 sentences.setdefault(row.step, f"on row {number}, {record.dispute}")
         return list(sentences.values())
+
+    def _describe_earlier_inputs(self) -> list[str]:
+        sentences = []
+        for item in self._listing.earlier_inputs:
+            counts = Counter(
+                "disputed" if self._records[row.step].dispute else self.get_status(row)
+                for row in item.rows
+                if row.step in self._records
+            )
+            left = [f"{counts[name]:,} {name}" for name in _UNSETTLED if counts[name]]
+            if left:
+                name = item.out if item.source == self._listing.source else item.source
+                sentences.append(
+                    f"{sanitize_line(name)}, from an earlier run, still has rows that need you "
+                    f"({', '.join(left)}). Repeat that run's command to list them again"
+                )
+        return sentences
 
     def _follows_order(self, record: RowRecord) -> bool:
         """Return whether `record` has the samples that the vote would ask for now."""
@@ -302,9 +322,8 @@ class TableStanding:
                 usable = set(record.authors).difference(item.author for item in record.unusable)
                 compared.update(set(map(self._get_name, usable)))
                 agreed.update(set(row.answers[0].agents))
-        replies = (
-            item for record in self._records.values() for item in self._list_unusable(record)
-        )
+        records = map(self._records.get, self._listing.list_present_steps())
+        replies = (item for record in records for item in self._list_unusable(record))
         unusable = group_by(replies, lambda reply: self._get_name(reply.author))
         usages_by_name = group_by(usages, read_usage_name)
         left_out = [name for name in self._listing.agents if name not in self.order]

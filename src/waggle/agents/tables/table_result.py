@@ -158,6 +158,8 @@ class TableSummary(Model, frozen=True, kw_only=True):
     labels_taken: tuple[TakenLabel, ...] = ()
     labels_not_taken: tuple[str, ...] = ()
     """A sentence for each label that could not be taken, with its place and the reason."""
+    earlier_inputs: tuple[str, ...] = ()
+    """A sentence for each earlier file of the table that has open, failed or disputed rows."""
 
 
 class DecidedTable(TableSummary, frozen=True, kw_only=True):

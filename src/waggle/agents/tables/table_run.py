@@ -20,6 +20,7 @@ from waggle.agents.tables.listing import (
     ListedRow,
     TableListing,
     load_listing,
+    remember_inputs,
     remember_known_rows,
     save_listing,
 )
@@ -58,6 +59,8 @@ class TableHooks(Struct, frozen=True, kw_only=True):
     on_progress: Callable[[RowProgress], object]
     uncounted: Sequence[str] = ()
     """The agents whose vendor would bill what the budget cannot count."""
+    out: str = ""
+    """The real path of the output, or else of the current directory."""
 
 
 class TableRun:
@@ -69,7 +72,8 @@ class TableRun:
         space = hooks.space
         self._store_dir = space.store_dir
         self._earlier = load_listing(self._store_dir)
-        self._listing = remember_known_rows(plan.listing, self._earlier)
+        listing = remember_inputs(replace(plan.listing, out=hooks.out), self._earlier)
+        self._listing = remember_known_rows(listing, self._earlier)
         self._now_ms = space.runtime.now_ms
         self._records = RowRecords(space.store_dir, self._listing.list_steps())
         self._records.refresh(space)
@@ -97,7 +101,8 @@ class TableRun:
         """Ask about the rows that need it. Raise an error that is not specific to a row."""
         self._drop_hopeless_agents(self._listing.options)
         save_listing(self._store_dir, self._listing)
-        records = self._records.by_step.values()
+        steps = self._listing.list_present_steps()
+        records = [record for step, record in self._records.by_step.items() if step in steps]
         if changes := describe_changed_agents(self._listing, self._earlier, records, self._usages):
             self._hooks.warn(changes)
         ticker = asyncio.create_task(self._report_regularly())

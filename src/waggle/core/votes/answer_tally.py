@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -157,6 +157,23 @@ def count_answers(
         judges=judges,
         announced_judges=tuple(announced_judges),
     )
+
+
+def merge_repeated_turns(tally: Tally, name_turn: Callable[[str], str] = get_writer_name) -> Tally:
+    """Count the agreeing samples once whose authors have the same result of `name_turn`.
+
+    Devices that work apart each give an agent its turn, and the agent must not confirm itself.
+    """
+    repeats: set[str] = set()
+    conclusions = []
+    for conclusion in tally.conclusions:
+        sampled = (answer.author for answer in conclusion.answers if answer.raced)
+        authors = [author for author in dict.fromkeys(sampled) if author in tally.authors]
+        later = [author for turn in group_by(authors, name_turn).values() for author in turn[1:]]
+        repeats.update(later)
+        conclusions.append(replace(conclusion, samples=max(conclusion.samples - len(later), 0)))
+    conclusions.sort(key=lambda conclusion: -conclusion.samples)
+    return replace(tally, conclusions=tuple(conclusions), authors=tally.authors - repeats)
 
 
 def _divide_by_check(

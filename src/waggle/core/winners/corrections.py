@@ -163,7 +163,7 @@ def explain_dispute(
         )
     elif decision.approved_ms and (dissent := find_unseen_dissent(task, answers, chosen, past)):
         other = _describe_decision(dissent)
-        cause = f"a person approved answer {name} without knowing that one had {other}"
+        cause = f"two decisions conflict: one approved answer {name}, and the other {other}"
     elif 0 < decision.approved_ms < premises_lapsed_ms:
         cause = (
             f"a person approved answer {name}, but has since dropped or removed a step before it, "
@@ -171,7 +171,7 @@ def explain_dispute(
         )
     else:
         return None
-    consequence = "so no effect starts on it"
+    consequence = "so it is disputed, and no effect starts on it"
     agreeing = (answer.id for answer in answers if _agrees(task, answer, chosen))
     if uses := list_effect_uses(view, agreeing):
         consequence = f"and the effect {format_effects(uses)} has already started with it"

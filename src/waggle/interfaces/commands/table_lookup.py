@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from waggle.interfaces.commands.context import Context
 
 ROW_COMMANDS = frozenset(
-    {"approve", "choose", "publish", "race", "reject", "show", "task remove", "task show",
-     "transcript", "vote"}
+    {"approve", "choose", "publish", "race", "reject", "show", "task edit", "task remove",
+     "task show", "transcript", "vote"}
 )  # fmt: skip
 """The commands that also take the id of a table's row, or of an answer to one."""
 ID_CHARS_MIN = 8

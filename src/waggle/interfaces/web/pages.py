@@ -40,7 +40,11 @@ from waggle.interfaces.commands.landing.output import (
 )
 from waggle.interfaces.commands.members.trust import describe_name, members
 from waggle.interfaces.commands.output.queue_summary import DAY_MS
-from waggle.interfaces.commands.output.table_status import format_row_counts, list_table_summaries
+from waggle.interfaces.commands.output.table_status import (
+    format_row_counts,
+    list_table_summaries,
+    needs_person,
+)
 from waggle.interfaces.commands.states.forge_links import list_active_linked_tasks
 from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 from waggle.interfaces.commands.states.stage_reader import read_stages
@@ -81,6 +85,7 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
             "inbox_rows": inbox.list_rows(attention.items, now_ms)[:ROWS_MAX],
             "summary": attention.facts.queue,
             "tables": list_table_summaries(context),
+            "needs_person": needs_person,
             "format_row_counts": format_row_counts,
             **_collect_standing_work(context, request),
             **_collect_last_day(context, request, now_ms),

@@ -144,9 +144,11 @@ def describe_open_rows(count: int) -> str:
 def _format_numbers(table: TableSummary) -> dict[str, str]:
     """Return the texts that live updates replace. The rows stay as they were loaded."""
     rows = format_count(sum(table.counts.values()), "row")
+    # A page that shows the rows of one file must not get the numbers of the next.
     return {
-        "table-headline": describe_open_rows(table.counts["open"]),
-        "table-counts": f"{rows}: {table_status.format_row_counts(table)}",
+        f"table-headline {table.source}": describe_open_rows(table.counts["open"]),
+        f"table-counts {table.source}": f"{rows}: {table_status.format_row_counts(table)}",
+        "table-earlier": " ".join(f"{sentence}." for sentence in table.earlier_inputs),
     }
 
 

@@ -23,6 +23,7 @@ from waggle.agents.tables.listing import RULES_VERSION
 from waggle.agents.tables.table_reader import read_table, read_table_summary, summarize_table
 from waggle.agents.tables.table_report import list_rows_to_review
 from waggle.base.utils import local_files
+from waggle.interfaces.commands.output.table_status import format_tables
 from waggle.interfaces.commands.race.table_output import format_table_summary
 
 MODELS = ("one", "two", "three")
@@ -425,6 +426,58 @@ def test_rows_stay_here_until_they_are_shared_and_another_device_then_goes_on(sp
             assert trusted.trust_command.endswith(f"--space {name}")
         assert decide(second, rows, agents, share="origin").is_complete
     assert sorted(panel.asked) == [(name, row) for name in "ab" for row in range(4)]
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.parametrize("names", [("", ""), ("two=", "one=")], ids=["renamed", "swapped"])
+def test_a_model_does_not_confirm_itself_under_another_name(space, server, names):
+    decide(space, build_rows(1), ["one=openai:one", "two=openai:absent"])
+    [row] = decide(space, build_rows(1), [f"{names[0]}openai:one", f"{names[1]}openai:absent"]).rows
+    assert (row.status, row.samples) == ("failed", 1)
+    [row] = decide(space, build_rows(1), [f"{names[0]}openai:one", f"{names[1]}openai:two"]).rows
+    assert (row.status, row.samples) == ("decided", 2)
+    models = Counter(request.body["model"] for request in server.requests)
+    assert (models["one"], models["two"]) == (1, 1)
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.parametrize("their_name", ["one", "theirs"])
+def test_a_model_does_not_confirm_itself_from_two_devices(space, server, top, their_name):
+    remote, other = top / "remote.git", top / "other"
+    git(top, "init", "-q", "--bare", str(remote))
+    git(top, "clone", "-q", str(remote), str(other))
+    rows = build_rows(1)
+    mine = ["one=openai:one", "two=openai:absent"]
+    decide_in(other, rows, [f"{their_name}=openai:one", mine[1]], share="origin")
+    name = decide(space, rows, mine).name
+    with pytest.raises(waggle.NotAllowedError, match="not trusted here") as raised:
+        decide(space, rows, mine, share=str(remote))
+    with waggle.open(top, name) as opened:
+        device = re.search(r"[0-9a-f]{32}", raised.value.next_step)[0]
+        opened.members.trust(device, operator=True, reason="a colleague's")
+
+    assert list_statuses(decide(space, rows, mine)) == ["failed"]
+    assert list_statuses(decide(space, rows, [mine[0], "two=openai:two"])) == ["decided"]
+    models = Counter(request.body["model"] for request in server.requests)
+    assert (models["one"], models["two"]) == (2, 1)
+
+
+def test_an_earlier_file_is_named_until_its_rows_are_settled(space, top):
+    agents = Panel(lambda name, row: name if row < 2 else "sales").get_agents("ab")
+
+    def run(name, *numbers):
+        (top / name).write_text("text\n" + "".join(f"ticket {row}\n" for row in numbers))
+        return decide(space, name, agents, out=f"out-{name}")
+
+    run("jan.csv", 0, 1, 2)
+    january = run("jan.csv", 0, 2)
+    assert january.earlier_inputs == (), "a row that was deleted from its file needs nobody"
+    for name, number in (("feb.csv", 3), ("mar.csv", 4)):
+        with pytest.warns(UserWarning, match=r"jan.csv, from an earlier run.*\(1 open\)"):
+            assert run(name, number).is_complete
+    assert "jan.csv" in "".join(format_tables(space.status().tables))
+    space.approve(january.rows[0].task, text="sales")
+    assert space.status().tables[0].earlier_inputs == ()
 
 
 def restore(project, backup):

@@ -192,7 +192,7 @@ def test_a_run_says_that_two_people_have_decided_a_row_differently(labeller, col
     colleague.space.approve(row, text="support")
     colleague.run(share="origin")
     [sentence] = labeller.run(share="origin").ignored_decisions
-    assert sentence.startswith("on row 4, a person approved")
+    assert sentence.startswith("on row 4, two decisions conflict")
     labeller.space.approve(row, text="sales")
     assert labeller.run().ignored_decisions == ()
 

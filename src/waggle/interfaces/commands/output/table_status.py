@@ -17,7 +17,7 @@ _STATUSES_SHOWN = ("open", "failed", "pending", "decided", "approved", "known")
 
 
 def list_table_summaries(context: Context) -> tuple[TableSummary, ...]:
-    """Return the tables that have been run here, those with open rows first."""
+    """Return the tables that have been run here, those that need a person first."""
     summaries = []
     for name in list_tables(context):
         from waggle.agents.tables.table_reader import read_table_summary  # few projects need it
@@ -30,8 +30,13 @@ def list_table_summaries(context: Context) -> tuple[TableSummary, ...]:
             continue
         if summary:
             summaries.append(summary)
-    summaries.sort(key=lambda item: (not item.counts["open"], item.is_complete, item.source))
+    summaries.sort(key=lambda item: (not needs_person(item), item.is_complete, item.source))
     return tuple(summaries)
+
+
+def needs_person(table: TableSummary) -> bool:
+    """Return whether `table` has an open row or a decision in doubt, also in an earlier file."""
+    return bool(table.counts["open"] or table.ignored_decisions or table.earlier_inputs)
 
 
 def format_row_counts(table: TableSummary) -> str:
@@ -48,7 +53,8 @@ def format_tables(tables: Sequence[TableSummary]) -> Iterator[str]:
         if table.counts["open"]:
             line += ": `waggle web`"
         yield line
-        yield from (f"  ! {sentence}" for sentence in table.ignored_decisions)
+        for sentence in (*table.ignored_decisions, *table.earlier_inputs):
+            yield f"  ! {sentence}"
     if len(tables) > TABLES_SHOWN_MAX:
         yield f"… {len(tables) - TABLES_SHOWN_MAX} more tables: `waggle status --json`"
 

@@ -173,6 +173,7 @@ class TableJob:
                 warn=self._warn,
                 on_progress=self._report_progress,
                 uncounted=self._uncounted,
+                out=self._output.real_path,
             )
             run = TableRun(self.plan, hooks)
             try:
@@ -243,6 +244,7 @@ class TableJob:
 
 def _iter_warnings(table: DecidedTable) -> Iterator[str]:
     yield from table.ignored_decisions
+    yield from table.earlier_inputs
     for agent in table.agents:
         if agent.unusable_replies:
             yield (

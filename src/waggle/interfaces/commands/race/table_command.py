@@ -33,7 +33,7 @@ def race_rows(context: Context, request: RaceRequest) -> TableSummary:
         raise WaggleError(
             "interrupted",
             "the table was stopped; the samples so far are kept",
-            "Repeat the command to go on. With --budget 0, it only writes the rows so far.",
+            "Repeat the command to go on.",
         ) from error
     return summarize_table(table)
 

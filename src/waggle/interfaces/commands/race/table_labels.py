@@ -101,6 +101,8 @@ class TableOutput:
         self._plan = plan
         self._out = out
         self._path = os.path.join(context.cwd, out or "")
+        self.real_path = os.path.realpath(self._path).encode(errors="replace").decode()
+        """That of the directory if there is no output. It is valid Unicode, for JSON."""
         self._warn = warn
         self._format_option = format_option
         self._sources: list[LabelSource] = []

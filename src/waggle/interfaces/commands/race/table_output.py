@@ -37,7 +37,7 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
         others = f" and {format_count(item.rows - 1, 'other')}" if item.rows > 1 else ""
         yield f"  row {item.first}{others}: {sanitize_line(item.problem, 400)}"
     if table.counts["failed"]:
-        yield "  the next run retries a row that has samples left; --attempts allows more"
+        yield "  a failed row is asked again only while it has samples left; --attempts allows more"
     if table.labels_taken:
         shown = [f"row {item.row} {_format_value(item.value)}" for item in table.labels_taken]
         listed = format_truncated_list(shown, LABELS_SHOWN_MAX)

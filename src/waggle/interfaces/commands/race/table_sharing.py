@@ -37,8 +37,9 @@ def refuse_earlier_rows(space: LocalSpace, steps: Collection[str], remote: Remot
             "not_allowed",
             f"the table still has {format_count(len(others), 'row')} of earlier runs that the "
             "input no longer has, and a log is shared whole; nothing was asked or shared",
-            "Give a new --key, which starts a table with only the present rows and asks about them "
-            "again. Or run this command once on an input that has those rows too.",
+            "To share them too, run this command once on an input that has the rows of all files. "
+            "Or give a new --key, which starts a table with only the present rows and asks about "
+            f"them again; `--labels-from {space.name}` keeps their labels.",
         )
 
 
@@ -72,6 +73,7 @@ def refuse_unknown_devices(space: LocalSpace) -> None:
             "not_allowed",
             "a device that is not trusted here has worked on this table, and its rows would be "
             "paid for again; nothing was asked",
-            f"If it is yours, run `waggle members trust --operator {options}`, and otherwise "
+            "If it is yours or a colleague's, whose answers and decisions should count, run "
+            f"`waggle members trust --operator {options}`. If you do not know it, run "
             f"`waggle members distrust {options}`. Then repeat this command.",
         )
