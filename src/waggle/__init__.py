@@ -87,7 +87,10 @@ def __getattr__(name: str) -> object:
         return import_module(f"waggle.{name}")
     if name not in _EXPORT_MODULES:
         raise AttributeError(f"module 'waggle' has no attribute {name!r}")
-    return getattr(import_module(f"waggle.{_EXPORT_MODULES[name]}"), name)
+    from waggle.base.unexpected import explain_failed_imports
+
+    with explain_failed_imports():
+        return getattr(import_module(f"waggle.{_EXPORT_MODULES[name]}"), name)
 
 
 def __dir__() -> list[str]:

@@ -16,18 +16,12 @@ from waggle.core.log.view.view import LazyFold
 from waggle.interfaces import declarations
 
 _DIRECTORY = os.path.dirname(__file__)
-_REMOVABLE_PACKAGES = ("isolation", "testrunner", "agents", "workqueue", "forge", "interfaces/web")
 
 
 @cache
 def is_package_present(package: str) -> bool:
     """Return whether this installation has `package`, such as `workqueue`, without importing it."""
     return os.path.isfile(os.path.join(_DIRECTORY, "..", package, "__init__.py"))
-
-
-def list_missing_packages() -> list[str]:
-    """Return the packages that have been deleted from this installation."""
-    return [package for package in _REMOVABLE_PACKAGES if not is_package_present(package)]
 
 
 def _is_present(import_path: str) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from waggle.base.actions import UserAction
 from waggle.base.utils.model import Model
 from waggle.core.state.effects import TaskEffectState
@@ -29,7 +31,8 @@ class EffectTask(Model, frozen=True, kw_only=True):
     """The name of the effect."""
     key: str
     """Its key in the ledger."""
-    state: TaskEffectState
+    state: Literal[TaskEffectState, "unknown"]
+    """It is `unknown` if this installation lacks the code that works it out."""
     why: str
     """What it waits for, and the command that helps."""
     request: str | None

@@ -35,9 +35,9 @@ class EffectsAfter:
 
     def once(self, key: str, function: Callable[..., R], *args: Any, **given: Any) -> R:  # noqa: ANN401
         """Do as `Space.once`. A key that is done returns its result, whatever is chosen now."""
-        from waggle.core.ledger.saga import call_once_after
-
         with self._open_space() as space:
+            from waggle.core.ledger.saga import call_once_after
+
             return call_once_after(space, self._answers, key, function, args, given)
 
     @guarded_block
@@ -48,10 +48,10 @@ class EffectsAfter:
 
 def run_saga(open_space: OpenSpace, name: str, answers: tuple[str, ...]) -> Iterator[Saga]:
     """Yield the saga `name`, which acts on `answers`, and end it afterwards."""
-    from waggle.core.ledger.saga import Saga
-
     owner_pid = os.getpid()
     with open_space() as space, ExitStack() as stack:
+        from waggle.core.ledger.saga import Saga
+
         saga = stack.enter_context(Saga(space, name, answers))
         try:
             yield saga

@@ -11,16 +11,15 @@ from contextlib import contextmanager
 from keyword import iskeyword
 
 from waggle.base.errors import WaggleError
+from waggle.base.unexpected import explain_failed_imports
 from waggle.interfaces.cli.click_app import try_parse_command_line
 from waggle.interfaces.commands.operation import AnyOperation
 from waggle.interfaces.commands.parameters import (
     Parameter,
-    ParsedCommand,
     RequestSchema,
     list_parameters,
     list_request_parameters,
 )
-from waggle.interfaces.registry import list_missing_packages
 
 NON_METHOD_COMMANDS = {
     "race": "`await waggle.race()`",
@@ -47,7 +46,8 @@ def rewrite_errors_in_python_syntax(
 ) -> Iterator[None]:
     """Rewrite the commands and options in any WaggleError raised inside as Python calls."""
     try:
-        yield
+        with explain_failed_imports():
+            yield
     except WaggleError as error:
         parameters = list_request_parameters(operation) if operation else []
         message, next_step = (
@@ -64,7 +64,7 @@ def _rewrite_cli_syntax_as_python(text: str, parameters: list[Parameter]) -> str
     # A bare option belongs to the failed command or to a command that the text mentions.
     mentioned = [
         list_request_parameters(parsed.operation)
-        for parsed in map(_parse_hint, parts[1::2])
+        for parsed in map(try_parse_command_line, parts[1::2])
         if parsed
     ]
     flags = {
@@ -89,18 +89,12 @@ def _rewrite_cli_syntax_as_python(text: str, parameters: list[Parameter]) -> str
     )
 
 
-def _parse_hint(command: str) -> ParsedCommand | None:
-    if list_missing_packages():  # parsing loads the command, which may need one of them
-        return None
-    return try_parse_command_line(command)
-
-
 def format_python_call(command: str) -> str:
     """Return the Python call for a command line, or the command line if there is none.
 
     `waggle vote 8c1d22aa --up` becomes `space.vote('8c1d22aa', up=True)`.
     """
-    parsed = _parse_hint(command)
+    parsed = try_parse_command_line(command)
     if parsed is None or (
         parsed.operation.name in NON_METHOD_COMMANDS
         and parsed.operation.name not in _MODULE_FUNCTIONS

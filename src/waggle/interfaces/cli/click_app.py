@@ -423,7 +423,11 @@ def try_parse_command(arguments: Sequence[str]) -> ParsedCommand | None:
     name = _find_command_name(arguments)
     if name is None:
         return None
-    command, rest = build_click_command(load_command(name)), arguments[len(name.split()) :]
+    try:
+        command = build_click_command(load_command(name))
+    except WaggleError:  # its files were deleted or replaced
+        return None
+    rest = arguments[len(name.split()) :]
     try:
         with command.make_context(name, list(rest), help_option_names=[]) as context:
             parsed: ParsedCommand = command.invoke(context)

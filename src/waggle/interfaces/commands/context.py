@@ -18,6 +18,7 @@ from waggle.base.git.locate import (
     find_repository,
     find_subdirectory,
 )
+from waggle.base.unexpected import explain_failed_imports
 from waggle.base.utils import local_files
 from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX
 from waggle.base.utils.ids import DEFAULT_SPACE as DEFAULT_SPACE  # noqa: PLC0414 - for commands
@@ -179,10 +180,11 @@ class Context:
                     _ = self.earlier_write_with_same_key
         previous_write = self._last_write
         try:
-            if operation.reads and operation.progress_style == "nothing":
-                with self._hold_snapshot():
-                    return operation.run(self, request)
-            return operation.run(self, request)
+            with explain_failed_imports():
+                if operation.reads and operation.progress_style == "nothing":
+                    with self._hold_snapshot():
+                        return operation.run(self, request)
+                return operation.run(self, request)
         except WaggleError as error:
             last_write = self._last_write
             if (

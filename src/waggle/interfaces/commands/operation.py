@@ -37,6 +37,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.unexpected import explain_failed_imports
 from waggle.interfaces.commands.registry import OPERATIONS
 
 if TYPE_CHECKING:
@@ -296,7 +297,8 @@ COMPLETION_VARIABLE = "_WAGGLE_COMPLETE"
 
 def load_command(name: str) -> AnyOperation:
     module, _, attribute = OPERATIONS[name].partition(":")
-    command: AnyOperation = getattr(import_module(f"waggle.{module}"), attribute)
+    with explain_failed_imports():
+        command: AnyOperation = getattr(import_module(f"waggle.{module}"), attribute)
     return command
 
 

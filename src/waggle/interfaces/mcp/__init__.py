@@ -7,3 +7,5 @@ limits     the limits on the size and nesting of a message
 tools      the list of tools and the instructions for agents
 dispatch   validates the arguments of a tool call and runs its command
 """
+
+BUG_REPORT_HINT = "Please report this bug and include the server's stderr output."

@@ -15,11 +15,12 @@ import msgspec
 from msgspec import NODEFAULT, Meta, Struct, ValidationError
 
 from waggle.base.errors import WaggleError
-from waggle.base.unexpected import wrap_unexpected_error
+from waggle.base.unexpected import explain_failed_imports, wrap_unexpected_error
 from waggle.base.utils.clock import NAME_CHARS_MAX
 from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import escape_invisible, replace_control_chars, truncate_text
 from waggle.core.events import Event
+from waggle.interfaces import compat
 from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import (
@@ -31,7 +32,7 @@ from waggle.interfaces.commands.operation import (
 )
 from waggle.interfaces.commands.parameters import Parameter, list_request_parameters
 from waggle.interfaces.commands.registry import TOOLS
-from waggle.interfaces.mcp import tools
+from waggle.interfaces.mcp import BUG_REPORT_HINT, tools
 from waggle.interfaces.mcp.tools import (
     INSTRUCTIONS,
     RESOURCES,
@@ -244,7 +245,7 @@ class Dispatcher:
         return tools.load_all_tools()
 
     def has_tool(self, name: str) -> bool:
-        return tools.find_tool(name) is not None
+        return name in TOOLS or name in compat.LEGACY_TOOLS
 
     def list_resources(self) -> Sequence[Resource]:
         return RESOURCES
@@ -262,12 +263,7 @@ class Dispatcher:
         `on_event` receives the progress of long-running work.
         """
         self.call_count += 1
-        tool = tools.find_tool(name)
-        if tool is None:
-            tool_names = ", ".join(TOOLS)
-            return _build_error_result(
-                WaggleError("usage", f"unknown tool {name!r}", f"Available tools: {tool_names}.")
-            )
+        tool = None
         notices: list[str] = []
 
         def listen(event: Event) -> None:
@@ -276,7 +272,9 @@ class Dispatcher:
             on_event(event)
 
         try:
-            result = self._run_tool(tool, arguments, client, listen)
+            with explain_failed_imports():
+                tool = _require_tool(name)
+                result = self._run_tool(tool, arguments, client, listen)
         except WaggleError as error:
             result = _build_error_result(error, tool)
         except Exception as error:  # noqa: BLE001 - report a bug like any other error
@@ -364,11 +362,16 @@ class Dispatcher:
         """Return an error result for a bug, and close the store so the next call reopens it."""
         traceback.print_exception(error)
         self.close()
-        return _build_error_result(
-            wrap_unexpected_error(
-                error, "Please report this bug and include the server's stderr output."
-            )
-        )
+        return _build_error_result(wrap_unexpected_error(error, BUG_REPORT_HINT))
+
+
+def _require_tool(name: str) -> Tool:
+    """Return the tool called `name`, or raise `usage`."""
+    tool = tools.find_tool(name)
+    if tool is None:
+        tool_names = ", ".join(TOOLS)
+        raise WaggleError("usage", f"unknown tool {name!r}", f"Available tools: {tool_names}.")
+    return tool
 
 
 def _match_resource(uri: str) -> tuple[Resource, dict[str, str]]:

@@ -13,14 +13,18 @@ from __future__ import annotations
 import json
 import os
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
 from waggle import __version__
+from waggle.base.errors import WaggleError
+from waggle.base.unexpected import wrap_unexpected_error
 from waggle.base.utils.parsing import get_nested, get_table
 from waggle.base.utils.process import start_daemon_thread
 from waggle.interfaces.commands.registry import LONG
+from waggle.interfaces.mcp import BUG_REPORT_HINT
 from waggle.interfaces.mcp.limits import find_exceeded_limit
 
 if TYPE_CHECKING:
@@ -205,18 +209,35 @@ class Session:
     def _start_request(self, request: _PendingRequest) -> None:
         with self._condition:
             self._pending.add(request)
-        try:
+        with self._reply_to_errors(request):
             result = self._answer_without_store(request)
             if result is not None:
                 self._send_result(request, result)
                 return
             _check_params(request)
+            if request.progress_token is not None and self._keepalive_thread is None:
+                self._keepalive_thread = start_daemon_thread(self._send_keepalives)
+            self._enqueue(lambda: self._run_store_request(request))
+
+    @contextmanager
+    def _reply_to_errors(self, request: _PendingRequest) -> Iterator[None]:
+        """Answer `request` with any exception of the block, so that the server outlives it."""
+        try:
+            yield
         except _ProtocolError as error:
             self._complete_request(request, {"error": error.error})
-            return
-        if request.progress_token is not None and self._keepalive_thread is None:
-            self._keepalive_thread = start_daemon_thread(self._send_keepalives)
-        self._enqueue(lambda: self._run_store_request(request))
+        except Exception as error:  # noqa: BLE001 - the client would wait for ever
+            self._send_exception(request, error)
+
+    def _send_exception(self, request: _PendingRequest, error: BaseException) -> None:
+        if not isinstance(error, WaggleError):
+            from traceback import print_exception  # imported lazily: the server must start quickly
+
+            print_exception(error)
+            error = wrap_unexpected_error(error, BUG_REPORT_HINT)
+        message = f"{error.code}: {error.message}.{error.doubt}\n{error.next_step}"
+        failure = {"code": INTERNAL_ERROR, "message": message, "data": error.to_dict()}
+        self._complete_request(request, {"error": failure})
 
     def _answer_without_store(self, request: _PendingRequest) -> Message | None:
         """Return the result if the request needs no store, and None otherwise."""
@@ -300,6 +321,10 @@ class Session:
 
     def _run_store_request(self, request: _PendingRequest) -> None:
         """Answer a request that needs the store. Runs on the store's thread."""
+        with self._reply_to_errors(request):
+            self._answer_with_store(request)
+
+    def _answer_with_store(self, request: _PendingRequest) -> None:
         dispatcher, params = self.dispatcher, request.params
         assert dispatcher is not None  # noqa: S101 - `enqueue` waits for it
         if request not in self._pending:
@@ -339,8 +364,15 @@ class Session:
             stopped.cancel()
 
         def send_result(_future: object) -> None:
-            if result_future.exception() is None:  # otherwise it was stopped
+            error = result_future.exception()
+            if error is None:
                 self._send_result(request, _format_tool_result(result_future.result()))
+            elif stopped.cancelled():  # if the client has cancelled it, this sends nothing
+                message = "the server stopped this call before it ended"
+                next_step = "Check whether it completed before you repeat it."
+                self._send_exception(request, WaggleError("interrupted", message, next_step))
+            else:
+                self._send_exception(request, error)
 
         result_future.add_done_callback(send_result)
 

@@ -13,7 +13,7 @@ from tests.support.partial_copy import copy_source_without
 DELETED = ("forge", "workqueue", "testrunner", "interfaces/web")
 
 PRELUDE = """
-import asyncio, contextlib, pathlib, subprocess, warnings, waggle
+import asyncio, contextlib, json, os, pathlib, subprocess, sys, warnings, waggle
 
 @contextlib.contextmanager
 def raises(kind, text=""):
@@ -30,6 +30,13 @@ def crash(prompt):
 
 async def say_billing(prompt):
     return "billing"
+
+def run(*arguments, env=None):
+    argv = [sys.executable, "-m", "waggle", *arguments]
+    return subprocess.run(argv, env=env, capture_output=True, text=True, timeout=60)
+
+def offer_mail():
+    pathlib.Path(".git/waggle/effects.toml").write_text('[mail]\\nrun = ["true"]')
 
 space = waggle.open(init=True)
 AGREEING = ["openai:one --price 1/1", "openai:two"]
@@ -125,10 +132,83 @@ for options in (
     {"agents": say_billing, "check": "true"},
     {"agents": ["openai:one", say_billing], "attempts": 2, "judge": "openai:two"},
 ):
-    with raises(waggle.EnvironmentError, "lacks waggle.testrunner and waggle.workqueue"):
+    with raises(waggle.EnvironmentError, "installation lacks waggle."):
         asyncio.run(space.decide(f"Team {len(options)}?", **options))
-with raises(waggle.EnvironmentError, "lacks waggle.testrunner and waggle.workqueue"):
+with raises(waggle.EnvironmentError, "installation lacks waggle."):
     asyncio.run(space.decide_rows("Team? {{text}}", [{"text": "a"}], agents="echo sales"))
+"""
+
+LOST_COMMANDS = """
+for command in ("status", "clean"):
+    with raises(waggle.EnvironmentError, "lacks waggle.workqueue"):
+        getattr(space, command)()
+    ran = run(command)
+    assert (ran.returncode, "Traceback" in ran.stderr) == (7, False), ran
+assert run("--help").returncode == 0
+
+with raises(ModuleNotFoundError):
+    space.once("own", lambda: __import__("waggle.forge"))
+"""
+
+UP = """
+offer_mail()
+ran = run("up", "--offline")
+assert ran.returncode == 7 and "lacks waggle.workqueue" in ran.stderr, ran
+"""
+
+MCP = """
+server = subprocess.Popen([sys.executable, "-m", "waggle", "mcp"], stdin=-1, stdout=-1, text=True)
+
+def request(method, **params):
+    message = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
+    print(json.dumps(message), file=server.stdin, flush=True)
+    return json.loads(server.stdout.readline())["result"]
+
+with server:
+    request("initialize", protocolVersion="2025-06-18", clientInfo={"name": "ann"})
+    for tool in ("prime", "check"):
+        error = request("tools/call", name=tool)["structuredContent"]["error"]
+        assert error["code"] == "environment", error
+    assert not request("tools/call", name="tasks")["isError"]
+"""
+
+EFFECT_TASK = """
+offer_mail()
+task = json.loads(run("task", "add", "Send", "--assignee", "mail", "--json").stdout)["task"]["id"]
+run("work", env=os.environ | {"PYTHONPATH": ""})
+with raises(ZeroDivisionError):
+    space.once("pay", crash, "")
+
+listed = space.effects()
+assert [(row.key, row.state) for row in listed.effects] == [("pay", "in doubt")]
+assert [row.state for row in listed.tasks] == ["unknown"]
+assert "needs approval" in listed.tasks[0].why
+assert [row.stage for row in space.task.list().tasks] == ["unknown"]
+assert "unknown" in run("task", "show", task).stdout
+"""
+
+REPLACED = """
+from waggle.base import unexpected
+
+def import_own_module():
+    import missing
+
+unexpected._INSTALLATION_AT_START = (0, 0)
+with raises(ModuleNotFoundError):
+    space.once("own", import_own_module)
+
+for module in ("core.ledger.saga", "agents.steps.decide", "interfaces.commands.race.table"):
+    sys.modules[f"waggle.{module}"] = None
+for call in (
+    lambda: space.once("pay", crash, ""),
+    lambda: space.saga("trip").__enter__(),
+    lambda: asyncio.run(space.decide("Team?", agents=crash)),
+    lambda: asyncio.run(space.decide_rows("{{text}}", [{"text": "a"}], agents=crash)),
+    lambda: space.status(),
+    lambda: waggle.NothingHappenedError,
+):
+    with raises(waggle.InternalError, "files were replaced"):
+        call()
 """
 
 
@@ -177,3 +257,23 @@ def test_once_runs_one_time_and_reports_doubts_and_changed_answers(run_program):
 
 def test_what_needs_a_race_is_refused_with_the_reason(run_program):
     run_program(PROGRAMS)
+
+
+def test_a_lost_command_names_the_package_but_a_function_keeps_its_own_error(run_program):
+    run_program(LOST_COMMANDS)
+
+
+def test_up_exits_when_one_of_its_threads_dies(run_program):
+    run_program(UP)
+
+
+def test_the_mcp_server_answers_a_lost_tool_and_goes_on(run_program):
+    run_program(MCP)
+
+
+def test_an_effect_task_is_unknown_and_hides_no_effect_in_doubt(run_program):
+    run_program(EFFECT_TASK)
+
+
+def test_a_program_is_told_that_its_files_were_replaced(run_program):
+    run_program(REPLACED)

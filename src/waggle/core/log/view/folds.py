@@ -166,7 +166,8 @@ class LazyFold:
     def _require_registered(self, version: int, schema: str) -> None:
         """Refuse code that an upgrade has put on disk: its rows do not belong in this view."""
         if (version, _hash_schema(schema)) != (self.version, self.schema_hash):
-            raise ImportError(f"the fold {self.name} on disk differs from the registered one")
+            message = f"the fold {self.name} on disk differs from the registered one"
+            raise ImportError(message, name="waggle")
 
     @property
     def digest_queries_by_table(self) -> Mapping[str, str]:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import signal
+import threading
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from typing import Annotated
 
@@ -84,13 +86,14 @@ async def _run_daemon(
     def report_effect(message: str) -> None:
         context.emit("effect", sanitize_line(message, 400))
 
-    stop_functions = [
-        *_start_effect_request_handlers(context, remotes, report_effect, offline=offline),
-        _start_file_watcher(context, report_effect),
-    ]
-    if is_package_present("workqueue"):
-        stop_functions.append(start_routines(context, remotes, offline=offline))
-    with schedule_on_signal((signal.SIGINT, *get_termination_signals()), stop.set):
+    signals = (signal.SIGINT, *get_termination_signals())
+    with _stop_when_thread_dies(stop), schedule_on_signal(signals, stop.set):
+        stop_functions = [
+            *_start_effect_request_handlers(context, remotes, report_effect, offline=offline),
+            _start_file_watcher(context, report_effect),
+        ]
+        if is_package_present("workqueue"):
+            stop_functions.append(start_routines(context, remotes, offline=offline))
         async with daemon.serve():
             await stop.wait()
             for stop_function in stop_functions:
@@ -98,6 +101,29 @@ async def _run_daemon(
             views = [session.space.view for session in daemon.sessions.values()]
             entries = sum(head.seq for view in views for head in view.get_accepted_heads().values())
     return DaemonStopped(entries=entries)
+
+
+@contextmanager
+def _stop_when_thread_dies(stop: asyncio.Event) -> Iterator[None]:
+    """Set `stop` if any thread dies of an exception, and raise that when the block ends.
+
+    A daemon that has lost a thread would look healthy, and no supervisor would restart it.
+    """
+    loop = asyncio.get_running_loop()
+    errors: list[BaseException] = []
+
+    def record_error(failure: threading.ExceptHookArgs) -> None:
+        errors.append(failure.exc_value or failure.exc_type())
+        loop.call_soon_threadsafe(stop.set)
+
+    previous_hook = threading.excepthook
+    threading.excepthook = record_error
+    try:
+        yield
+    finally:
+        threading.excepthook = previous_hook
+    if errors:
+        raise errors[0]
 
 
 def _start_effect_request_handlers(

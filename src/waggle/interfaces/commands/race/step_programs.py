@@ -20,26 +20,9 @@ from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.commands.race.options import RaceRequest
-from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.interfaces.commands.race.output import RaceResult
-
-_RACE_PACKAGES = ("testrunner", "workqueue")
-"""They have the project's setup and the settings of its sandbox, which no program may skip."""
-
-
-def require_race_packages() -> None:
-    """Raise `environment` if a package that a race needs has been deleted."""
-    missing = [f"waggle.{name}" for name in _RACE_PACKAGES if not is_package_present(name)]
-    if missing:
-        raise WaggleError(
-            "environment",
-            "no program or judge was started, because this installation lacks "
-            f"{' and '.join(missing)}",
-            "Install waggle again, or use only functions and endpoints, without a judge. The "
-            "samples so far are kept.",
-        )
 
 
 async def race_step(
@@ -50,7 +33,7 @@ async def race_step(
     attempts: int,
 ) -> list[str]:
     """Let a race with `options` sample `programs`, check and judge. Return its problems."""
-    require_race_packages()
+    race = load_command("race")  # it may have been deleted, and then no run must be planned
 
     def run_race(stopped: Future[None]) -> RaceResult:
         with closing(create_context()) as context:
@@ -59,7 +42,7 @@ async def race_step(
             if programs:
                 _plan_runs(context, task, programs)
             request = replace(options, resume=True, task=task.id, attempts=attempts)
-            result: RaceResult = context.execute(load_command("race"), request)
+            result: RaceResult = context.execute(race, request)
             return result
 
     return _list_problems(await CancellableThread().run_job(run_race))

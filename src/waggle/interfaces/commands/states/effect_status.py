@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -18,10 +19,11 @@ from waggle.core.state.effects import RecordedReport, TaskEffectState, iter_unex
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.task_actions import build_drop_action
 from waggle.interfaces.commands.states.effect_answers import format_covered_answers, read_coverage
+from waggle.interfaces.registry import is_package_present
 
 
 class _Standing(Struct, frozen=True):
-    state: TaskEffectState
+    state: Literal[TaskEffectState, "unknown"]
     why: str
     answers: tuple[CoveredAnswer, ...] = ()
     warning: str = ""
@@ -68,6 +70,8 @@ def _explain_later_progress(space: LocalSpace, task: Task, report: RecordedRepor
     """Return what `task` waits for now, if one of its dependencies has advanced since `report`."""
     if report.body.state != "waiting" or not task.body.depends:
         return ""
+    if not is_package_present("workqueue"):
+        return ""
     from waggle.workqueue.effects.later_progress import explain_wait_after  # slow to load
 
     return explain_wait_after(space, task, report)
@@ -76,6 +80,8 @@ def _explain_later_progress(space: LocalSpace, task: Task, report: RecordedRepor
 def _read_standing(space: LocalSpace, task: Task, report: RecordedReport) -> _Standing:
     """Return what `report` says, as far as that still holds, and what a person can do about it."""
     body = report.body
+    if not is_package_present("workqueue"):
+        return _quote_report(report)
     if body.state in {"needs approval", "refused"} and body.request:
         standing = _apply_later_decision(space, task, report)
     elif body.state in {"needs approval", "refused", "on hold", "failed", "in doubt"}:
@@ -85,6 +91,18 @@ def _read_standing(space: LocalSpace, task: Task, report: RecordedReport) -> _St
     from waggle.workqueue.effects.obstacle_reader import find_onset_ms  # slow to load
 
     return replace(standing, arose_ms=max(standing.arose_ms, find_onset_ms(space, report)))
+
+
+def _quote_report(report: RecordedReport) -> _Standing:
+    """Return what `report` says, or `unknown` if a decision or an edit may have overtaken it."""
+    body = report.body
+    if body.state not in {"needs approval", "refused", "on hold"}:
+        return _Standing(body.state, body.reason)
+    why = (
+        "this installation lacks waggle.workqueue, so it cannot tell whether the last report still "
+        f"holds, which was: {body.state}: {body.reason}"
+    )
+    return _Standing("unknown", why)
 
 
 def _read_obstacle(space: LocalSpace, task: Task, report: RecordedReport) -> _Standing:
