@@ -50,6 +50,7 @@ def describe_changed_agents(
         return ""
     return (
         f"the agents have changed since rows were answered ({'; '.join(changes)}). The recorded "
-        "samples still count, so the scores and the estimate may describe the earlier agents. To "
-        "ask about every row again, give a new --key"
+        "samples still count, so the scores and the estimate may describe the earlier agents. If "
+        "only a name has changed, the answers are still valid. Otherwise a new --key asks about "
+        "every row again"
     )

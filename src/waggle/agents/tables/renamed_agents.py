@@ -1,11 +1,12 @@
 """The samples that a model has given under another name than it has in this run.
 
-Such a sample has used that model's turn, or a new name would let the model confirm itself.
+Such a sample has used that model's turn, so the model is not asked again. What counts is decided
+in votes/answer_tally.py. This compares `--agent` values, since only a reply names the exact model.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 
 from waggle.agents.command_lines import resolve_logged_spec
@@ -23,7 +24,7 @@ from waggle.core.votes.ballot import BallotCandidate
 def find_present_names(
     space: LocalSpace,
     task: str,
-    samples: Iterable[BallotCandidate],
+    samples: Sequence[BallotCandidate],
     agents: Mapping[str, StepAgent],
 ) -> dict[str, str]:
     """Return the name that each renamed author of `samples` would have as one of `agents`."""
@@ -38,7 +39,12 @@ def find_present_names(
         old_name, model = _identify_model(_find_spec(space, task, sample))
         if old_name != find_agent_name(author, [old_name]) or models.get(old_name) == model:
             continue
-        if names := [name for name in models if models[name] == model]:
+        # A server can have several names for the model that its replies have recorded.
+        aliases = set()
+        if old_name not in models and sample.group.key.startswith("model:"):
+            alike = (item.author for item in samples if item.group.key == sample.group.key)
+            aliases = {find_agent_name(get_writer_name(item), models) for item in alike}
+        if names := [name for name in models if models[name] == model or name in aliases]:
             present[sample.author] = names[0] + author.removeprefix(old_name)
     return present
 

@@ -21,7 +21,7 @@ from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes import answer_schemas, conclusions, json_values
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
-from waggle.core.votes.answer_tally import Conclusion
+from waggle.core.votes.answer_tally import Conclusion, describe_self_agreement
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.chosen_digests import read_mentioned_tasks
@@ -62,6 +62,8 @@ class RowRecord(Struct, frozen=True, array_like=True, gc=False):
     cost_microusd: int
     dispute: str = ""
     """Why its approval may be against another person's decision."""
+    has_self_agreement: bool = False
+    """Whether several samples have reached the chosen answer, and all are from one model."""
 
 
 def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRecord | None:
@@ -84,6 +86,7 @@ def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRe
         unusable=uncounted.unusable,
         cost_microusd=sum(usage.cost_microusd or 0 for usage in usages),
         dispute=decision.conflict if decision.approved_ms else "",
+        has_self_agreement=bool(describe_self_agreement(decision.tally, decision.chosen)),
     )
 
 

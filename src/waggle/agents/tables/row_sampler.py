@@ -26,7 +26,6 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
-from waggle.core.votes.answer_tally import merge_repeated_turns
 from waggle.core.winners.chosen_answers import AnswerReader
 
 
@@ -95,16 +94,14 @@ class RowSampler(StepSampler):
         decision = reader.read_decision(task)
         uncounted = read_uncounted(space, reader, task, decision)
         self.unusable = uncounted.unusable
-        if not self._round.is_scoring:  # a score belongs to an agent with its name and options
-            agents = self._round.plan.agents
-            self._present_names = find_present_names(space, task.id, decision.answers, agents)
-            decision = replace(
-                decision, tally=merge_repeated_turns(decision.tally, self._name_turn)
-            )
+        agents = self._round.plan.agents
+        self._present_names = find_present_names(space, task.id, decision.answers, agents)
         unspent = len(list_unspent(self.unusable, self._round.listing)) + uncounted.rejected_people
         return decision.with_attempts(min(self._round.attempts + unspent, SAMPLES_MAX))
 
     def _name_turn(self, author: str) -> str:
+        if self._round.is_scoring:  # a score belongs to an agent with its name and options
+            return get_writer_name(author)
         return self._present_names.get(author) or get_writer_name(author)
 
     def _count_samples(self, decision: AnswerDecision) -> Counter[str]:
@@ -154,7 +151,7 @@ class RowSampler(StepSampler):
         if len(names) > count and find_pauses([self._agents[name] for name in names[:count]]):
             paused = find_pauses(self._request.agents)
             names.sort(key=lambda name: str(self._agents[name]) in paused)
-        authors = {*decision.tally.authors, *self._present_names}
+        authors = {*decision.tally.authors, *(answer.author for answer in decision.answers)}
         taken = {*map(get_writer_name, authors), *self._present_names.values()}
         turns = []
         for name in names[:count]:

@@ -34,7 +34,7 @@ from waggle.core.votes.json_values import decode_json
 
 PROBLEMS_SHOWN_MAX = 3
 SETTLED_STATUSES = frozenset({"decided", "approved", "known"})
-_UNSETTLED = ("disputed", "open", "failed")
+_UNSETTLED = ("disputed", "open", "failed", "pending")
 
 
 class TableStanding:
@@ -198,8 +198,9 @@ class TableStanding:
         missing = tuple(name for name in classes if name not in scored_classes)
         overruled = (n for n, row in enumerate(listing.rows, 1) if self._is_approval_overruled(row))
         estimate = track_record.estimate_accuracy(results)
-        decided = [row for row in listing.rows if estimate and self.get_status(row) == "decided"]
-        off_order = sum(not self._follows_order(self._records[row.step]) for row in decided)
+        steps = (listing.rows[row.number - 1].step for row in rows if row.status == "decided")
+        decided = [self._records[step] for step in steps]
+        off_order = sum(not self._follows_order(record) for record in decided) if estimate else 0
         # The vote may be wrong on every row of a missing class, however many there are.
         if missing or 0 < off_order == len(decided):
             estimate = None
@@ -224,6 +225,7 @@ class TableStanding:
             overruled_approvals=tuple(overruled),
             ignored_decisions=(*ignored, *self._list_disputes()),
             earlier_inputs=tuple(self._describe_earlier_inputs()),
+            self_agreed=sum(record.has_self_agreement for record in decided),
             rows=rows,
         )
 
@@ -237,11 +239,10 @@ class TableStanding:
 
     def _describe_earlier_inputs(self) -> list[str]:
         sentences = []
+        disputed = {step for step, record in self._records.items() if record.dispute}
         for item in self._listing.earlier_inputs:
             counts = Counter(
-                "disputed" if self._records[row.step].dispute else self.get_status(row)
-                for row in item.rows
-                if row.step in self._records
+                "disputed" if row.step in disputed else self.get_status(row) for row in item.rows
             )
             left = [f"{counts[name]:,} {name}" for name in _UNSETTLED if counts[name]]
             if left:

@@ -159,7 +159,9 @@ class TableSummary(Model, frozen=True, kw_only=True):
     labels_not_taken: tuple[str, ...] = ()
     """A sentence for each label that could not be taken, with its place and the reason."""
     earlier_inputs: tuple[str, ...] = ()
-    """A sentence for each earlier file of the table that has open, failed or disputed rows."""
+    """A sentence for each earlier file of the table that has unsettled or disputed rows."""
+    self_agreed: int = 0
+    """On how many decided rows one model has agreed with itself, and no other with it."""
 
 
 class DecidedTable(TableSummary, frozen=True, kw_only=True):

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.ids import get_writer_name
+from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.question_records import RequestedBallot
 from waggle.core.votes.votes import NEUTRAL_SCORE, Opinion
@@ -18,6 +18,7 @@ from waggle.core.votes.wordings import adopt_conclusions, identify_wording
 JUDGE_SUFFIX = "-judge"
 """A vote under an author's name would not count for that author's answer, and favor the others."""
 _RUN_NUMBER = re.compile(r"\.[0-9]+\Z")
+_TURN_NUMBER = re.compile(r"[#.][0-9]+\Z")
 
 
 class Conclusion(Struct, frozen=True, kw_only=True):
@@ -159,21 +160,35 @@ def count_answers(
     )
 
 
-def merge_repeated_turns(tally: Tally, name_turn: Callable[[str], str] = get_writer_name) -> Tally:
-    """Count the agreeing samples once whose authors have the same result of `name_turn`.
+def merge_repeated_turns(tally: Tally) -> Tally:
+    """Count the agreeing samples of a model's turn from only one device, whatever their names.
 
-    Devices that work apart each give an agent its turn, and the agent must not confirm itself.
+    Devices that work apart each give a model its turn, and the model must not confirm itself.
+    One device repeats a turn only for agents that its user has set up with the same model.
     """
     repeats: set[str] = set()
     conclusions = []
     for conclusion in tally.conclusions:
-        sampled = (answer.author for answer in conclusion.answers if answer.raced)
-        authors = [author for author in dict.fromkeys(sampled) if author in tally.authors]
-        later = [author for turn in group_by(authors, name_turn).values() for author in turn[1:]]
+        samples = [item for item in conclusion.answers if item.raced]
+        samples = [item for item in samples if item.author in tally.authors]
+        later: set[str] = set()
+        for turn in group_by(samples, _identify_turn).values():
+            authors = dict.fromkeys(sample.author for sample in turn)
+            counted = max(group_by(authors, get_writer_replica).values(), key=len)
+            later.update(authors.keys() - counted)
         repeats.update(later)
         conclusions.append(replace(conclusion, samples=max(conclusion.samples - len(later), 0)))
     conclusions.sort(key=lambda conclusion: -conclusion.samples)
     return replace(tally, conclusions=tuple(conclusions), authors=tally.authors - repeats)
+
+
+def _identify_turn(sample: BallotCandidate) -> tuple[str, str]:
+    """Return the recorded model of `sample` and the number of its turn, or else only its name."""
+    name = get_writer_name(sample.author)
+    if not sample.group.key.startswith("model:"):
+        return "", name
+    number = _TURN_NUMBER.search(name)
+    return sample.group.key, number[0] if number else ""
 
 
 def _divide_by_check(
@@ -234,7 +249,9 @@ def describe_self_agreement(tally: Tally, chosen: BallotCandidate | None) -> str
     """Say so if several samples have reached the `chosen` answer, and all are from one model."""
     for conclusion in tally.conclusions:
         ids = {answer.id for answer in conclusion.answers}
-        if chosen and conclusion.samples > 1 and chosen.id in ids:
+        # Its count leaves out a repeated turn, on which an older version may have chosen it.
+        authors = {answer.author for answer in conclusion.answers}
+        if chosen and len(authors) > 1 and chosen.id in ids:
             sources = set(map(_identify_source, conclusion.answers))
             if len(sources) == 1:
                 [(_, name)] = sources

@@ -18,11 +18,12 @@ from tests.support.tables import QUESTION, Panel, build_rows, decide, list_statu
 
 import waggle
 from waggle.agents.runs import endpoint_calls
-from waggle.agents.tables import table_run
+from waggle.agents.tables import row_records, table_run
 from waggle.agents.tables.listing import RULES_VERSION
 from waggle.agents.tables.table_reader import read_table, read_table_summary, summarize_table
 from waggle.agents.tables.table_report import list_rows_to_review
 from waggle.base.utils import local_files
+from waggle.core.winners import chosen_answers
 from waggle.interfaces.commands.output.table_status import format_tables
 from waggle.interfaces.commands.race.table_output import format_table_summary
 
@@ -440,15 +441,13 @@ def test_a_model_does_not_confirm_itself_under_another_name(space, server, names
     assert (models["one"], models["two"]) == (1, 1)
 
 
-@pytest.mark.filterwarnings("ignore::UserWarning")
-@pytest.mark.parametrize("their_name", ["one", "theirs"])
-def test_a_model_does_not_confirm_itself_from_two_devices(space, server, top, their_name):
+def answer_apart(space, top, mine, theirs):
+    """Let two devices ask about one row, and then give `space` the samples of both."""
     remote, other = top / "remote.git", top / "other"
     git(top, "init", "-q", "--bare", str(remote))
     git(top, "clone", "-q", str(remote), str(other))
     rows = build_rows(1)
-    mine = ["one=openai:one", "two=openai:absent"]
-    decide_in(other, rows, [f"{their_name}=openai:one", mine[1]], share="origin")
+    decide_in(other, rows, theirs, share="origin")
     name = decide(space, rows, mine).name
     with pytest.raises(waggle.NotAllowedError, match="not trusted here") as raised:
         decide(space, rows, mine, share=str(remote))
@@ -456,10 +455,64 @@ def test_a_model_does_not_confirm_itself_from_two_devices(space, server, top, th
         device = re.search(r"[0-9a-f]{32}", raised.value.next_step)[0]
         opened.members.trust(device, operator=True, reason="a colleague's")
 
-    assert list_statuses(decide(space, rows, mine)) == ["failed"]
-    assert list_statuses(decide(space, rows, [mine[0], "two=openai:two"])) == ["decided"]
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.parametrize("their_name", ["one", "theirs"])
+@pytest.mark.parametrize("second", ["absent", "two"])
+def test_a_model_does_not_confirm_itself_from_two_devices(space, server, top, their_name, second):
+    mine = ["one=openai:one", "two=openai:absent"]
+    answer_apart(space, top, mine, [f"{their_name}=openai:one", mine[1]])
+    agents = [mine[0], f"two=openai:{second}"]
+    table = decide(space, build_rows(1), agents, share=str(top / "remote.git"))
+    [row] = table.rows
+    assert (row.status, row.samples) == (("decided", 2) if second == "two" else ("failed", 1))
+    assert not table.self_agreed
     models = Counter(request.body["model"] for request in server.requests)
-    assert (models["one"], models["two"]) == (2, 1)
+    assert (models["one"], models["two"]) == (2, second == "two")
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.usefixtures("server")
+def test_a_row_that_an_older_version_let_one_model_decide_is_reported(space, top, monkeypatch):
+    mine = ["one=openai:one", "two=openai:absent"]
+    answer_apart(space, top, mine, ["theirs=openai:one", mine[1]])
+    with monkeypatch.context() as older:
+        older.setattr(chosen_answers, "merge_repeated_turns", lambda tally: tally)
+        older.setattr(row_records, "RULES_VERSION", 0)
+        decide(space, build_rows(1), mine)
+    table = decide(space, build_rows(1), mine)
+    assert (list_statuses(table), table.rows[0].votes, table.self_agreed) == (["decided"], 1, 1)
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.usefixtures("server")
+def test_two_agents_of_one_model_both_count_after_answering_apart(space, top):
+    terse, kind = (f"{name}=openai:one --system {name}" for name in ("terse", "kind"))
+    answer_apart(space, top, [terse, "openai:absent"], [kind, "openai:absent"])
+    [row] = decide(space, build_rows(1), [terse, kind]).rows
+    assert (row.status, sorted(row.answers[0].agents)) == ("decided", ["kind", "terse"])
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.parametrize(
+    ("agents", "attempts", "count"),
+    [
+        (ENDPOINTS[:2], None, 0),
+        (ENDPOINTS[:1], None, 2),
+        (["openai:one", "openai:absent"], 4, 2),
+        (["terse=openai:one --system terse", "kind=openai:one --system kind"], None, 2),
+    ],
+    ids=["two models", "one agent", "attempts", "two agents of one model"],
+)
+@pytest.mark.usefixtures("server")
+def test_rows_that_one_model_decides_alone_are_counted(space, agents, attempts, count):
+    table = decide(space, build_rows(2), agents, attempts=attempts)
+    assert [(row.status, row.votes) for row in table.rows] == [("decided", 2)] * 2
+    assert table.self_agreed == count
+    report = "".join(format_table_summary(table))
+    assert ("agreed with itself on 2 decided rows" in report) is bool(count)
+    space.approve(table.rows[0].answers[0].candidate)
+    assert space.status().tables[0].self_agreed == count // 2
 
 
 def test_an_earlier_file_is_named_until_its_rows_are_settled(space, top):
@@ -478,6 +531,14 @@ def test_an_earlier_file_is_named_until_its_rows_are_settled(space, top):
     assert "jan.csv" in "".join(format_tables(space.status().tables))
     space.approve(january.rows[0].task, text="sales")
     assert space.status().tables[0].earlier_inputs == ()
+
+
+def test_an_earlier_file_with_rows_that_were_never_asked_is_named(space, top):
+    agents = Panel(lambda *_: "sales").get_agents("ab")
+    (top / "jan.csv").write_text("text\nticket 1\nticket 2\n")
+    decide(space, "jan.csv", agents, limit=1)
+    with pytest.warns(UserWarning, match=r"jan.csv, from an earlier run.*\(1 pending\)"):
+        decide(space, build_rows(1), agents)
 
 
 def restore(project, backup):

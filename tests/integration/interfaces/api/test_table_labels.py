@@ -193,6 +193,9 @@ def test_a_run_says_that_two_people_have_decided_a_row_differently(labeller, col
     colleague.run(share="origin")
     [sentence] = labeller.run(share="origin").ignored_decisions
     assert sentence.startswith("on row 4, two decisions conflict")
+    (labeller.out.parent / "feb.csv").write_text("text\nticket 9\n")
+    with pytest.warns(UserWarning, match=r"from an earlier run.*\(1 disputed"):
+        labeller.run(rows="feb.csv")
     labeller.space.approve(row, text="sales")
     assert labeller.run().ignored_decisions == ()
 

@@ -79,7 +79,7 @@ def list_agent_notes(table: TableSummary, agent: AgentScore) -> list[str]:
     notes = []
     if not get_score(table, agent)[1]:
         has_replied = table.scored or agent.unusable_replies
-        notes.append("no score" if has_replied else "not asked on a decided row")
+        notes.append("no score" if has_replied else "no sample under this name on a decided row")
     if agent.unanswered:
         notes.append(f"no reply to {agent.unanswered:,}")
     if agent.unusable_replies:

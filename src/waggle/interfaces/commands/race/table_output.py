@@ -37,7 +37,13 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
         others = f" and {format_count(item.rows - 1, 'other')}" if item.rows > 1 else ""
         yield f"  row {item.first}{others}: {sanitize_line(item.problem, 400)}"
     if table.counts["failed"]:
-        yield "  a failed row is asked again only while it has samples left; --attempts allows more"
+        yield "  once the cause is fixed, repeat the command; it asks agents that gave no reply"
+        yield "  --attempts also asks the others again, so one model may then decide a row alone"
+    if table.self_agreed:
+        yield (
+            f"  one model agreed with itself on {format_count(table.self_agreed, 'decided row')}: "
+            "no other model gave the chosen answer"
+        )
     if table.labels_taken:
         shown = [f"row {item.row} {_format_value(item.value)}" for item in table.labels_taken]
         listed = format_truncated_list(shown, LABELS_SHOWN_MAX)
