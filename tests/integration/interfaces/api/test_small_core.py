@@ -183,8 +183,25 @@ listed = space.effects()
 assert [(row.key, row.state) for row in listed.effects] == [("pay", "in doubt")]
 assert [row.state for row in listed.tasks] == ["unknown"]
 assert "needs approval" in listed.tasks[0].why
+assert "effects approve" not in run("effects").stdout
 assert [row.stage for row in space.task.list().tasks] == ["unknown"]
 assert "unknown" in run("task", "show", task).stdout
+"""
+
+ROUTINE = """
+offer_mail()
+whole = os.environ | {"PYTHONPATH": ""}
+tasks = "[seq:1] [answer] Write the digest\\n[seq:2] [depends:1] [agent:mail] Send it"
+routine = f'[schedules.daily]\\ncron = "0 7 * * *"\\ntasks = {json.dumps(tasks)}'
+pathlib.Path(".waggle.toml").write_text(routine)
+subprocess.run("git add .waggle.toml && git commit -qm Routine", shell=True, check=True)
+assert run("import", "--routine", "daily", env=whole).returncode == 0
+run("work", "--agent", "echo hi", env=whole)
+
+[task] = space.task.list().tasks
+assert (task.title, task.stage) == ("Send it", "unknown")
+assert space.task.show(task.id).task.id == task.id
+assert run("task", "edit", task.id, "--state", "dropped").returncode == 0
 """
 
 REPLACED = """
@@ -273,6 +290,10 @@ def test_the_mcp_server_answers_a_lost_tool_and_goes_on(run_program):
 
 def test_an_effect_task_is_unknown_and_hides_no_effect_in_doubt(run_program):
     run_program(EFFECT_TASK)
+
+
+def test_tasks_are_listed_and_edited_after_the_whole_product_has_run_a_routine(run_program):
+    run_program(ROUTINE)
 
 
 def test_a_program_is_told_that_its_files_were_replaced(run_program):

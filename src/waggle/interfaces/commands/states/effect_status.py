@@ -99,8 +99,8 @@ def _quote_report(report: RecordedReport) -> _Standing:
     if body.state not in {"needs approval", "refused", "on hold"}:
         return _Standing(body.state, body.reason)
     why = (
-        "this installation lacks waggle.workqueue, so it cannot tell whether the last report still "
-        f"holds, which was: {body.state}: {body.reason}"
+        f"last reported as: {body.state}. This installation lacks waggle.workqueue, so it can "
+        "neither check that nor approve an effect task. Use a device with the whole product"
     )
     return _Standing("unknown", why)
 

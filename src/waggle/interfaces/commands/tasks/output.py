@@ -50,6 +50,7 @@ from waggle.interfaces.commands.states.forge_links import (
 )
 from waggle.interfaces.commands.states.queue_state import explain_unknown_states, read_queues
 from waggle.interfaces.commands.states.stage_reader import read_stage_after_write, read_stages
+from waggle.interfaces.registry import is_package_present
 
 MAX_BLOCKERS_SHOWN = 5
 """How many blocking tasks are printed."""
@@ -262,6 +263,8 @@ def _read_targets(context: Context, listed_tasks: Sequence[Task]) -> Mapping[str
     has_recorded_target = context.space.read_snapshot().has_entries("targets")
     if not (has_recorded_target or any(task.body.onto for task in listed_tasks)):
         return {}
+    if not is_package_present("workqueue"):
+        return {task.id: task.body.onto for task in listed_tasks if task.body.onto}
     from waggle.workqueue.integration.task_targets import load_targets
 
     return load_targets(context.space, [task.id for task in listed_tasks]).by_task
