@@ -28,6 +28,7 @@ from waggle.core.winners.premises import (
     describe_withdrawn_premise,
     is_corrected_since,
 )
+from waggle.core.winners.step_copies import check_copies
 from waggle.core.winners.step_result import DecidedStep
 
 CALLER = Agent(name="space.decide")
@@ -146,6 +147,12 @@ def refuse_if_withdrawn(space: LocalSpace, known: CachedDigest) -> None:
     """Raise `failed` if the question that is `known`, or one before it, was dropped or removed."""
     if known.withdrawn:
         raise _build_refusal(describe_withdrawn_premise(space.view.db, known.withdrawn))
+
+
+def refuse_if_copy_differs(space: LocalSpace, reader: AnswerReader, task: Task) -> None:
+    """Raise `failed` if a person has decided otherwise on a copy of the step `task`."""
+    if task.body.depends and (lost := check_copies(space.read_snapshot(), reader, [task.id])):
+        raise _build_refusal(lost)
 
 
 def _build_refusal(lost: LostPremise) -> WaggleError:

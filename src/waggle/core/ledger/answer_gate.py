@@ -15,12 +15,14 @@ from waggle.core.state.answers import AnswersUsed, list_answers_of_effect, list_
 from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.pauses import PAUSE_SUBJECT
 from waggle.core.state.start_gate import find_start_block
+from waggle.core.state.task_lists import add_all_dependencies, has_former_steps
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.core.sync.catch_up import fetch_logs
 from waggle.core.votes import candidates
 from waggle.core.votes.candidate_entries import split_candidates
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.premises import check_answer, has_answer
+from waggle.core.winners.step_copies import check_copies
 
 FETCH_LIMIT_S = 120.0
 ALWAYS_RECORDED_ANSWERS = 32
@@ -51,8 +53,12 @@ def require_open_gate(space: LocalSpace, key: str, answers: Iterable[tuple[Task,
             "Correct the clock that is wrong. `waggle members` shows the held entries.",
         )
     reader = AnswerReader(space)
+    view = space.read_snapshot()
     for question, answer in answers:
-        if lost := check_answer(space.view.db, reader, question, answer):
+        lost = check_answer(view.db, reader, question, answer)
+        if not lost and has_former_steps(view.db):
+            lost = check_copies(view, reader, add_all_dependencies(view.db, [question.id]))
+        if lost:
             message = f"{key} was not run, because {lost.reason}"
             raise WaggleError("not_run", message, f"{lost.next_step} Keep the effect's key.")
 

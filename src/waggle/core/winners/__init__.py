@@ -12,6 +12,7 @@ steps               what devices have decided differently, or without being trus
 corrections         what follows for later steps and for effects when a person changes an answer
 detours             which steps were asked after another answer than their premise has now
 premises            whether a step or an effect may still build on an answer that it was given
+step_copies         what people have decided on a step that two versions have asked
 step_result         what a step returns or raises
 reopened            the decisions that a change of trust has undone
 samples             builds the entry of an answer, with the conclusion that counts

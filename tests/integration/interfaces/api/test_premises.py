@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from contextlib import contextmanager
 from hashlib import blake2b
 from unittest.mock import patch
@@ -10,7 +11,7 @@ import pytest
 from tests.support.api.invoices import Clerk, Record
 
 import waggle
-from waggle.agents.steps import step_tasks
+from waggle.agents.steps import former_steps, step_tasks
 from waggle.agents.steps.decide import StepSampler
 from waggle.core.state.tasks import find_task
 
@@ -167,6 +168,69 @@ def test_an_item_that_shared_a_former_step_is_asked_again_and_not_paid_twice(cle
             clerk.space.once(key, clerk.pay, 1, idempotent_s=3600)
     assert clerk.paid == []
     assert clerk.space.once("pay-B", clerk.pay, 2) == 2
+
+
+def ask_twice(clerk, *, is_former_first=True):
+    """Return both copies of a chain in the order of asking, as devices that work apart do."""
+    ignore_former = patch.object(former_steps, "select_identity", lambda *args: args[3][0])
+    versions = [use_former_identity(), ignore_former]
+    chains = []
+    for version in versions if is_former_first else versions[::-1]:
+        with version:
+            chains.append(clerk.check_invoice("A"))
+    assert chains[0][2].task != chains[1][2].task
+    return chains
+
+
+def follow_advice(space, error, answer):
+    for task in re.findall(r"edit\('(\w+)', state='open'", error.next_step):
+        space.task.edit(task, state="open")
+    for task in re.findall(r"approve\('(\w+)', text=", error.next_step):
+        space.approve(task, text=answer)
+
+
+@pytest.mark.parametrize("is_former_first", [True, False])
+def test_the_copy_on_which_a_person_has_ruled_counts(clerk, is_former_first):
+    first, second = ask_twice(clerk, is_former_first=is_former_first)
+    assert clerk.check_invoice("A") == first
+    clerk.space.approve(second[1].task, text="bob")
+    with pytest.raises(waggle.NotRunError, match=second[1].task[:8]):
+        clerk.space.after(first[2]).once("pay-A", clerk.pay, 1)
+    again = clerk.check_invoice("A")
+    assert again[1].value == "bob"
+    assert clerk.space.after(again[2]).once("pay-A", clerk.pay, 2) == 2
+
+
+@pytest.mark.parametrize("is_former_first", [True, False])
+@pytest.mark.parametrize("ruling", ["correct", "reject", "drop", "remove"])
+def test_a_ruling_on_the_copy_of_a_later_step_stops_the_chain(clerk, is_former_first, ruling):
+    space = clerk.space
+    first, second = ask_twice(clerk, is_former_first=is_former_first)
+    copy = second[2]
+    {
+        "correct": lambda: space.approve(copy.task, text="false"),
+        "reject": lambda: space.reject(copy.candidate, reason="fraud"),
+        "drop": lambda: space.task.edit(copy.task, state="dropped"),
+        "remove": lambda: space.task.remove(copy.task),
+    }[ruling]()
+    with pytest.raises(waggle.NotRunError, match=copy.task[:8]):
+        space.after(first[2]).once("pay-A", clerk.pay, 1)
+    with pytest.raises(waggle.FailedError, match=copy.task[:8]) as caught:
+        clerk.check_invoice("A")
+    assert clerk.check_invoice("B")[2].value is True
+
+    follow_advice(space, caught.value, "true")
+    assert space.after(clerk.check_invoice("A")[2]).once("pay-A", clerk.pay, 2) == 2
+
+
+def test_different_rulings_on_both_copies_stop_the_chain_until_they_agree(clerk):
+    first, second = ask_twice(clerk)
+    clerk.space.approve(second[1].task, text="bob")
+    clerk.space.approve(first[1].candidate)
+    with pytest.raises(waggle.FailedError, match="ruled otherwise") as caught:
+        clerk.check_invoice("A")
+    follow_advice(clerk.space, caught.value, "bob")
+    assert clerk.check_invoice("A")[1].value == "bob"
 
 
 def test_a_key_with_the_id_of_a_step_warns(clerk):
