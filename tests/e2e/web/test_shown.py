@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import re
 import sys
 
 from tests.conftest import ANN
@@ -10,7 +12,13 @@ from tests.support.item_causes import list_items, offer_effect
 from tests.support.race.tied_candidates import BASE, FIRST, LAST, TESTS, build_writer_script
 from tests.support.race.workspace import wait_until
 from tests.support.web.fixtures import WebProject
-from tests.support.web.public import PublicClient, find_form, list_forms, start_signed_in
+from tests.support.web.public import (
+    PASSPHRASE,
+    PublicClient,
+    find_form,
+    list_forms,
+    start_signed_in,
+)
 
 from waggle.core.log.space import Draft
 from waggle.workqueue.decisions.tie_breaks import QUESTION_FILE
@@ -145,3 +153,34 @@ def test_resolution_does_not_apply_to_a_later_attempt(web_project: WebProject) -
     web_project.run_in_subprocess(*once)
     assert CHANGED in client.submit_form(web_project, "effects resolve", fields)
     assert [effect["state"] for effect in web_project.json("effects")["effects"]] == ["in doubt"]
+
+
+def test_the_edit_form_writes_only_what_was_changed_in_it(web_project: WebProject) -> None:
+    prompt = "Charge\u00a0600.\nThen stop."
+    task = web_project.json("task", "add", "Price", "--prompt", prompt)["task"]["id"]
+    client = start_signed_in(web_project)
+
+    def open_form() -> list[tuple[str, str]]:
+        page = client.get(f"/task/{task}").text
+        assert f"\n{web_project.json('task', 'show', task)['prompt']}</textarea>" in page
+        return [("shown", digest) for digest in re.findall(r'name="shown" value="(\w+)"', page)]
+
+    def save(shown: list[tuple[str, str]], **typed: str) -> str:
+        key = os.urandom(12).hex()
+        fields = {"task": task, "key": key, "passphrase": PASSPHRASE, "priority": "0", **typed}
+        assert client.post("/do/task edit", [*shown, *fields.items()]).status == 303
+        return web_project.wait_for_action(key)
+
+    def read_task() -> tuple[str, str, int]:
+        details = web_project.json("task", "show", task)
+        return details["task"]["title"], details["prompt"], details["task"]["priority"]
+
+    stale = open_form()
+    web_project.json("task", "edit", task, "--title", "New price", "--prompt", "Charge 650.")
+    save(stale, title="Price", prompt=prompt.replace("\n", "\r\n"))
+    assert read_task() == ("New price", "Charge 650.", 0)
+    assert CHANGED in save(stale, title="Price", prompt="Charge 600, please.")
+    assert read_task() == ("New price", "Charge 650.", 0)
+
+    save(open_form(), title="New price", prompt="")
+    assert read_task() == ("New price", "New price", 0)

@@ -39,6 +39,7 @@
   form_body       reads a submitted form
   form_reply      answers a form that a script has submitted
   shown           binds a form to what its page showed
+  task_form       the form that edits a task
   live_updates    updates pages while they are open
 
 A page is a function that takes a context and a `PageRequest` and returns a `PageView`: a template

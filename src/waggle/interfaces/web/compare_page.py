@@ -43,6 +43,7 @@ from waggle.interfaces.web.result_matrix import Column, CommandOutcomes
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.standing_cards import find_goal_page
 from waggle.interfaces.web.task_attempts import list_attempts
+from waggle.interfaces.web.task_form import read_task_form
 from waggle.isolation.sandbox.network.hosts import filter_valid_entries
 from waggle.isolation.worktree import undo_log
 from waggle.isolation.worktree.commits import to_display_path
@@ -560,6 +561,7 @@ def _build_details_page(
         nav="tasks",
         values={
             "details": details,
+            "edit_form": read_task_form(context.space, task),
             "terms": read_terms(task.body),
             "is_step": bool(task.body.step),
             "count": count,

@@ -39,6 +39,7 @@ from waggle.interfaces.web.item_forms import (
     strip_typed_text,
 )
 from waggle.interfaces.web.shown import bind_to_shown, digest_row, require_shown_row
+from waggle.interfaces.web.task_form import keep_edited_fields
 from waggle.workqueue.scheduling.status_cache import is_worker_running
 
 if TYPE_CHECKING:
@@ -162,6 +163,8 @@ class ActionRunner:
                 item, offered = require_offered_action(context, name, fields)
                 self._actions[key].label = offered.label
                 arguments = parse_form(operation, strip_typed_text(offered, fields))
+            elif name == "task edit" and "shown" in fields:
+                arguments = keep_edited_fields(context.space, request, fields)
             bind_to_shown(context, name, fields)
             result = context.execute(operation, _inline_schema(arguments))
             if passphrase:

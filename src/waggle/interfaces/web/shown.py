@@ -39,6 +39,7 @@ _SUBJECTS = {
     "question": "the tie-break",
     "resume": "the pause",
     "row": "this row",
+    "task edit": "this task",
 }
 
 
@@ -78,7 +79,7 @@ def require_shown_row(space: LocalSpace, task: str, fields: Mapping[str, Sequenc
     """Raise `busy` unless the row `task` is as shown, or an old page could undo a decision."""
     shown = fields.get("shown", [""])[0]
     if shown and digest_row(space, task) != shown:
-        raise _build_changed_error("row", ": it was settled elsewhere, or its text was edited")
+        raise build_changed_error("row", ": it was settled elsewhere, or its text was edited")
 
 
 def list_answerable_questions(space: LocalSpace, task: str) -> list[AgentQuestion]:
@@ -106,7 +107,7 @@ def bind_to_shown(context: Context, command: str, fields: Mapping[str, Sequence[
 
     def require_shown(subject: Sequence[str]) -> None:
         if shown and digest_subject(subject) != shown:
-            raise _build_changed_error(command)
+            raise build_changed_error(command)
 
     context.require_shown = require_shown
     if command in {"effects resolve", "resume"} and shown:
@@ -128,7 +129,7 @@ def _require_shown_reviews(
     items = read_attention(context).items
     unchanged = {item.subject for item in items if digest_item(item) in digests}
     if not unchanged.issuperset(filter(None, candidates)):
-        raise _build_changed_error("approve several")
+        raise build_changed_error("approve several")
 
 
 def require_shown_item(context: Context, command: str, digest: str) -> AttentionItem:
@@ -138,7 +139,7 @@ def require_shown_item(context: Context, command: str, digest: str) -> Attention
     for item in read_attention(context).items:
         if digest_item(item) == digest:
             return item
-    raise _build_changed_error(command)
+    raise build_changed_error(command)
 
 
 def can_withdraw_approval(space: LocalSpace, request: str) -> bool:
@@ -159,7 +160,7 @@ def _require_unstarted_request(space: LocalSpace, request: str) -> None:
         if start.body.request == request:
             event = "has already run" if is_done else "was already started"
             detail = f": its effect {event} on device {format_device(start.replica)}"
-            raise _build_changed_error("effects approve", detail)
+            raise build_changed_error("effects approve", detail)
 
 
 def _require_undecided_request(context: Context, name: str) -> None:
@@ -167,15 +168,16 @@ def _require_undecided_request(context: Context, name: str) -> None:
     try:
         request = requests.find_open_request(context.space, name)
     except NotFoundError as error:
-        raise _build_changed_error("effects approve", ": it was replaced or has ended") from error
+        raise build_changed_error("effects approve", ": it was replaced or has ended") from error
     # A later decision overrides an earlier one, so an old page could undo a denial.
     is_approved = requests.is_approved(context.space, request.id)
     if is_approved is not None:
         decision = "approved" if is_approved else "denied"
-        raise _build_changed_error("effects approve", f": it was already {decision}")
+        raise build_changed_error("effects approve", f": it was already {decision}")
 
 
-def _build_changed_error(command: str, detail: str = "") -> WaggleError:
+def build_changed_error(command: str, detail: str = "") -> WaggleError:
+    """Return the error for a form of `command` whose page is out of date."""
     subject = _SUBJECTS.get(command, "this item")
     return WaggleError(
         "busy",
