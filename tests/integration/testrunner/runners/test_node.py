@@ -164,6 +164,14 @@ def test_node_test_file_that_crashes_is_not_loaded(tmp_path: Path) -> None:
     assert results.unloaded == {"tests/sums.test.js": "Error: Cannot find module 'absent'"}
 
 
+def test_node_canary_does_not_print_what_looks_like_a_real_failure(tmp_path: Path) -> None:
+    require_program("node")
+    write_project(tmp_path, "require('node:test')('works', () => {});\n", "")
+    _, output, _ = run_tests(tmp_path, RUNNERS["node"][0])
+    assert "canary test is meant to fail" in output
+    assert "AssertionError" not in output
+
+
 WORKSPACE = {
     "package.json": '{"name": "root", "packageManager": "pnpm@10.0.0"}',
     "pnpm-workspace.yaml": "packages: [a, b]\nmanagePackageManagerVersions: false\n",

@@ -75,7 +75,14 @@ exports.exitUnlessSelected = main => {
 function addCanaries() {
   const test = require('node:test'), assert = require('assert');
   test(env.EXAM_PASSES, () => {});
-  test(env.EXAM_FAILS, {todo: true}, () => { assert.strictEqual(1, 2); }); // a failing "todo" does not fail the run
+  test(env.EXAM_FAILS, {todo: true}, () => { // a failing "todo" does not fail the run
+    try {
+      assert.strictEqual(1, 2);
+    } catch (_) {
+      // Most reporters print this, and an assertion's values would pass for those of a real failure.
+      throw "waggle's canary test is meant to fail; ignore it";
+    }
+  });
 }
 
 // Add the canary tests to the test file `main`, and mark its end. Node itself counts a file as passed
