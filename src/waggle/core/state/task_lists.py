@@ -440,17 +440,19 @@ def has_former_steps(db: sqlite3.Connection) -> bool:
     return db.execute(query).fetchone() is not None
 
 
-def pair_with_ruled_steps(db: sqlite3.Connection, tasks: Iterable[str]) -> list[tuple[str, str]]:
-    """Pair the steps in `tasks` with others of their title that a person may have ruled on."""
+def pair_with_ruled_steps(
+    db: sqlite3.Connection, tasks: Iterable[str], decided: Iterable[str]
+) -> list[tuple[str, str]]:
+    """Pair the steps in `tasks` with others of their title that are `decided` or withdrawn."""
     steps = f"""SELECT id, {STEP} AS step, json_extract(body, '$.title') AS title FROM task
       WHERE {IS_STEP} AND json_array_length(body, '$.depends') AND id IN"""
     query = f"""WITH own AS ({steps} (SELECT value FROM json_each(?))),
-      ruled AS ({steps} (SELECT task FROM past_decision
+      ruled AS ({steps} (SELECT value FROM json_each(?)
         UNION SELECT id FROM task WHERE visible = 1 AND state = 'dropped'
         UNION SELECT id FROM task WHERE visible = 0))
       SELECT own.id, ruled.id FROM own CROSS JOIN ruled USING(title)
       WHERE own.step <> ruled.step ORDER BY 1, 2"""
-    return db.execute(query, (encode_json_array(tasks),)).fetchall()
+    return db.execute(query, (encode_json_array(tasks), encode_json_array(decided))).fetchall()
 
 
 def add_twins(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:

@@ -388,6 +388,11 @@ def has_past_decisions(db: sqlite3.Connection) -> bool:
     return db.execute("SELECT 1 FROM past_decision LIMIT 1").fetchone() is not None
 
 
+def list_decided_tasks(db: sqlite3.Connection) -> list[str]:
+    """Return the tasks on which a decision was ever made."""
+    return [task for (task,) in db.execute("SELECT DISTINCT task FROM past_decision")]
+
+
 def list_tasks_rejected_since(db: sqlite3.Connection, since_ms: int) -> set[str]:
     """Return the tasks of which one or all candidates were rejected since `since_ms`."""
     query = """SELECT task FROM ruling WHERE made >= ?1 AND candidate IS NULL

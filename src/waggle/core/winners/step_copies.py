@@ -14,6 +14,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import steps, task_lists
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_added_body
+from waggle.core.votes.rulings import list_decided_tasks
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.corrections import is_same_answer
 from waggle.core.winners.premises import LostPremise
@@ -34,7 +35,7 @@ def check_copies(
 ) -> LostPremise | None:
     """Return what to do if a person has decided otherwise on a copy of one of `questions`."""
     db = view.db
-    pairs = task_lists.pair_with_ruled_steps(db, questions)
+    pairs = task_lists.pair_with_ruled_steps(db, questions, list_decided_tasks(db))
     if not (pairs and task_lists.has_former_steps(db)):
         return None
     tasks = {task.id: task for task in list_tasks_by_id(db, set().union(*pairs))}
