@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from waggle.base import errors
+from waggle.base import unexpected
 from waggle.base.errors import InternalError
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.folds import Decoders, LazyFold, hash_fold_schema
@@ -75,7 +75,7 @@ def test_an_error_of_the_program_skips_nothing(world: World, space: LocalSpace, 
 def test_an_error_after_an_upgrade_asks_for_a_restart(
     world: World, space: LocalSpace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(errors, "_INSTALLATION_AT_START", (0, 0))
+    monkeypatch.setattr(unexpected, "_INSTALLATION_AT_START", (0, 0))
     with (
         open_failing_space(world, space, ImportError("more")) as failing,
         pytest.raises(InternalError, match="Restart this process"),
