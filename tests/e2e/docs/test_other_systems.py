@@ -89,7 +89,7 @@ def create_project(shell: ShellSession, name: str, settings: str = "", effects: 
 
 def run_json(shell: ShellSession, command: str, status: int = 0) -> dict:
     lines = shell.run(f"{command} --json")
-    assert shell.status == status, lines
+    assert shell.status == status, "\n".join(lines)
     return json.loads(lines[-1])
 
 
@@ -131,6 +131,8 @@ def test_the_tracker_is_followed_through_an_outage_and_old_files_are_cleaned(
 
     jira_server.is_down = False
     jira_server.issues.append(Issue("Write search"))
+    assert work_after(2 * HOUR_S)["issues"][0] == "done"
+    # Files keep the real time, so `clean` would take those of a running task for a week old.
     states = work_after(8 * DAY_S)
     assert (states["issues"][0], states["cleanup"][0]) == ("done", "done")
     assert git(root, "ls-tree", "--name-only", "main").split()[1:] == ["basket.py", "search.py"]

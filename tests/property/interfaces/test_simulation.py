@@ -50,6 +50,13 @@ def test_a_kill_during_a_shared_write_keeps_every_promise():
 
 
 @pytest.mark.slow
+def test_an_approval_that_arrives_before_its_long_prompt_counts_once_that_has_come():
+    log = replay_history("live a 54, ask a 83, answer a 79, approve a 55, once a 27, sync b 72")
+
+    assert "bob answers" in log
+
+
+@pytest.mark.slow
 def test_a_chain_does_not_finish_on_a_step_that_was_dropped_in_mid_run():
     log = replay_history(
         "chain a 81, chain b 43, drop a 71, sync a 83, sync b 65, chain b 67, drop b 0, drop b 7, "

@@ -11,6 +11,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
 from waggle import DecidedStep, NotFoundError, Space
+from waggle.core.state.prompts import is_prompt_missing
+from waggle.core.state.tasks import find_task
 
 from .acts import (
     RULINGS,
@@ -84,6 +86,12 @@ def find_task_of_candidate(space: Space, candidate: str) -> str | None:
 def has_task(space: Space, task: str) -> bool:
     with suppress(NotFoundError):
         return bool(space.task.show(task))
+    return False
+
+
+def _lacks_prompt(space: Space, task: str) -> bool:
+    with suppress(NotFoundError), space.stored() as local:
+        return is_prompt_missing(local, find_task(local.refresh_view(), task))
     return False
 
 
@@ -292,6 +300,9 @@ class Oracle:
             text = f"{user}: {subject[:24]} was {old}, and is silently {value}"
             self.require(f"stable-{kind}", then != now or report, text)
         self.require("authentic", value != FORGED_TEXT, f"{user}: {subject[:24]} is forged")
+        # The documented limit: nothing is known of a question whose long prompt has not arrived.
+        if value is None and kind == "question" and _lacks_prompt(space, subject):
+            return
         reason = self._explain_overruled(space, subject, value)
         self.require(f"overruled-{kind}", not reason, f"{user}: {reason}")
 
