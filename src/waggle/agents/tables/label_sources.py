@@ -88,6 +88,11 @@ class StoredTable:
         chosen = (answer.value for answer in record.answers if answer.candidate == record.chosen)
         return encode_json(value) in (encode_json(decode_json(text)) for text in chosen)
 
+    def has_unrecorded_outputs(self) -> bool:
+        """Return whether another device or an earlier version may have written an output."""
+        places = output_history.load_places(self.space.store_dir)
+        return places.has_unrecorded_runs or self.has_other_devices()
+
     def has_other_devices(self) -> bool:
         """Return whether another device has written to its log."""
         self.space.refresh_view()
@@ -160,13 +165,13 @@ class SavedOutput:
         written = self.writer.written if self.writer else {}
         records = self.writer.records if self.writer else {}
         schema = self.writer.listing.schema if self.writer else ""
-        is_shared = self.writer is not None and self.writer.has_other_devices()
+        has_gaps = self.writer is not None and self.writer.has_unrecorded_outputs()
         for index, (row, step_of_cells) in enumerate(zip(self.rows, steps, strict=True)):
             # A spreadsheet changes cells such as 007, but leaves an id alone.
             step = self._steps_by_task.get(row.task, step_of_cells)
             try:
                 answer = find_typed_answer(
-                    row, written.get(step, ()), records.get(step), is_shared=is_shared
+                    row, written.get(step, ()), records.get(step), has_gaps=has_gaps
                 )
             except NoLabelError as error:
                 yield index, step, str(error)

@@ -31,6 +31,8 @@ class TablePlaces(Struct):
     directories: list[str] = []
     """Those in which it was run."""
     files: dict[str, WrittenFile] = {}
+    has_unrecorded_runs: bool = False
+    """Whether it was run before this record began, so that an output can have unknown answers."""
 
 
 class WrittenAnswer(Struct, frozen=True, array_like=True, gc=False):
@@ -58,6 +60,8 @@ def load_places(store_dir: str) -> TablePlaces:
 def record_directory(store_dir: str, directory: str) -> None:
     """Record that the table is run in `directory`. Raise `environment`."""
     places = load_places(store_dir)
+    if not places.directories:
+        places.has_unrecorded_runs = local_files.TABLE_LISTING.exists(store_dir)
     directory = os.path.realpath(directory)
     if directory not in places.directories:
         places.directories.append(directory)

@@ -149,12 +149,12 @@ def iter_saved_rows(table: InputTable, prefix: str = "") -> Iterator[SavedRow]:
 
 
 def find_typed_answer(
-    row: SavedRow, written: Sequence[WrittenAnswer], record: RowRecord | None, *, is_shared: bool
+    row: SavedRow, written: Sequence[WrittenAnswer], record: RowRecord | None, *, has_gaps: bool
 ) -> TypedAnswer | None:
     """Return a person's answer in `row`, or None if it is as waggle has written it.
 
-    `written` is what this device has ever written for the row, and `is_shared` whether others have
-    worked on its table. Raise NoLabelError if that does not show whose the answer is.
+    `written` is what this device has ever written for the row, and `has_gaps` whether there can be
+    outputs that it lacks. Raise NoLabelError if that does not show whose the answer is.
     """
     if row.row.problem:
         raise NoLabelError(row.row.problem)
@@ -173,7 +173,7 @@ def find_typed_answer(
     if row.status == "approved" or row.status in _ANSWERLESS_STATUSES:
         return answer
     is_edited = bool(alike or (possible and answer.edits))
-    if is_edited and not _may_be_from_other_device(row, record, is_shared=is_shared):
+    if is_edited and not _may_be_unrecorded(row, record, has_gaps=has_gaps):
         return answer
     # An earlier version or another device may have written the row, or its status was changed.
     if row.status not in get_args(RowStatus):
@@ -193,14 +193,14 @@ def _list_alike(row: SavedRow, written: Sequence[WrittenAnswer]) -> list[str]:
     return [item.value for item in exact or alike]
 
 
-def _may_be_from_other_device(row: SavedRow, record: RowRecord | None, *, is_shared: bool) -> bool:
+def _may_be_unrecorded(row: SavedRow, record: RowRecord | None, *, has_gaps: bool) -> bool:
     """Return whether `row` can show a vote with more samples, or with a tie broken otherwise."""
     if record is None:
         return False
     if row.samples > len(record.authors):
         return True
     leaders = (answer for answer in record.answers if len(answer.authors) >= max(row.votes, 1))
-    return is_shared and any(_is_shown(row, answer.value) for answer in leaders)
+    return has_gaps and any(_is_shown(row, answer.value) for answer in leaders)
 
 
 def _is_only_answer(row: SavedRow, record: RowRecord | None) -> bool:

@@ -157,6 +157,18 @@ def test_a_known_answer_in_an_earlier_versions_output_is_no_label(labeller, top)
     assert read_labels(labeller.run(labels_from="out.csv")) == {}
 
 
+def test_a_tie_that_an_earlier_version_has_broken_otherwise_is_no_label(labeller, top):
+    table = labeller.run(names="ba")
+    (top / "old.csv").write_bytes(labeller.out.read_bytes())
+    for name in ("written.json", "places.json"):  # that version kept neither
+        [record] = top.glob(f".git/waggle/tables/{table.name}*/**/{name}")
+        record.unlink()
+    assert labeller.run(names="ab").rows[3].value != table.rows[3].value
+    assert read_labels(labeller.run(labels_from="old.csv")) == {}
+    labeller.edit(r0="sales")
+    assert read_labels(labeller.run(labels_from="out.csv")) == {0: "sales"}
+
+
 @pytest.fixture
 def colleague(labeller, top):
     """A clone that shares the table of `labeller`. Both trust each other."""

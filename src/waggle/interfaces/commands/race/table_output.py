@@ -39,6 +39,7 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
     if table.counts["failed"]:
         yield "  once the cause is fixed, repeat the command; it asks agents that gave no reply"
         yield "  --attempts also asks the others again, so one model may then decide a row alone"
+        yield "  to answer a row yourself: `waggle approve ID --text ANSWER`, with its answer_task"
     if table.self_agreed:
         yield (
             f"  one model agreed with itself on {format_count(table.self_agreed, 'decided row')}: "
