@@ -75,9 +75,13 @@ def check_notifications(world: World) -> None:
     oracle = world.oracle
     with world.use("a") as space:
         notified = _list_notified_items(space)  # it reads the ledger, which can add an item
-        items = {item.id for item in space.status().attention if not item.is_own_decision}
+        listed = [item for item in space.status().attention if not item.is_own_decision]
+        items = {item.id for item in listed}
+        # As documented, the failures of a routine since its last success share one notification.
+        notices = {item.id: (item.routine and item.notice_id) or item.id for item in listed}
+        sent = [notices.get(item, item) for item in notified]
         text = f"{sorted(items)} are listed, but {sorted(notified)} were notified"
-        oracle.require("notified", sorted(items) == sorted(notified), text)
+        oracle.require("notified", sorted(set(notices.values())) == sorted(sent), text)
         oracle.require("notified-once", not _list_notified_items(space), "after a restart")
     if not items or oracle.has_trust_changed:
         return

@@ -66,7 +66,8 @@ def _iter_file_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
 
 def _build_task_conflict_item(conflict: TaskConflict, replica: str) -> AttentionItem:
     task, fields = conflict.task, tuple(conflict.fields)
-    cause = f"two devices changed its {format_truncated_list(fields, 5)}"
+    changed = format_truncated_list(fields, 5)
+    cause = f"two devices changed its {changed}, and one edit is in force until you choose"
     reason = Reason(cause, _list_task_actions(conflict, replica))
     item = build_item("task conflict", task.id, task.body.title, reason)
     return replace(item, task=task.id, since_ms=conflict.at_ms, fields=fields)

@@ -423,6 +423,14 @@ def _plan_missing_items(
         removed = {record.task.id for record in unfinished}
         plan.removals.extend(unfinished)
         plan.retirements.extend(record for record in missing if record.task.id not in removed)
+        done = [r.task for r in missing if r.task.visible and r.task.state == "done"]
+        if done:
+            names = [f"{shorten_id(task.id)} {task.body.title}" for task in done]
+            plan.outcome.notes.append(
+                f"kept {format_count(len(done), 'done task')} that the file no longer has "
+                f"({format_truncated_list(names, 3, 50)}). To keep a change from landing, run "
+                "`waggle task edit ID --state dropped`"
+            )
         return
     if unfinished:
         titles = format_truncated_list([record.task.body.title for record in unfinished], 3, 40)

@@ -99,6 +99,15 @@ def test_optional_tasks_are_imported_on_request_and_then_kept(device: Device) ->
     assert device.count_changes(text) == (0, 0, 0)
 
 
+def test_a_done_task_whose_line_was_deleted_is_named_once(device: Device) -> None:
+    device.import_text("- [ ] feed the bees\n- [ ] buy jars\n")
+    device.import_text("- [ ] feed the bees\n- [x] buy jars\n")
+    [note] = device.import_text("- [ ] feed the bees\n").notes
+    assert "kept 1 done task" in note
+    assert "buy jars" in note
+    assert not device.import_text("- [ ] feed the bees\n").notes
+
+
 def test_tagged_file_keeps_its_notes_and_survives_losing_its_header(device: Device) -> None:
     text = "- [ ] feed the bees\n- never at night\n\n## Done\n- buy jars\n"
     device.import_text(text)
