@@ -57,6 +57,18 @@ def test_an_approval_that_arrives_before_its_long_prompt_counts_once_that_has_co
 
 
 @pytest.mark.slow
+def test_a_device_that_learns_of_its_distrust_at_the_gate_leaves_the_key_free():
+    log = replay_history(
+        "chain c 5, chain a 9, invoice b 74, invoice a 52, meet b 30, pay b 67, cut_off a 54, "
+        "invoice b 29, correct c 50, invoice a 49, pay c 58, approve a 20, pay b 16, "
+        "distrust b 74, edit a 90, chain b 12, cut_off c 28, invoice b 16, sync b 51, guard a 77, "
+        "pay c 13"
+    )
+
+    assert "invoice-0-2 was not run: this device is distrusted" in log
+
+
+@pytest.mark.slow
 def test_a_chain_does_not_finish_on_a_step_that_was_dropped_in_mid_run():
     log = replay_history(
         "chain a 81, chain b 43, drop a 71, sync a 83, sync b 65, chain b 67, drop b 0, drop b 7, "
