@@ -16,7 +16,7 @@ TaskStage = Literal[
     "waiting", "ready", "claimed", "running", "unjudged", "held",
     "has a winner", "tied", "disputed", "decided", "contested",
     "in review", "needs input", "needs approval", "on hold", "stopped",
-    "failed", "refused", "in doubt", "unknown", "conflict",
+    "failed", "refused", "in doubt", "conflict",
     "accepted", "landed", "answered", "done", "dropped", "removed",
 ]  # fmt: skip
 """Each value is the text that is printed. They are in the order of the task board."""

@@ -184,7 +184,7 @@ assert [(row.key, row.state) for row in listed.effects] == [("pay", "in doubt")]
 assert [row.state for row in listed.tasks] == ["unknown"]
 assert "needs approval" in listed.tasks[0].why
 assert "effects approve" not in run("effects").stdout
-assert [row.stage for row in space.task.list().tasks] == ["unknown"]
+assert [row.stage for row in space.task.list().tasks] == ["waiting"]
 assert "unknown" in run("task", "show", task).stdout
 """
 
@@ -199,7 +199,8 @@ assert run("import", "--routine", "daily", env=whole).returncode == 0
 run("work", "--agent", "echo hi", env=whole)
 
 [task] = space.task.list().tasks
-assert (task.title, task.stage) == ("Send it", "unknown")
+assert (task.title, task.stage) == ("Send it", "waiting")
+assert "lacks waggle.workqueue" in task.unknown
 assert space.task.show(task.id).task.id == task.id
 assert run("task", "edit", task.id, "--state", "dropped").returncode == 0
 """

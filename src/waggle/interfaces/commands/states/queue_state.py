@@ -7,7 +7,7 @@ only if some device has used the queue.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
@@ -75,7 +75,16 @@ def explain_unknown_states(
         for task in missing:
             if reason := queues.failures.get(targets.get(task, "")) or queues.failures.get(""):
                 reasons[task] = reason
+    if missing and not is_package_present("workqueue"):
+        reasons |= _explain_unknown_effects(space, missing)
     return reasons
+
+
+def _explain_unknown_effects(space: LocalSpace, tasks: Container[str]) -> dict[str, str]:
+    from waggle.interfaces.commands.states.effect_status import list_effect_tasks  # slow to load
+
+    effects = [effect for effect in list_effect_tasks(space) if effect.task in tasks]
+    return {effect.task: effect.why for effect in effects if effect.state == "unknown"}
 
 
 def is_queue_used(space: LocalSpace) -> bool:

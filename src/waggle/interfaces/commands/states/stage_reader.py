@@ -362,8 +362,13 @@ class _StageReader:
             return {}
         from waggle.interfaces.commands.states.effect_status import list_effect_tasks
 
-        effects = list_effect_tasks(self._space)
-        return {effect.task: effect.state for effect in effects if effect.state != "withdrawn"}
+        stages: dict[str, TaskStage] = {}
+        for effect in list_effect_tasks(self._space):
+            if effect.state == "unknown":  # as for a task whose state the queue cannot work out
+                stages[effect.task] = "waiting"
+            elif effect.state != "withdrawn":
+                stages[effect.task] = effect.state
+        return stages
 
 
 def _name_ranking(outcome: Outcome) -> TaskStage | None:
