@@ -69,6 +69,15 @@ def test_a_device_that_learns_of_its_distrust_at_the_gate_leaves_the_key_free():
 
 
 @pytest.mark.slow
+def test_a_restored_clone_decides_again_what_a_cut_has_taken_from_its_former_log():
+    log = replay_history(
+        "chain a 92, invoice a 70, cut_off b 17, sync b 1, restore a 33, sync a 74, chain a 72"
+    )
+
+    assert "chain a 72\n    a: decide gives ['1', '11', '112']" in log
+
+
+@pytest.mark.slow
 def test_a_chain_does_not_finish_on_a_step_that_was_dropped_in_mid_run():
     log = replay_history(
         "chain a 81, chain b 43, drop a 71, sync a 83, sync b 65, chain b 67, drop b 0, drop b 7, "

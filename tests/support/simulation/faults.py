@@ -104,7 +104,8 @@ def restore_clone(world: World, user: str, rng: Random) -> None:
     with world.use(user) as space:
         world.oracle.follow_copies(user, space, former, had)
         # Entries move to the new log, which is no loss that would excuse a changed answer.
-        world.oracle.memories[user].accepted.pop(former, None)
+        # What a distrust decision takes from the rest of the former log is one.
+        world.oracle.memories[user].accepted[former] = read_accepted(space).get(former, 0)
         world.devices[user].replicas.append(world.oracle.mark(user, space).places[0][0])
 
 
