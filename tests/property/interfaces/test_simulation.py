@@ -78,6 +78,13 @@ def test_a_restored_clone_decides_again_what_a_cut_has_taken_from_its_former_log
 
 
 @pytest.mark.slow
+def test_an_answer_is_listed_once_the_claim_of_a_lost_worker_has_expired():
+    log = replay_history("ask a 64, backup a 5, step a 32, restore a 6, answer a 18")
+
+    assert "a: waggle approve" in log
+
+
+@pytest.mark.slow
 def test_a_chain_does_not_finish_on_a_step_that_was_dropped_in_mid_run():
     log = replay_history(
         "chain a 81, chain b 43, drop a 71, sync a 83, sync b 65, chain b 67, drop b 0, drop b 7, "

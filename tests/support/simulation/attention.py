@@ -48,9 +48,19 @@ def check_list(world: World, space: Space, *, has_running_worker: bool) -> None:
     next_actors = {task: actor.who for actor in status.next_actors for task in actor.tasks}
     for task in tasks.values():
         if task.stage in WAITS_FOR_PERSON and not has_running_worker:
-            oracle.require("listed", task.title in listed, f"{task.title}: {task.stage}")
+            is_fine = task.title in listed or _is_question_of_remote_worker(space, task)
+            oracle.require("listed", is_fine, f"{task.title}: {task.stage}")
         if task.stage not in FINISHED | {"conflict"}:
             oracle.require("next-actor", task.id in next_actors, f"{task.title}: {task.stage}")
+
+
+def _is_question_of_remote_worker(space: Space, task) -> bool:
+    """The documented limit: such a worker counts as alive until its claim has expired."""
+    with space.stored() as local:
+        own = local.replica
+    holders = [claim.by.split("/", 1) for claim in space.task.show(task.id).claims]
+    is_held = any(replica != own and name.startswith("worker") for replica, name in holders)
+    return bool(task.answer) and is_held
 
 
 def check_nothing_stalls_unlisted(world: World, space: Space) -> None:
