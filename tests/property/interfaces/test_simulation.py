@@ -85,6 +85,14 @@ def test_an_answer_is_listed_once_the_claim_of_a_lost_worker_has_expired():
 
 
 @pytest.mark.slow
+def test_the_total_of_an_unpaid_invoice_stands_on_every_device_once_it_was_mailed():
+    log = replay_history("pay b 93, send b 20, step b 92")
+
+    assert "b sends '20'" in log
+    assert "a: decide gives ['20', 'valid', 'yes']" in log
+
+
+@pytest.mark.slow
 def test_a_chain_does_not_finish_on_a_step_that_was_dropped_in_mid_run():
     log = replay_history(
         "chain a 81, chain b 43, drop a 71, sync a 83, sync b 65, chain b 67, drop b 0, drop b 7, "

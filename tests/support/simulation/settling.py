@@ -107,7 +107,7 @@ def settle(world: World, *, has_workers: bool) -> None:
     with world.use("a") as space:
         if has_workers:  # they may have changed which answers stand
             Chain(world, "a", space).read()
-        for item in oracle.tried_keys:
+        for item in sorted({item for item, _ in oracle.invoice_steps.values()}):
             invoices.Invoice(world, "a", space, item).read()
         oracle.look("a", space)
         _check_tasks(world, space, has_workers=has_workers)
