@@ -93,6 +93,18 @@ def test_the_total_of_an_unpaid_invoice_stands_on_every_device_once_it_was_maile
 
 
 @pytest.mark.slow
+def test_effects_that_acted_on_different_totals_are_reported_as_a_conflict():
+    log = replay_history(
+        "invoice a 66, invoice b 34, send a 77, sync a 45, work c 11, invoice b 42, "
+        "restore_hub a 26, pay b 14"
+    )
+
+    assert "c sends 'valid'" in log
+    assert "b pays invoice-0-1 on ['10', 'valid', 'no']" in log
+    assert "a: waggle approve" in log
+
+
+@pytest.mark.slow
 def test_a_chain_does_not_finish_on_a_step_that_was_dropped_in_mid_run():
     log = replay_history(
         "chain a 81, chain b 43, drop a 71, sync a 83, sync b 65, chain b 67, drop b 0, drop b 7, "

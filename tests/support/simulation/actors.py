@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from contextlib import suppress
+from itertools import takewhile
 from random import Random
 
 from waggle import Space, WaggleError
@@ -271,21 +272,26 @@ def check_mail(world: World, user: str, key: str, text: str, files: dict[str, st
         oracle.require("goal-holds", is_met, f"{user} acts on a goal that is not met")
     if kind in {"step", "question"}:
         if kind == "step":
-            current = _read_step(world, user, space, subject)
+            values = _read_steps(world, user, space, subject)
         else:
-            current, _ = read_answer(space, parent)
+            values = {subject: read_answer(space, parent)[0]}
+        current = values.get(subject)
         oracle.require(f"current-{kind}", text == current, f"{user} sends {text}, not {current}")
         oracle.require("authentic", text != FORGED_TEXT, f"{user} sends a forged text")
-        oracle.sent[subject].append((text, oracle.mark(user, space)))
+        mark = oracle.mark(user, space)
+        oracle.sent[subject].append((text, mark))
+        # A mail that sends a step has also acted on the steps before it.
+        for premise in takewhile(lambda other: other != subject, values):
+            oracle.sent[premise].append((values[premise], mark))
 
 
-def _read_step(world: World, user: str, space: Space, subject: str) -> str | None:
-    """Return the value that the program which has the step `subject` now gets for it."""
+def _read_steps(world: World, user: str, space: Space, subject: str) -> dict[str, str]:
+    """Return the values that the program which has the step `subject` now gets, in order."""
     program = Chain(world, user, space)
     if subject in world.oracle.invoice_steps:
         item, _ = world.oracle.invoice_steps[subject]
         program = Invoice(world, user, space, item)
-    return (program.read() or {}).get(subject)
+    return program.read() or {}
 
 
 def pay_once(world: World, user: str, space: Space, rng: Random) -> None:
