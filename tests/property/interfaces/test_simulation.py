@@ -105,6 +105,13 @@ def test_effects_that_acted_on_different_totals_are_reported_as_a_conflict():
 
 
 @pytest.mark.slow
+def test_the_first_worker_of_a_second_device_does_not_notify_a_routines_doubt_again():
+    log = replay_history("routine a 10, days a 43, days a 3, work a 27")
+
+    assert "a: waggle effects resolve" in log
+
+
+@pytest.mark.slow
 def test_a_chain_does_not_finish_on_a_step_that_was_dropped_in_mid_run():
     log = replay_history(
         "chain a 81, chain b 43, drop a 71, sync a 83, sync b 65, chain b 67, drop b 0, drop b 7, "

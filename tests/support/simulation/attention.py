@@ -83,6 +83,9 @@ def list_awaited_actors(space: Space) -> list:
 def check_notifications(world: World) -> None:
     """Check that each item is notified once in the whole fleet, and that nothing else is."""
     oracle = world.oracle
+    # Only a worker notifies, and it has fetched the target, which defines the routines.
+    for name in "ab":
+        world.git("-C", name, "fetch", "../hub.git", "+main:refs/remotes/origin/main")
     with world.use("a") as space:
         notified = _list_notified_items(space)  # it reads the ledger, which can add an item
         listed = [item for item in space.status().attention if not item.is_own_decision]
