@@ -16,6 +16,7 @@ reconciler.py      one round: observe, plan and apply each stage
 round.py           what the stages of a round share
 actions.py         plans, failures and the actions that the stages share
 findings.py        turns a round's plans and failures into what waits for a person
+failure_text.py    words what a round could not do
 lease.py           lets one device at a time write to the forge
 untrusted_text.py  cleans the forge's text, and keeps posted text inert
 repository_stage.py  tells this repository's tasks and pull requests from those of others

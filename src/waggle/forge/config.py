@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.utils.text import end_sentence, join_sentences
 from waggle.base.utils.user_files import read_user_file
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.target import Target
@@ -37,22 +38,35 @@ class ForgeConfig(Struct, frozen=True, kw_only=True):
     def describe_unused_settings(self) -> str:
         """Describe settings in the working tree that have no effect, or return ""."""
         if self.local_error:
-            return f"your working tree has a mistake in {self.local_error}"
+            return end_sentence(
+                "The [forge] settings in your working tree cannot be read, because of a mistake "
+                f"in {self.local_error}"
+            )
         if self.local is None or self.local == self.active:
             return ""
         if self.active is None:
             return (
-                f"[forge] is in your working tree but not on {self.target_label}, so it is unused"
+                "The [forge] settings in your working tree have no effect yet, because waggle "
+                f"reads {POLICY_FILE} from {self.target_label}, where they are missing."
             )
-        return f"[forge] in your working tree differs from the one in use, on {self.target_label}"
+        return (
+            "The [forge] settings in your working tree have no effect, because waggle uses those "
+            f"in {POLICY_FILE} on {self.target_label}, which are different."
+        )
 
     def advise_on_unused_settings(self) -> str:
         """Return the next step for the problem that `describe_unused_settings` reports."""
         if self.local_error:
-            return f"Fix the file. waggle uses the one on {self.target_label}."
+            return (
+                f"Correct {POLICY_FILE} in your working tree. waggle uses the version on "
+                f"{self.target_label}."
+            )
         advice = f"Commit {POLICY_FILE} and merge it into {self.target.name}"
         if self.active is None:
-            return f"{advice}; until then, `waggle forge sync --dry-run` previews its effect."
+            return (
+                f"{advice}. Until then, `waggle forge sync --dry-run` previews what the settings "
+                "would do."
+            )
         return f"{advice}, or run `git pull` if your checkout is behind."
 
 
@@ -92,14 +106,12 @@ def select_sync_settings(config: ForgeConfig, *, dry_run: bool) -> ForgeSettings
     """Return the settings for `forge sync`. Only a dry run may use those in the working tree."""
     if settings := config.active or (config.local if dry_run else None):
         return settings
-    if unused := config.describe_unused_settings():
-        raise WaggleError(
-            "invalid",
-            f"nothing was synced: {unused}",
-            config.advise_on_unused_settings(),
-        )
-    raise WaggleError(
-        "not_found",
-        f"nothing was synced: .waggle.toml on {config.target_label} has no [forge] table",
-        "Run `waggle forge init`.",
+    message = (
+        f"no issues or pull requests were synced, because {POLICY_FILE} on {config.target_label} "
+        "has no [forge] table"
     )
+    if unused := config.describe_unused_settings():
+        next_step = join_sentences(unused, config.advise_on_unused_settings())
+        raise WaggleError("invalid", message, next_step)
+    next_step = "To connect this project to GitHub, GitLab or Gitea, run `waggle forge init`."
+    raise WaggleError("not_found", message, next_step)

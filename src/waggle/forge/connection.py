@@ -28,8 +28,10 @@ def read_remote_url(repository: Repository) -> str:
     if remote is None:
         raise WaggleError(
             "not_found",
-            "the forge was not contacted, because this repository has no remote named origin",
-            "Add the forge's repository with `git remote add origin URL`, and push your branch.",
+            "waggle cannot tell where this project's issues and pull requests are, because the "
+            "repository has no remote named origin",
+            "Add the project's address on GitHub, GitLab or Gitea with `git remote add origin "
+            "URL`, and push your branch.",
         )
     return git.find_remote_url(remote) or remote
 
@@ -77,8 +79,8 @@ def require_write_access(driver: ForgeDriver) -> Access:
     if not access.can_write:
         raise WaggleError(
             "environment",
-            f"the token of {access.login or 'this user'} cannot write to {location.repository}, so "
-            "waggle could not open pull requests",
+            f"the token of {access.login or 'this user'} has no write access to "
+            f"{location.repository}, so waggle would not be able to open pull requests",
             "Nothing was changed. Give that user write access, and use a token that has "
             f"{location.traits.token_requirements}.",
         )

@@ -109,7 +109,8 @@ def detect_forge(
     if address is None or not (remote or repository):
         raise WaggleError(
             "invalid",
-            "the git remote is not on a forge, because its URL names no host; nothing was changed",
+            "waggle cannot find the project on GitHub, GitLab or Gitea, because the URL of its "
+            "git remote names no host. Nothing was changed",
             _SETTINGS_HINT,
         )
     kind = load_traits(kind).kind if kind else _find_kind_by_host(address.host)
@@ -176,8 +177,8 @@ def _probe_forge(
                 except (TransportError, httpx.InvalidURL) as error:
                     raise WaggleError(
                         "unreachable",
-                        f"cannot reach {origin} to find out which forge it is: "
-                        f"{sanitize_line(str(error))}; nothing was changed",
+                        f"nothing was changed, because waggle cannot reach {origin} to find out "
+                        f"whether it is GitHub, GitLab or Gitea: {sanitize_line(str(error))}",
                         f"Check the network and the address. {_SETTINGS_HINT}",
                     ) from None
                 if _is_forge_response(traits, response):
@@ -185,7 +186,8 @@ def _probe_forge(
     *names, last = (forge.name for forge in FORGES.values())
     raise WaggleError(
         "not_found",
-        f"{origin} does not answer like {', '.join(names)} or {last}; nothing was changed",
+        f"waggle cannot tell what kind of server {origin} is, because it does not answer like "
+        f"{', '.join(names)} or {last}. Nothing was changed",
         _SETTINGS_HINT,
     )
 

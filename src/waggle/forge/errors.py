@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal, TypeAlias
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_epoch_ms
+from waggle.base.utils.text import format_local_time
 from waggle.forge.model import ForgeLocation
 from waggle.isolation.catalog.forges import FORGES
 
@@ -73,20 +73,23 @@ def make_missing_label_error(repository: str, label: str) -> ForgeError:
 def make_missing_repository_error(location: ForgeLocation) -> ForgeError:
     return ForgeError(
         "missing_repository",
-        f"{location.url} has no repository {location.repository}, or the token cannot see it; "
-        "nothing was changed there",
-        "Check the remote's URL and [forge] in .waggle.toml, and give the token's user access to "
-        "the repository.",
+        f"{location.url} has no repository {location.repository}, or the token cannot see it. "
+        "Nothing was changed there",
+        "Check the git remote's URL and `repository` under [forge] in .waggle.toml. If both are "
+        "right, give the token's user access to the repository.",
         status=404,
     )
 
 
 def make_rate_limit_error(location: ForgeLocation, retry_at_ms: int) -> ForgeError:
+    # The inbox may show this message on a later day, so it always names the day.
+    retry_at = format_local_time(retry_at_ms, now_ms=0)
     return ForgeError(
         "rate_limited",
-        f"{location.url} allows no more requests until {format_epoch_ms(retry_at_ms)} because of "
-        "a rate limit; the request had no effect",
-        "Run `waggle forge sync` after that time. `waggle work` resumes by itself.",
+        f"waggle has reached the rate limit of {location.url}, which allows no more requests "
+        f"until {retry_at}. The request had no effect",
+        "Run `waggle forge sync` after that time. If `waggle work` is running, it resumes by "
+        "itself.",
         retry_at_ms=retry_at_ms,
     )
 
@@ -99,17 +102,23 @@ def make_outage_error(
     if may_have_written:
         return ForgeError(
             "unknown_outcome",
-            f"{location.url} did not confirm {request}: {reason}",
+            f"{location.url} did not confirm the request {request}, so waggle cannot tell whether "
+            f"it was carried out: {reason}",
             "Run `waggle forge sync`, which checks what happened before it repeats anything.",
             status=status,
         )
-    next_step = "Check the network and the forge's status, then run `waggle forge sync`."
+    next_step = (
+        f"Check your network and whether {location.url} is up, then run `waggle forge sync`."
+    )
     lacks_certificate = "CERTIFICATE_VERIFY_FAILED" in reason
     if lacks_certificate:
-        next_step = "Set SSL_CERT_FILE to the certificate of the authority that the forge uses."
+        next_step = (
+            "Set SSL_CERT_FILE to a file with the certificate of the authority that signed the "
+            f"certificate of {location.url}."
+        )
     error = ForgeError(
         "unreachable",
-        f"{location.url} is unavailable, so {request} had no effect: {reason}",
+        f"{location.url} is unavailable, so the request {request} had no effect: {reason}",
         next_step,
         status=status,
     )
@@ -120,7 +129,7 @@ def make_outage_error(
 def make_bad_response_error(location: ForgeLocation, request: str, reason: str) -> ForgeError:
     return ForgeError(
         "bad_response",
-        f"the response of {location.url} to {request} cannot be used: {reason}",
+        f"waggle cannot use the response of {location.url} to the request {request}: {reason}",
         f"Check that {location.url} is the current address of a {FORGES[location.kind].name} "
         "server, and correct the remote's URL or [forge] in .waggle.toml if it is not.",
     )
@@ -129,8 +138,8 @@ def make_bad_response_error(location: ForgeLocation, request: str, reason: str) 
 def make_redirect_error(location: ForgeLocation, request: str) -> ForgeError:
     error = ForgeError(
         "bad_response",
-        f"{location.url} answered {request} with a redirect that cannot be followed, so the "
-        "request had no effect; the repository may have moved",
+        f"the repository may have moved: {location.url} answered {request} with a redirect that "
+        "waggle cannot follow, so the request had no effect",
         "If it was renamed or transferred, run `waggle forge init` and commit the new name, which "
         "keeps all tasks. Otherwise correct `url` under [forge] in .waggle.toml.",
     )
@@ -153,15 +162,20 @@ def make_refusal_error(
         )
     elif status == 403:
         failure = "missing_scope"
-        message = f"the token from {token_source} is not allowed to {request} ({reason})"
+        message = (
+            f"the token from {token_source} lacks a permission that the request {request} needs "
+            f"({reason})"
+        )
         next_step = (
             f"Use a token that has {requirements}, of a user with write access to "
             f"{location.repository}."
         )
     else:
         failure = "not_found" if status in {404, 410} else "rejected"
-        message = f"{location.url} refused {request} ({reason})"
-        next_step = "Check the issue or pull request on the forge, then run `waggle forge sync`."
+        message = f"{location.url} refused the request {request} ({reason})"
+        next_step = (
+            f"Check the issue or pull request on {location.url}, then run `waggle forge sync`."
+        )
     return ForgeError(
-        failure, f"{message}; the request changed nothing", next_step, status=status, detail=detail
+        failure, f"{message}. The request changed nothing", next_step, status=status, detail=detail
     )

@@ -37,7 +37,8 @@ def _require_chosen_plain_http(location: ForgeLocation, chosen_origins: tuple[st
     if origin not in chosen_origins and not is_loopback_host(parts.hostname or ""):
         raise ForgeError(
             "no_token",
-            f"no token was sent to {location.url}, because the connection is not encrypted",
+            f"waggle did not contact {location.url}, because the connection is not encrypted and "
+            "others could read your token",
             f"Use https:// for `url` under [forge] in .waggle.toml. If the forge has no HTTPS and "
             f"you trust the network, set {HOST_VARIABLE}={origin}.",
         )

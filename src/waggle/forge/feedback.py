@@ -57,7 +57,10 @@ class FeedbackPlan(Struct, kw_only=True):
 
     entries: list[ForgeFeedback] = []
     stops: dict[Notice, str] = {}
-    """What is left to a person, with the reasons."""
+    """What is left to a person, with the reasons.
+
+    Every round compares a reason with the one in the log, so these clauses must not be reworded.
+    """
     notices: list[Notice] = []
 
 

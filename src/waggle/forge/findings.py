@@ -7,9 +7,11 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from waggle.base.actions import Reason, UserAction
+from waggle.base.utils.text import join_sentences
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.forge.actions import RoundFailure
+from waggle.forge.failure_text import describe_failure
 from waggle.forge.issue_facts import format_subject
 from waggle.forge.pull_model import format_pull_subject
 from waggle.workqueue.attention.forge_waits import ROUND_SUBJECT, ForgeWait, RoundFindings
@@ -21,7 +23,9 @@ _PROJECT_FAILURES = _TOKEN_FAILURES | {
     "missing_repository", "missing_label", "rate_limited", "unreachable",
 }  # fmt: skip
 """They have one remedy, whichever issue or pull request has met them."""
-_RESTART_STEP = "If a running worker has it from a variable, start that worker again"
+_RESTART_STEP = (
+    "If a running worker got the token from an environment variable, restart that worker."
+)
 
 
 def collect_findings(
@@ -43,15 +47,15 @@ def collect_findings(
 
 
 def _build_wait(space: LocalSpace, failure: RoundFailure) -> ForgeWait:
-    cause = clean_host_text(space, failure.message)
-    if failure.action:
-        cause = f"could not {failure.action}: {cause}"
-    step = failure.next_step.rstrip(".")
+    message = clean_host_text(space, failure.message)
+    step = failure.next_step
     if failure.forge_failure in _TOKEN_FAILURES:
-        step = f"{step}. {_RESTART_STEP}"
+        step = join_sentences(step, _RESTART_STEP)
     is_about_project = failure.forge_failure in _PROJECT_FAILURES
+    subject = ROUND_SUBJECT if is_about_project else failure.subject
+    cause = describe_failure(subject, failure.action, message)
     return ForgeWait(
-        subject=ROUND_SUBJECT if is_about_project else failure.subject,
+        subject=subject,
         # An outage is one fault, although its errors vary.
         key="passing" if failure.may_pass else failure.forge_failure or failure.code,
         reason=Reason(cause, failure.remedies or (UserAction(label=step),)),

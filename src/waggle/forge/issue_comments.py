@@ -5,15 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import inf
 
+from msgspec import Struct
+
 from waggle.agents.records.agent_questions import (
     ANSWER_CHARS_MAX,
     QUESTION_CHARS_MAX,
     AgentQuestion,
     RunAnswer,
 )
-from waggle.base.actions import UserAction
+from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.utils.markdown import escape_markdown
-from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.base.utils.text import format_truncated_list, join_sentences, shorten_id
 from waggle.forge.actions import Action, AppendEntries
 from waggle.forge.issue_facts import (
     IssueFacts,
@@ -31,74 +33,124 @@ from waggle.forge.untrusted_text import format_quote
 
 FAILURE_CHARS_MAX = 1000
 AWAITED_SHOWN_MAX = 20
+
+
+class _Wording(Struct, frozen=True, kw_only=True):
+    """The texts about one situation. `summary` is as in `Notice`, and the others are sentences."""
+
+    summary: str
+    cause: str
+    remedy: str
+
+
 _SITUATION_TEXTS = {
-    "dismissed": (
-        "its task {task} was dropped or removed by hand",
-        "To bring it back, run `waggle task edit {task} --state open` in a clone that runs waggle.",
-    ),
-    "finished": (
-        "its task was finished without a merged pull request",
-        "Close the issue, or comment `/waggle` and what is missing to get a new attempt.",
-    ),
-    "overtaken": (
-        "the merged change was made before the latest edit or `/waggle` comment",
-        (
-            "Reopen the issue to get a new attempt with its current text and comments. If someone "
-            "without write access edited it, read it first, and remove and apply the label again."
+    "dismissed": _Wording(
+        summary="its task {task} was dropped or removed by hand",
+        cause="No agent works on this issue, because a person dropped or removed its task {task}.",
+        remedy=(
+            "To bring the task back, run `waggle task edit {task} --state open` in a clone that "
+            "runs waggle."
         ),
     ),
-    "unread": (
-        "the agent has not seen the latest comments",
-        "A discussion does not interrupt it. To pass the comments on, comment `/waggle`.",
+    "finished": _Wording(
+        summary="its task was finished without a merged pull request",
+        cause=(
+            "This issue is still open, but no agent works on it any more, because its task was "
+            "finished without a merged pull request."
+        ),
+        remedy=(
+            "If nothing is missing, close the issue. Otherwise, to get a new attempt, write a "
+            "comment on it with `/waggle` and what is missing."
+        ),
+    ),
+    "overtaken": _Wording(
+        summary="the merged change was made before the latest edit or `/waggle` comment",
+        cause=(
+            "This issue is closed, but its latest request may not be met, because the merged "
+            "change was made before the latest edit or `/waggle` comment."
+        ),
+        remedy=(
+            "To get a new attempt with the current text and comments, reopen the issue. If "
+            "someone without write access edited it, read it first, and then remove waggle's "
+            "label and apply it again."
+        ),
+    ),
+    "unread": _Wording(
+        summary="the agent has not seen the latest comments",
+        cause=(
+            "The agent has not seen the latest comments on this issue, because ordinary comments "
+            "do not interrupt its work."
+        ),
+        remedy="To pass them on to the agent, write `/waggle` in a new comment.",
     ),
 }
 """Why no agent gets what a maintainer has written, and the remedy."""
 _STOPPED_SITUATIONS = frozenset({"finished", "overtaken"})
 """Those in which a request stays unmet, although nobody has decided that."""
-_REFUSAL_TEXTS: dict[RefusalKind, tuple[str, str]] = {
-    "unapproved": (
-        "nobody with write access has approved it",
-        (
-            "A maintainer can approve it: read it and apply the label {label}, after removing the "
-            "label if it is already there."
+_REFUSAL_TEXTS: dict[RefusalKind, _Wording] = {
+    "unapproved": _Wording(
+        summary="nobody with write access has approved its text",
+        cause=(
+            "waggle does not give the current text of this issue to an agent, because nobody with "
+            "write access has approved it."
+        ),
+        remedy=(
+            "If you have write access, read the issue, and approve it by applying the label "
+            "{label}. If the label is already there, remove it first."
         ),
     ),
-    "edited": (
-        "it was edited after it was labelled",
-        (
-            "A maintainer can approve the current text: read it, remove the label {label} and "
-            "apply it again."
+    "edited": _Wording(
+        summary="its text was edited after it was labelled",
+        cause=(
+            "waggle does not give the current text of this issue to an agent, because it was "
+            "edited after it was labelled, so nobody has approved the edit."
+        ),
+        remedy=(
+            "If you have write access, read the current text, and approve it by removing the "
+            "label {label} and applying it again."
         ),
     ),
-    "maybe_edited": (
-        "the forge does not show whether it was edited after it was labelled",
-        (
-            "A maintainer can approve the description: read it, and post a comment that consists "
-            'of a copy of it and nothing else, for example with "Quote Reply".'
+    "maybe_edited": _Wording(
+        summary="its text may have been edited after it was labelled",
+        cause=(
+            "waggle does not give the current text of this issue to an agent, because it cannot "
+            "tell whether the text was edited after a maintainer approved it with the label."
+        ),
+        remedy=(
+            "If you have write access, read the description, and approve it by posting a comment "
+            "that consists of a copy of it and nothing else, for example with “Quote Reply”."
         ),
     ),
-    "too_long": (
-        f"it is longer than {PROMPT_BYTES_MAX:,} bytes",
-        (
-            "Shorten it or split it into several issues. Long logs and data can go into the "
-            "repository."
+    "too_long": _Wording(
+        summary="its text is too long",
+        cause=(
+            "waggle does not give the current text of this issue to an agent, because it is "
+            f"longer than {PROMPT_BYTES_MAX:,} bytes."
+        ),
+        remedy=(
+            "Shorten the issue or split it into several issues. Long logs and data can go into "
+            "the repository."
         ),
     ),
-    "secret": (
-        "{place} appears to contain a secret",
-        (
-            "Remove it. If it is a real secret, revoke it too, because the forge keeps earlier "
-            "versions of the text."
+    "secret": _Wording(
+        summary="its text appears to contain a secret",
+        cause=(
+            "waggle does not give the current text of this issue to an agent, because {place} "
+            "appears to contain a secret."
+        ),
+        remedy=(
+            "Remove the secret from the issue. If it is real, revoke it too, because the site "
+            "keeps earlier versions of the text."
         ),
     ),
 }
-"""The reason and the remedy for each kind of refusal."""
+"""The texts for each kind of refusal."""
 
 
 def list_notices(facts: IssueFacts, wanted: WantedIssue, cycle: str) -> Iterator[Notice]:
     """Yield what people must know about an issue whose task needs no update.
 
-    `cycle` describes how the issue waits for itself, if it does.
+    `cycle` is the path on which the issue waits for itself, if it does.
     """
     task = facts.tasks.get(wanted.issue.number)
     # With this at the end of its key, a notice is repeated for each command that it answers.
@@ -107,12 +159,7 @@ def list_notices(facts: IssueFacts, wanted: WantedIssue, cycle: str) -> Iterator
     if isinstance(wanted.text, TextRefusal):
         yield _describe_refusal(wanted, wanted.text, task, facts.label, asked)
     elif task is not None and (situation := _find_situation(wanted, task)):
-        reason, remedy = (
-            text.format(task=shorten_id(task.link.task)) for text in _SITUATION_TEXTS[situation]
-        )
-        key = f"{situation}:{task.link.task}:{task.edited_at}{asked}"
-        remedies = _list_remedies(remedy) if situation in _STOPPED_SITUATIONS else ()
-        yield Notice(key, reason, f"{reason[0].upper()}{reason[1:]}. {remedy}", remedies)
+        yield _describe_situation(situation, task, asked)
     if task is None or task.status != "active":
         return
     for question in task.questions:
@@ -123,7 +170,12 @@ def list_notices(facts: IssueFacts, wanted: WantedIssue, cycle: str) -> Iterator
             "the agent needs input",
             f"The agent that works on this issue needs input{about}:\n\n"
             f"{format_quote(question.text, QUESTION_CHARS_MAX)}\n\n"
-            "The next comment here from someone with write access is passed on as the reply.",
+            "To answer, write a comment here. The agent gets the next comment from someone with "
+            "write access as the reply, and then continues.",
+            cause=(
+                "The agent needs input, and waits for an answer. To give it, reply to the agent's "
+                "question in a comment on the issue."
+            ),
         )
         yield from map(_describe_unusable, _list_replies(wanted, question)[-1:])
     yield from (_describe_unusable(item) for item in wanted.conversation.omitted if item.is_command)
@@ -137,14 +189,23 @@ def list_notices(facts: IssueFacts, wanted: WantedIssue, cycle: str) -> Iterator
             f"{format_quote(scheduled.reason or 'no reason given', FAILURE_CHARS_MAX)}\n\n"
             f"{details}A maintainer can start it again by editing the description, or by "
             "commenting `/waggle`.",
+            cause=(
+                "waggle has stopped working on this issue, because the task failed. To start it "
+                "again, edit the issue's description, or write `/waggle` in a comment."
+            ),
         )
     elif scheduled.state == "waiting" and (task.link.hold or scheduled.waits_for):
         yield _describe_waiting(facts, wanted, task, cycle)
 
 
-def _list_remedies(remedy: str) -> tuple[UserAction, ...]:
-    """Return the Markdown sentence `remedy` as an instruction in plain text."""
-    return (UserAction(label=remedy.replace("`", "").rstrip(".")),)
+def _describe_situation(situation: str, task: IssueTask, asked: str) -> Notice:
+    wording, name = _SITUATION_TEXTS[situation], shorten_id(task.link.task)
+    key = f"{situation}:{task.link.task}:{task.edited_at}{asked}"
+    summary = wording.summary.format(task=name)
+    text = join_sentences(wording.cause, wording.remedy).format(task=name)
+    if situation in _STOPPED_SITUATIONS:
+        return Notice(key, summary, text, (UserAction(label=wording.remedy),), cause=wording.cause)
+    return Notice(key, summary, text, cause=text)
 
 
 def _find_situation(wanted: WantedIssue, task: IssueTask) -> str:
@@ -162,20 +223,17 @@ def _find_situation(wanted: WantedIssue, task: IssueTask) -> str:
 def _describe_refusal(
     wanted: WantedIssue, refusal: TextRefusal, task: IssueTask | None, label: str, asked: str
 ) -> Notice:
-    reason, remedy = (
-        text.format(place=refusal.place, label=f'"{escape_markdown(label)}"')
-        for text in _REFUSAL_TEXTS[refusal.kind]
-    )
-    text = f"waggle has not taken the current text of this issue, because {reason}."
+    wording = _REFUSAL_TEXTS[refusal.kind]
+    cause = wording.cause.format(place=refusal.place)
     if task is not None and task.status == "active":
-        text += " Agents keep the text that was approved earlier."
+        cause += " Agents keep the text that was approved earlier."
     # The key leaves out the current text, so that further edits cause no further comments.
     key = f"{refusal.kind}:{wanted.approval}:{task.link.text_hash if task else ''}"
     if refusal.kind in {"unapproved", "edited"}:
         key = f"approval:{wanted.approval}"
-    summary = f"its current text was not taken, because {reason}"
-    plain_remedy = _REFUSAL_TEXTS[refusal.kind][1].format(label=f'"{label}"')
-    return Notice(key + asked, summary, f"{text}\n\n{remedy}", _list_remedies(plain_remedy))
+    advice = wording.remedy.format(label=f'"{escape_markdown(label)}"')
+    remedy = UserAction(label=wording.remedy.format(label=f'"{label}"'))
+    return Notice(key + asked, wording.summary, f"{cause}\n\n{advice}", (remedy,), cause=cause)
 
 
 def _describe_waiting(
@@ -183,35 +241,51 @@ def _describe_waiting(
 ) -> Notice:
     issues = {other.link.task: f"#{number}" for number, other in facts.tasks.items()}
     awaited = [issues.get(other, f"task {shorten_id(other)}") for other in task.scheduled.waits_for]
-    working = f"waits for the work on {format_truncated_list(awaited, AWAITED_SHOWN_MAX)}"
-    reasons = (working if awaited else "", task.link.hold)
-    reason = cycle or f"it {' and '.join(filter(None, reasons))}"
+    sentences = ["waggle cannot offer a change for this issue yet."]
+    remedies: tuple[UserAction, ...] = ()
+    if cycle:
+        sentences.append(
+            f"Its blockers form a cycle, in which each issue waits for the next: {cycle}."
+        )
+        remedies = (UserAction(label="Remove one of these “blocked by” or sub-issue links"),)
+    else:
+        if awaited:
+            names = format_truncated_list(awaited, AWAITED_SHOWN_MAX)
+            sentences.append(f"It waits for the work on {names}.")
+        if task.link.hold:  # no agent works on those blockers
+            sentences.append(f"It {task.link.hold}.")
+            remedies = (UserAction(label="Close what blocks the issue, or remove it as a blocker"),)
+    sentences.append("Once nothing blocks the issue, waggle continues by itself.")
+    cause = join_sentences(*sentences)
     # Closed blockers stay in the key, so that no comment follows each one that is finished. The
     # task is not in it, because a killed device may have added a second one for the issue.
     blockers = sorted(f"{link.repository}#{link.number}" for link in wanted.links)
-    remedies: tuple[UserAction, ...] = ()
-    if cycle:
-        remedies = (UserAction(label="Remove one of these blockers on the forge"),)
-    elif task.link.hold:  # no agent works on those blockers
-        remedies = (UserAction(label="Close what blocks the issue, or remove it as a blocker"),)
     return Notice(
         f"waiting:{task.link.generation}:{bool(cycle)}:{','.join(blockers)}",
-        reason,
-        f"waggle cannot offer a change for this issue yet, because {escape_markdown(reason)}. "
-        "After that, it continues by itself.",
+        "its blockers form a cycle" if cycle else "it waits for other work",
+        escape_markdown(format_reason(Reason(cause, remedies))),
         remedies,
         task.link.task,
+        cause=cause,
     )
 
 
 def _describe_unusable(remark: MaintainerComment) -> Notice:
-    problem = "appears to contain a secret" if remark.has_secret else "is too long"
+    if remark.has_secret:
+        problem = "appears to contain a secret"
+        advice = "Please write it again without the secret. If the secret is real, revoke it too."
+    else:
+        problem = "is too long"
+        advice = (
+            f"Please write a shorter one. An answer can have {ANSWER_CHARS_MAX:,} characters, and "
+            f"an issue with its comments {PROMPT_BYTES_MAX:,} bytes."
+        )
     return Notice(
         f"reply:{remark.id}",
         f"a comment {problem}",
-        f"waggle has not passed the comment by {escape_markdown(remark.author)} on, because it "
-        f"{problem}. Please write it again. An answer can have {ANSWER_CHARS_MAX:,} characters, "
-        f"and an issue with its comments {PROMPT_BYTES_MAX:,} bytes.",
+        f"waggle has not passed the comment by {escape_markdown(remark.author)} on to the agent, "
+        f"because it {problem}. {advice}",
+        cause=f"waggle has not passed a comment on to the agent, because it {problem}. {advice}",
     )
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from waggle.base.utils.text import format_truncated_list, sanitize_line
+from waggle.base.utils.text import format_truncated_list, quote_title, sanitize_line
 from waggle.core.log.format.entry import Body
 from waggle.core.state.cycles import find_shortest_cycle
 from waggle.core.state.task_entries import DEPENDS_MAX, SUPERSEDED_MAX, TaskEdit
@@ -31,6 +31,10 @@ from waggle.workqueue.records.forge_entries import (
 )
 
 BLOCKERS_SHOWN_MAX = 5
+# Every round compares a hold with the one in the log. If these were reworded, devices with
+# different versions would overwrite each other's holds for ever.
+BLOCKED_HOLD = "waits for {names} to be closed"
+CYCLE_HOLD = "its blockers form a cycle; remove one: {path}"
 
 
 def plan_issue_changes(facts: IssueFacts) -> Plan:
@@ -59,10 +63,10 @@ def plan_issue_changes(facts: IssueFacts) -> Plan:
             updates.append(_plan_new_task(facts, wanted, wanted.text, waits))
         actions += updates
         # An update can answer a question, end a failure or lift a hold, so notices wait for it.
-        for notice in () if updates else list_notices(facts, wanted, waits.describe_cycle(number)):
+        for notice in () if updates else list_notices(facts, wanted, waits.format_cycle(number)):
             subject = format_subject(number)
             is_posted = format_marker(notice.key) in wanted.conversation.markers
-            notes.append(f"{subject}: {notice.summary}")
+            notes.append(notice.format_note(subject))
             if notice.remedies:
                 stops.append(notice.build_wait(subject, wanted.issue.url, is_posted=is_posted))
             if not is_posted:
@@ -123,7 +127,7 @@ def _plan_new_task(
         hold=hold,
         generation=get_generation(facts.tasks.get(issue.number)),
     )
-    return _plan_append(issue.number, f"add the task '{sanitize_line(text.title, 60)}'", body)
+    return _plan_append(issue.number, f"add the task {quote_title(text.title)}", body)
 
 
 def _plan_update(
@@ -138,7 +142,7 @@ def _plan_update(
     text_hash, approval = link.text_hash, link.approval
     if task.status == "withdrawn":
         changes["state"] = "open"
-        summaries.append("bring the task back")
+        summaries.append("bring back the task that was dropped")
     if isinstance(text, ApprovedText):
         changes |= {"title": text.title, "prompt": text.prompt}
         text_hash = text.text_hash
@@ -151,7 +155,7 @@ def _plan_update(
         summaries.append("update what the task waits for")
     url = wanted.issue.url[:URL_CHARS_MAX]
     if url != link.url:
-        summaries.append("update the link to it")
+        summaries.append("update the task's link to the issue")
     bodies: list[Body] = [_edit_task(task, **changes)] if changes else []
     if (url, text_hash, approval, hold) != (link.url, link.text_hash, link.approval, link.hold):
         bodies.append(
@@ -173,8 +177,8 @@ class _Waits:
 
     def resolve(self, number: int, manual: Sequence[str]) -> tuple[tuple[str, ...], str]:
         """Return the dependencies of an issue's task, including `manual`, and its hold."""
-        if cycle := self.describe_cycle(number):
-            return tuple(manual), cycle
+        if path := self.format_cycle(number):
+            return tuple(manual), sanitize_line(CYCLE_HOLD.format(path=path), REASON_CHARS_MAX)
         depends, missing = dict.fromkeys(manual), []
         # Open blockers go first, in case there are more than a task can depend on.
         for link in sorted(
@@ -189,7 +193,7 @@ class _Waits:
         if not missing:
             return tuple(depends), ""
         names = format_truncated_list(dict.fromkeys(missing), BLOCKERS_SHOWN_MAX, 150)
-        return tuple(depends), f"waits for {names} to be closed"
+        return tuple(depends), BLOCKED_HOLD.format(names=names)
 
     def _find_task(self, link: IssueLink) -> str | None:
         """Return the task that can finish a blocker, or has finished it."""
@@ -205,12 +209,12 @@ class _Waits:
         )
         return task.link.task if is_alive else None
 
-    def describe_cycle(self, number: int) -> str:
-        """Return the hold for an issue that waits for itself, or ""."""
+    def format_cycle(self, number: int) -> str:
+        """Return the path on which an issue waits for itself, or ""."""
         cycle = find_shortest_cycle(
             number, lambda other: sorted(self._open_blockers.get(other, ()))
         )
         if not cycle:
             return ""
         path = " -> ".join(f"#{other}" for other in (*cycle, number))
-        return sanitize_line(f"its blockers form a cycle; remove one: {path}", REASON_CHARS_MAX)
+        return sanitize_line(path, REASON_CHARS_MAX)

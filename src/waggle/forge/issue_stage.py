@@ -279,7 +279,9 @@ class _IssueObserver:
         if scan(clean_title(issue)):
             return TextRefusal("secret", "the title")
         if findings := scan(clean_text(issue.body)):
-            return TextRefusal("secret", f"visible line {findings[0].line} of the description")
+            return TextRefusal(
+                "secret", f"line {findings[0].line} of the description (not counting hidden text)"
+            )
         return text
 
     def _read_conversation(self, issue: Issue, task: IssueTask | None) -> IssueDiscussion:
@@ -319,11 +321,12 @@ class _IssueObserver:
         device = shorten_id(get_writer_replica(stored.by))
         return WaggleError(
             "not_allowed",
-            f"device {device}, which this device does not trust, already has a task for this "
-            "issue; no second task was added",
-            f"If the device is your team's, run `waggle members trust {device} --reason TEXT`, "
-            f"and have it trust this one, {shorten_id(self._round.space.replica)}. Otherwise run "
-            f"`waggle members distrust {device} --reason TEXT`.",
+            f"device {device} already has a task for this issue, but this device does not trust "
+            "it and ignores that task. No second task was added, so no agent here works on the "
+            "issue",
+            f"If {device} belongs to your team, run `waggle members trust {device} --reason TEXT` "
+            f"here, and have it trust this device, {shorten_id(self._round.space.replica)}, in "
+            f"the same way. Otherwise run `waggle members distrust {device} --reason TEXT`.",
         )
 
     # --- issues that should not have a task ------------------------------------------------------
@@ -356,7 +359,7 @@ class _IssueObserver:
         if issue is not None and issue.is_open:
             # A task without a label event may belong to a parent that could not be read.
             if (is_complete or link.approval) and not self._is_merged(link):
-                self._unwanted[number] = "the issue does not have the label"
+                self._unwanted[number] = "the issue no longer has waggle's label"
         elif not self._is_merged(link):
             self._unwanted[number] = f"the issue was {'closed' if issue else 'deleted or moved'}"
 

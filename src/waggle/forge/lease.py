@@ -9,13 +9,15 @@ from __future__ import annotations
 from waggle.base.errors import BusyError, WaggleError
 from waggle.base.git.remote import Remote, get_remote_url
 from waggle.core.ledger.git_backend import GitLedger
-from waggle.core.ledger.locks import Lock
+from waggle.core.ledger.locks import Lock, LockHeldError
 from waggle.core.log.space import LocalSpace
 from waggle.core.sync.rate_limit import compute_sync_interval_s
 from waggle.forge.round import FORGE_AGENT
 
 LEASE_S = 120
 """Other devices also allow for clock skew before they take over an expired lease."""
+UNKNOWN_HOLDER = "a device with another version of waggle"
+"""Stands for the holder of a lease whose record this version cannot read."""
 _NAME = "forge"
 
 
@@ -50,10 +52,12 @@ class ForgeLease:
             self._ledger.restore(lambda _key, _local, remote: remote)
         try:
             self._lock.acquire(LEASE_S, wait_s)
+        except LockHeldError as error:
+            return error.holder
         except WaggleError as error:
             if error.code != "not_run" or error.__cause__ is not None:
                 raise
-            return error.message.partition(" holds the lock")[0]
+            return UNKNOWN_HOLDER
         self._renew_at_ms = self._now_ms() + LEASE_S * 1000 // 2
         return ""
 
@@ -68,8 +72,10 @@ class ForgeLease:
                 raise
             raise LeaseLostError(
                 "busy",
-                "this round took so long that another device took over; it was stopped",
-                "The other device does the rest. Run `waggle forge sync` to check.",
+                "this sync with the forge took so long that another device took it over, so this "
+                "device stopped partway",
+                "You do not need to do anything, because the other device does the rest. To "
+                "check, run `waggle forge sync`.",
             ) from error
 
     def release(self) -> None:

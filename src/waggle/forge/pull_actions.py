@@ -75,7 +75,7 @@ class PushBranch(Action, frozen=True, kw_only=True):
 
     def describe(self) -> str:
         names = [shorten_id(change.candidate) for change in self.offer.changes]
-        return f"push {format_truncated_list(names, 3)} to {self.branch}"
+        return f"push {format_truncated_list(names, 3)} to the branch {self.branch}"
 
     def apply(self, round_: Round, /) -> None:
         snapshot, store_dir = round_.take_snapshot(), round_.space.store_dir
@@ -107,8 +107,10 @@ class PushBranch(Action, frozen=True, kw_only=True):
         if isinstance(tip, MergeConflict):
             raise WaggleError(
                 "busy",
-                f"nothing was pushed: the change conflicts with other commits on {self.branch}",
-                "Run `waggle forge sync` again.",
+                "nothing was pushed, because the agent's change conflicts with commits that "
+                f"others pushed to {self.branch}",
+                "Run `waggle forge sync` again, which reads those commits and decides how to go "
+                "on.",
             )
         return self.head.commit, tip
 
@@ -198,7 +200,7 @@ class ReportRevision(Action, frozen=True, kw_only=True):
     reviewers: tuple[str, ...]
 
     def describe(self) -> str:
-        return "reply that it is revised"
+        return "comment that the agent has revised it"
 
     def apply(self, round_: Round, /) -> None:
         git = PullCommits(round_.space, round_.take_snapshot(), round_.merge_cache, round_.environ)
@@ -239,7 +241,7 @@ class CloseIssue(Action, frozen=True, kw_only=True):
     record: ForgePull
 
     def describe(self) -> str:
-        return f"make sure that issue #{self.number} is closed, unless it asks for more"
+        return f"close issue #{self.number}, unless it is closed already or asks for more work"
 
     def apply(self, round_: Round, /) -> None:
         issue = round_.driver.get_issue(self.number)
@@ -269,7 +271,7 @@ class SetStatus(Action, frozen=True, kw_only=True):
     status: CommitStatus
 
     def describe(self) -> str:
-        return f'set the status "{self.status.description}"'
+        return f'set the commit status to "{self.status.description}"'
 
     def apply(self, round_: Round, /) -> None:
         round_.driver.set_status(self.pull, self.status)

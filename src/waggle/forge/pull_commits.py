@@ -72,7 +72,8 @@ class PullCommits:
         if self._target.remote is None:
             raise WaggleError(
                 "environment",
-                f"no pull request was opened or updated: {self._target.name} is not on a remote",
+                f"no pull request was opened or updated, because the branch {self._target.name}, "
+                "into which they would be merged, is not on a remote",
                 f"Push it with `git push origin {self._target.name}`, or name another target "
                 "with --onto.",
             )
@@ -88,8 +89,8 @@ class PullCommits:
             failure = classify_push_failure(result)
             raise WaggleError(
                 "unreachable",
-                f"no pull request was opened or updated, because {remote} did not list its "
-                f"branches: {failure.text}",
+                "no pull request was opened or updated, because git could not list the branches "
+                f"of the remote {remote}: {failure.text}",
                 failure.next_step,
             )
         rows = (row.partition("\t") for row in result.stdout.decode(errors="replace").splitlines())
@@ -121,7 +122,8 @@ class PullCommits:
             allow = f"Allow waggle to push and force-push to the branches {BRANCH_PREFIX}*."
             error = push_errors.PushRefusedError(
                 "not_allowed",
-                f"{remote} refused the push to {branch}; the candidate is kept: {failure.text}",
+                f"the remote {remote} refused the push to {branch}. waggle keeps the agent's "
+                f"change. The remote reported: {failure.text}",
                 push_errors.advise_on_refused_push(self._repository, failure, base, commit, allow),
             )
             error.refusal = push_errors.describe_refusal(
@@ -134,7 +136,8 @@ class PullCommits:
         if current != expected:
             raise WaggleError(
                 "busy",
-                f"someone has just changed {branch} on {remote}; it was not touched",
+                f"nothing was pushed, because someone else has just changed the branch {branch} "
+                f"on {remote}",
                 "Run `waggle forge sync` again.",
             )
         raise push_errors.make_unconfirmed_push_error(remote, branch, failure)
@@ -190,8 +193,8 @@ class PullCommits:
             if isinstance(changes, MergeConflict):
                 raise WaggleError(
                     "busy",
-                    f"nothing was pushed: {shorten_id(queued.id)} now conflicts with "
-                    f"{self._target.name} in {format_truncated_list(changes.paths, 5)}",
+                    f"nothing was pushed, because candidate {shorten_id(queued.id)} now conflicts "
+                    f"with {self._target.name} in {format_truncated_list(changes.paths, 5)}",
                     "Run `waggle work` to have an agent rebase it.",
                 )
             task = self._snapshot.queue.tasks[change.task]
@@ -276,7 +279,8 @@ class PullCommits:
         if not self.fetch_commit(commit, branch):
             raise WaggleError(
                 "unreachable",
-                f"could not fetch {sanitize_line(branch)}, so it was not touched",
+                f"git could not fetch the branch {sanitize_line(branch)}, so waggle has left it "
+                "and its pull request as they are",
                 "Check that `git fetch` works, then run `waggle forge sync` again.",
             )
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 
 from msgspec import Struct
 
-from waggle.base.actions import Reason, UserAction
+from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.forge.model import CiCheck, CommitStatus, PullRequest, Review
 from waggle.workqueue.attention.forge_waits import ForgeWait
 from waggle.workqueue.records.forge_entries import ForgeFeedback, ForgePull
@@ -96,7 +96,7 @@ class Notice(Struct, frozen=True):
 
     key: str
     summary: str
-    """A clause for the terminal, such as `the candidate is rejected`."""
+    """A clause that names the action of posting it, such as `the candidate is rejected`."""
     text: str
     remedies: tuple[UserAction, ...] = ()
     """If nothing goes on until a person acts, what they can do."""
@@ -104,13 +104,19 @@ class Notice(Struct, frozen=True):
     """The task that is held up until then."""
     candidate: str | None = None
     """The candidate on which they are to decide."""
+    cause: str = ""
+    """Whole sentences for the terminal and the inbox, if the notice is also shown there."""
+
+    def format_note(self, subject: str) -> str:
+        """Return the line that a round reports for this notice about `subject`."""
+        return f"{subject}: {format_reason(Reason(self.cause, self.remedies))}"
 
     def build_wait(self, subject: str, url: str = "", *, is_posted: bool) -> ForgeWait:
         """Return the wait that this notice about `subject` announces. It must have remedies."""
         return ForgeWait(
             subject=subject,
             key=self.key,
-            reason=Reason(self.summary, self.remedies),
+            reason=Reason(self.cause, self.remedies),
             task=self.task,
             candidate=self.candidate,
             url=url,

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from waggle.base.actions import Reason, UserAction
+from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.utils.text import format_count
 from waggle.forge import feedback, pull_notices
 from waggle.forge.actions import (
@@ -54,6 +54,7 @@ from waggle.workqueue.scheduling.retries import CLOSED_PULLS_MAX
 from waggle.workqueue.settings.forge_settings import NEEDS_HUMAN_LABEL, ForgeSettings
 
 _CLOSED_BATCH = "the batch's pull request was closed"
+"""It is stored in the log and matched later, so it must not be reworded."""
 _UNTESTED = CommitStatus(
     name=STATUS_NAME, state="success", description="no known conflict; not yet tested with others"
 )
@@ -77,7 +78,7 @@ def plan_pulls(state: PullsState, settings: ForgeSettings) -> Plan:
         if notice is not None:
             if lane.issue is not None and not lane.is_notice_posted:
                 actions.append(CommentOnIssue(subject=lane.name, number=lane.issue, notice=notice))
-            notes.append(f"{lane.name}: {notice.summary}")
+            notes.append(notice.format_note(lane.name))
         waits += _iter_waits(lane, notice)
         if _is_blocked_by_foreign_branch(lane):
             failures.append(_report_foreign_branch(lane))
@@ -90,9 +91,9 @@ def plan_pulls(state: PullsState, settings: ForgeSettings) -> Plan:
     for lane, offer in ready[:free]:
         actions += _plan_opening(lane, offer)
     if waiting := len(ready[free:]):
-        limit = format_count(settings.max_pull_requests, "open pull request")
-        notes.append(f"the limit of {limit} blocks {format_count(waiting, 'candidate')}")
-        waits.append(_describe_full_limit(notes[-1]))
+        wait = _describe_full_limit(waiting, settings.max_pull_requests)
+        notes.append(format_reason(wait.reason))
+        waits.append(wait)
     return Plan(
         actions=tuple(actions), failures=tuple(failures), notes=tuple(notes), waits=tuple(waits)
     )
@@ -106,10 +107,18 @@ def _iter_waits(lane: Lane, notice: Notice | None) -> Iterator[ForgeWait]:
         yield _describe_declined_batch(lane)
 
 
-def _describe_full_limit(cause: str) -> ForgeWait:
+def _describe_full_limit(waiting_count: int, open_max: int) -> ForgeWait:
+    waiting = format_count(waiting_count, "finished change")
+    limit = format_count(open_max, "open pull request")
+    cause = (
+        f"waggle cannot open a pull request for {waiting} yet, because it has reached its limit of "
+        f"{limit}."
+    )
     remedies = (
-        UserAction(label="Merge one of the open pull requests"),
-        UserAction(label="Or raise max_pull_requests under [forge] in .waggle.toml"),
+        UserAction(label="To make room, merge one of waggle's open pull requests"),
+        UserAction(
+            label="To allow more at once, raise `max_pull_requests` under [forge] in .waggle.toml"
+        ),
     )
     return ForgeWait(subject="open pull requests", key="limit", reason=Reason(cause, remedies))
 
@@ -140,10 +149,16 @@ def _is_declined_batch(lane: Lane) -> bool:
 
 
 def _describe_declined_batch(lane: Lane) -> ForgeWait:
-    cause = "it was closed, and no other is opened until the batch has different changes"
+    cause = (
+        "The pull request that holds all queued changes was closed without merging. Those changes "
+        "are still queued, but waggle opens no other pull request until the queue has different "
+        "changes."
+    )
     remedies = (
-        UserAction(label="Reopen the pull request"),
-        UserAction(label="Or reject the changes that should not land"),
+        UserAction(label="If you want these changes after all, reopen the pull request"),
+        UserAction(
+            label="If only some of them should land, reject the others with `waggle reject`"
+        ),
     )
     return ForgeWait(
         subject=format_pull_subject(lane.records[-1].number),
@@ -173,10 +188,19 @@ def _report_foreign_branch(lane: Lane) -> RoundFailure:
         subject=lane.name,
         action="open a pull request",
         code="would_lose",
-        message=f"branch {lane.branch} has commits that waggle did not make; it was not touched, "
-        "and the candidate is kept",
-        next_step="Rename that branch on the forge, then run `waggle forge sync`.",
-        remedies=(UserAction(label=f"Rename or delete the branch {lane.branch} on the forge"),),
+        message=(
+            f"the branch {lane.branch} has commits that waggle did not make. waggle has not "
+            "touched that branch, and keeps the agent's change"
+        ),
+        next_step="Rename that branch on the remote, then run `waggle forge sync`.",
+        remedies=(
+            UserAction(
+                label=(
+                    f"Rename the branch {lane.branch} on the remote, or delete it if nobody needs "
+                    "its commits"
+                )
+            ),
+        ),
     )
 
 
@@ -280,7 +304,10 @@ def _plan_open_pull(
             replace(item, needs_human="", labeled=False, resets=item.resets + 1) for item in records
         ]
         yield from _plan_recording(
-            lane, pull, records, "start again, because its label was removed"
+            lane,
+            pull,
+            records,
+            f"let the agent try again, because the label {NEEDS_HUMAN_LABEL} was removed",
         )
     else:
         yield from _plan_updates(lane, observed, records, state, settings)
@@ -292,7 +319,10 @@ def _is_reshaped(before: Sequence[ForgePull], record: ForgePull) -> bool:
 
 
 def _explain_takeover(lane: Lane, observed: ObservedPull, target: str) -> str:
-    """Return why waggle leaves an open pull request to people, or "" if it does not."""
+    """Return why waggle leaves an open pull request to people, or "" if it does not.
+
+    The clause goes into the marker of a comment, so it must not be reworded.
+    """
     if observed.pull.base != target:
         return f"its base is no longer {target}"
     if lane.is_released:

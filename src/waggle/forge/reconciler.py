@@ -129,7 +129,8 @@ def sync_log(
     if trouble := report.remotes[0].trouble:
         raise WaggleError(
             "unreachable",
-            f"the log was not synced with {remotes[0].name}: {trouble.text}",
+            f"waggle could not sync its log with the remote {remotes[0].name}, which it must do "
+            f"before and after it changes issues and pull requests: {trouble.text}",
             trouble.next_step,
         )
 

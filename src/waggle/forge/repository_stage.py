@@ -32,7 +32,10 @@ def plan_repository_change(round_: Round) -> Plan:
     actions += [
         AppendEntries(
             subject=f"pull request #{record.number} of the previous repository",
-            summary="stop following it",
+            summary=(
+                "stop following it, because [forge] in .waggle.toml now names a different "
+                "repository"
+            ),
             bodies=(replace(record, state="closed", withdrawn=True, needs_human=""),),
         )
         for record in foreign
@@ -65,7 +68,7 @@ def _plan_identifying(link: TaskIssueLink, repository_id: str) -> Action:
         hold=link.hold,
         repository_id=repository_id,
     )
-    summary = "record which repository it is in"
+    summary = "record the id of its repository, so that a rename does not affect the task"
     return AppendEntries(subject=f"issue #{link.number}", summary=summary, bodies=(body,))
 
 
@@ -82,6 +85,6 @@ def _plan_dropping(round_: Round, link: TaskIssueLink) -> Iterator[Action]:
     heads = tuple(head.id for head in read_task_fields(db, link.task)["state"].heads)
     yield AppendEntries(
         subject=f"issue {sanitize_line(link.repository, 100)}#{link.number}",
-        summary="drop the task, because [forge] now names a different repository",
+        summary="drop the task, because [forge] in .waggle.toml now names a different repository",
         bodies=(TaskEdit(task=link.task, over=heads[:SUPERSEDED_MAX], state="dropped"),),
     )

@@ -29,10 +29,15 @@ _NEEDS_HUMAN_LABEL_STYLE = ("#d93f0b", "waggle has stopped and needs a person")
 def require_valid_settings(values: Mapping[str, Any]) -> None:
     """Raise `usage`, naming the option, if one of `values` is invalid."""
     if problem := find_invalid_setting(values):
+        options = [
+            f"--{name}" for name, value in values.items() if find_invalid_setting({name: value})
+        ]
+        # A repository's name can be invalid only for one kind of forge.
+        option = options[0] if options else "--repository"
         raise WaggleError(
             "usage",
-            f"--{problem.removeprefix('forge.')}",
-            "Nothing was changed. Correct the value.",
+            f"the value of {option} is not valid: {problem}",
+            "Nothing was changed. Correct the value, and run the command again.",
         )
 
 

@@ -120,7 +120,8 @@ def _load_token(name: str, environ: Mapping[str, str]) -> Token:
     # The command's output is not shown, because it may contain a key.
     raise ForgeError(
         "no_token",
-        f"got no token from {name}, so nothing more was sent to the forge",
+        f"waggle got no token from {name}, so it sends no more requests about issues and pull "
+        "requests",
         f'Check that `cd / && {" ".join(program)} "${name}"` prints the token and succeeds within '
         f"{CLI_TIMEOUT_S} seconds.",
     )
@@ -153,7 +154,8 @@ def find_token(location: ForgeLocation, environ: Mapping[str, str], remote_host:
     if not is_confirmed:
         raise ForgeError(
             "no_token",
-            f"no token was sent to {location.url}, because the git remote is not on that host",
+            f"waggle did not send your token to {location.url}, because the git remote is on a "
+            "different host. Anyone who can commit to .waggle.toml could have set that address",
             f"If you trust {host} with your token, set {HOST_VARIABLE}={host}. Otherwise correct "
             "`url` under [forge] in .waggle.toml.",
         )
@@ -162,7 +164,10 @@ def find_token(location: ForgeLocation, environ: Mapping[str, str], remote_host:
 
 def _make_no_token_error(location: ForgeLocation, environ: Mapping[str, str]) -> ForgeError:
     host = urlsplit(location.url).netloc
-    message = f"found no token for {location.url}, so the forge was not contacted"
+    message = (
+        f"waggle found no access token for {location.url}, so it cannot read issues or open pull "
+        "requests there"
+    )
     next_step = f"Set {TOKEN_VARIABLE} to a token that has {location.traits.token_requirements}"
     if TOKEN_VARIABLE not in list_token_variables(location, environ):
         next_step += f", and set {HOST_VARIABLE}={host}"

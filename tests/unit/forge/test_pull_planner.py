@@ -43,11 +43,11 @@ REQUEST = Review(id="1", author="ann", state="changes_requested", body="No")
 APPROVAL = Review(id="2", author="ann", state="approved")
 
 NOTE, OPEN = "record its state", f"open a pull request for {BRANCH}"
-PUSH, DESCRIBE = f"push a1 to {BRANCH}", "update the description"
+PUSH, DESCRIBE = f"push a1 to the branch {BRANCH}", "update the description"
 SEND_CI, SEND_REVIEW = (f"send the {x} to the agent" for x in ("failing CI", "requested changes"))
 LABEL, ASK = "add the label needs-human", "comment that it needs a person"
-HINT = "comment that `/waggle` starts a revision"
-TAKE_OVER = [NOTE, "comment that a person has taken it over"]
+HINT = "comment that comments need `/waggle` to start a revision"
+TAKE_OVER = [NOTE, "comment that waggle leaves it to a person"]
 
 
 def make_lane(
@@ -90,7 +90,7 @@ CASES: dict[str, tuple[Lane, list[str]]] = {
     "merge not fetched": (make_lane(pull=None, records=(replace(RECORD, state="merged"),)), []),
     "revised while CI is red": (
         make_lane(offer=REVISION, checks=(RED,)),
-        [NOTE, f"push a2 to {BRANCH}", DESCRIBE],
+        [NOTE, f"push a2 to the branch {BRANCH}", DESCRIBE],
     ),
     "description removed": (make_lane(pull=replace(PULL, body="Mine")), []),
     "conflict": (make_lane(head=replace(HEAD, has_conflicts=True)), [PUSH]),
@@ -98,7 +98,7 @@ CASES: dict[str, tuple[Lane, list[str]]] = {
     "branch deleted": (make_lane(head=None), [PUSH]),
     "force-pushed": (
         make_lane(head=BranchHead(commit="x", is_own=False), offer=REVISION),
-        [NOTE, f"push a2 to {BRANCH}", DESCRIBE],
+        [NOTE, f"push a2 to the branch {BRANCH}", DESCRIBE],
     ),
     "changed by a person": (
         make_lane(head=replace(HEAD, shared=("b", "c")), offer=None, reviews=(REQUEST,)),
@@ -123,9 +123,9 @@ CASES: dict[str, tuple[Lane, list[str]]] = {
     "red on an older head": (make_lane(pull=replace(PULL, head="old"), checks=(RED,)), [NOTE]),
     "own status is no CI, and is cleared": (
         make_lane(checks=(CONFLICT,)),
-        ['set the status "no known conflict; not yet tested with others"'],
+        ['set the commit status to "no known conflict; not yet tested with others"'],
     ),
-    "status": (make_lane(status=TESTED), ['set the status "tested"']),
+    "status": (make_lane(status=TESTED), ['set the commit status to "tested"']),
     "status not possible": (make_lane(status=TESTED, can_set_status=False), []),
     "request": (make_lane(reviews=(REQUEST,)), [NOTE, SEND_REVIEW]),
     "request without text": (make_lane(reviews=(replace(REQUEST, body=""),)), [NOTE, HINT]),
@@ -143,7 +143,7 @@ CASES: dict[str, tuple[Lane, list[str]]] = {
     "only an ignored check is red": (make_lane(checks=(replace(RED, name="license/cla"),)), []),
     "batch grows": (
         make_lane(issue=None, branch=BATCH_BRANCH, offer=LARGER),
-        [f"push a1, b1 to {BATCH_BRANCH}", DESCRIBE],
+        [f"push a1, b1 to the branch {BATCH_BRANCH}", DESCRIBE],
     ),
     "approved batch": (make_lane(issue=None, offer=LARGER, reviews=(APPROVAL,)), [NOTE]),
     "red batch that names no file": (

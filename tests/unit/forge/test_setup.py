@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.forge.setup import write_forge_table
+from waggle.base.errors import UsageError
+from waggle.forge.setup import require_valid_settings, write_forge_table
 from waggle.workqueue.settings.forge_settings import ForgeSettings
 from waggle.workqueue.settings.policy import parse_policy
 
@@ -28,3 +29,15 @@ def test_existing_table_keeps_its_comments_and_place() -> None:
         'label = "old" # pick one\n\n[budget]\nnight = 2\n'
     )
     assert write_forge_table(text.encode(), SETTINGS).decode() == text.replace("old", "waggle")
+
+
+@pytest.mark.parametrize(
+    ("values", "option"),
+    [
+        ({"label": "ok", "url": "ftp://example.com"}, "--url"),
+        ({"kind": "github", "repository": "group/subgroup/shop"}, "--repository"),
+    ],
+)
+def test_invalid_value_names_its_option(values: dict[str, str], option: str) -> None:
+    with pytest.raises(UsageError, match=f"the value of {option} "):
+        require_valid_settings(values)

@@ -76,7 +76,7 @@ def test_a_stored_login_is_used_without_the_environments_tokens(
     environ = {"PATH": str(tmp_path), "GH_ENTERPRISE_TOKEN": "x", "GITLAB_TOKEN": "y"}
     remote_host = "alias" if kind == "github" else "h.test"
     assert find_token(locate(kind, "h.test"), environ, remote_host).secret == "stored"  # noqa: S105 - not a secret
-    with pytest.raises(ForgeError, match="not on that host"):
+    with pytest.raises(ForgeError, match="on a different host"):
         find_token(locate(kind, "other.test"), environ, "alias")
 
 
@@ -84,7 +84,7 @@ def test_glabs_default_token_goes_to_no_unconfirmed_host(tmp_path: Path) -> None
     (tmp_path / "glab").write_text("#!/bin/sh\necho default\n")
     (tmp_path / "glab").chmod(0o755)
     environ = {"PATH": str(tmp_path)}
-    with pytest.raises(ForgeError, match="not on that host"):
+    with pytest.raises(ForgeError, match="on a different host"):
         find_token(locate("gitlab", "other.test"), environ, "gitlab.com")
     assert find_token(locate("gitlab", "gitlab.com"), environ, "alias").source == "`glab`"
 

@@ -71,8 +71,8 @@ class GiteaDriver(HttpDriver):
         if not (repository.has_issues and repository.has_pull_requests):
             raise ForgeError(
                 "missing_scope",
-                f"{self.location.repository} has its issues or pull requests turned off; nothing "
-                "was changed",
+                f"waggle cannot work with {self.location.repository}, because its issues or pull "
+                "requests are turned off. Nothing was changed",
                 "Enable the built-in issue tracker and pull requests in the repository's settings.",
             )
         for path in ("issues",) if repository.empty else ("issues", "pulls"):
@@ -142,9 +142,9 @@ class GiteaDriver(HttpDriver):
     def _make_reading_team_error(self) -> ForgeError:
         return ForgeError(
             "missing_scope",
-            f"cannot determine who may write to {self.location.repository}, because Gitea lists "
-            f"the read-only team '{sanitize_line(self._reading_teams[0])}' together with the "
-            "writers; nobody's text was trusted",
+            f"waggle cannot determine who may write to {self.location.repository}, because Gitea "
+            f"lists the read-only team '{sanitize_line(self._reading_teams[0])}' together with "
+            "the writers. To be safe, it has passed nobody's text on to an agent",
             "Make the token's user an administrator of the repository, or take away that team's "
             "access to pull requests.",
         )

@@ -59,11 +59,17 @@ def _format_initialized(result: ForgeInitialized) -> Iterator[str]:
     created = f"created {', '.join(result.created_labels)}"
     yield f"labels   {created if result.created_labels else 'already exist'}"
     yield f"settings {'written to' if result.written else 'already in'} {POLICY_FILE}"
-    use = f"label an issue '{result.label}' and run `waggle work`"
+    use = (
+        f"give an issue the label '{result.label}' and run `waggle work`, which turns it into a "
+        "task and opens a pull request"
+    )
     if result.active:
         yield f"next: {use}"
         return
-    yield f"next: the settings apply once they are on {result.onto}. If it is protected, run"
+    yield (
+        f"next: commit {POLICY_FILE} and push it to {result.onto}, because the settings apply only "
+        f"once they are there. If {result.onto} is protected, run"
+    )
     yield "  git switch -c set-up-waggle"
     yield f"  git add :/{POLICY_FILE} && git commit -m 'Set up waggle' :/{POLICY_FILE}"
     yield f"  git push -u {result.remote} set-up-waggle"
@@ -80,16 +86,29 @@ def _format_initialized(result: ForgeInitialized) -> Iterator[str]:
 def forge_init(
     context: Context,
     *,
-    kind: Annotated[ForgeKind | None, opt("the kind of forge (default: detected)")] = None,
-    url: Annotated[str | None, opt("the forge's home page (default: detected)", "URL")] = None,
+    kind: Annotated[
+        ForgeKind | None,
+        opt("the kind of server that hosts the project (default: detected from the git remote)"),
+    ] = None,
+    url: Annotated[
+        str | None, opt("that server's home page (default: detected from the git remote)", "URL")
+    ] = None,
     repository: Annotated[
-        str | None, opt("the repository on the forge (default: detected)", "OWNER/NAME")
+        str | None,
+        opt(
+            "the project's repository on that server (default: detected from the git remote)",
+            "OWNER/NAME",
+        ),
     ] = None,
     label: Annotated[
         str | None, opt("the label that turns an issue into a task (default: waggle)", "NAME")
     ] = None,
     mode: Annotated[
-        ForgeMode | None, opt("one pull request for each task (the default), or one for all")
+        ForgeMode | None,
+        opt(
+            "whether to open one pull request for each task (the default), or one for all tasks "
+            "together"
+        ),
     ] = None,
 ) -> ForgeInitialized:
     """Connect this project to GitHub, GitLab or Gitea.

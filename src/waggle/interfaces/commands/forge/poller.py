@@ -7,7 +7,8 @@ from contextlib import closing, suppress
 
 from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import sanitize_line
+from waggle.base.utils.text import join_sentences, sanitize_line
+from waggle.forge.failure_text import describe_failure
 from waggle.forge.round_hooks import RoundOptions
 from waggle.interfaces.commands.attention.forge_reader import read_forge_waits
 from waggle.interfaces.commands.context import Context
@@ -121,7 +122,7 @@ class ForgePoller:
         was_stopped = any(subject == ROUND_SUBJECT for subject, _ in self._reported)
         is_stopped = any(subject == ROUND_SUBJECT for subject, _ in waits)
         if self._result is not None and was_stopped and not is_stopped:
-            self._context.emit("forge", "syncing works again")
+            self._context.emit("forge", "Syncing issues and pull requests works again.")
         for identity, wait in waits.items():
             if identity not in self._reported:
                 self._report_wait(wait)
@@ -138,7 +139,10 @@ class ForgePoller:
             ForgeWait(
                 subject=problem.subject,
                 key=problem.code,
-                reason=Reason(problem.message, (UserAction(label=problem.next_step),)),
+                reason=Reason(
+                    describe_failure(problem.subject, problem.action, problem.message),
+                    (UserAction(label=problem.next_step),),
+                ),
                 is_failure=True,
             )
             for problem in self.problems
@@ -149,6 +153,6 @@ class ForgePoller:
         text = f"{wait.subject}: {format_reason(wait.reason)}"
         text = sanitize_line(text, rounds.MESSAGE_CHARS_MAX)
         if wait.is_failure:
-            self._context.emit("warning", f"{text.rstrip('.')}. Agents keep working meanwhile.")
+            self._context.emit("warning", join_sentences(text, "Agents keep working meanwhile."))
         else:
             self._context.emit("forge", text)

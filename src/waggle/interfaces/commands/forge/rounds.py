@@ -12,6 +12,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import prepare_type
 from waggle.base.utils.text import sanitize_line
 from waggle.forge.connection import open_forge_driver
+from waggle.forge.failure_text import describe_failure
 from waggle.forge.round_hooks import RoundOptions, prepare_rewrite
 from waggle.interfaces.commands.context import Context
 from waggle.workqueue.attention.forge_waits import ROUND_SUBJECT
@@ -83,7 +84,7 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
             dry_run=options.dry_run,
             wait_s=options.wait_s,
             rewrite=rewrite,
-            on_done=lambda step: context.emit("forge", format_step(step)),
+            on_done=lambda step: context.emit("forge", f"Done for {format_step(step)}"),
         )
     context.space.commit_journal()
     result = msgspec.convert(report, prepare_type(ForgeSynced), from_attributes=True)
@@ -92,7 +93,10 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
         busy = ForgeProblem(
             subject=ROUND_SUBJECT,
             code="busy",
-            message=f"nothing was changed, because {report.busy} is syncing with the forge",
+            message=(
+                f"nothing was changed, because {report.busy} is syncing the issues and pull "
+                "requests right now, and only one sync can run at a time"
+            ),
             next_step="Run `waggle forge sync` again in a few minutes.",
         )
         failed = (*failed, busy)
@@ -105,6 +109,6 @@ def format_step(step: ForgeStep | ReportedAction) -> str:
 
 def format_problem(problem: ForgeProblem) -> str:
     """Format what failed, why, and the next step on one line."""
-    action = f"could not {problem.action}: " if problem.action else ""
-    text = f"{problem.subject}: {action}{problem.message}. {problem.next_step}"
+    cause = describe_failure(problem.subject, problem.action, problem.message)
+    text = f"{problem.subject}: {cause} {problem.next_step}"
     return sanitize_line(text, MESSAGE_CHARS_MAX)

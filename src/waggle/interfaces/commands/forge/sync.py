@@ -8,6 +8,7 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
+from waggle.base.actions import UserAction
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.forge.config import load_forge_config, select_sync_settings
@@ -23,7 +24,7 @@ from waggle.workqueue.settings.precedence import load_or_create_work_settings
 LEASE_WAIT_S = 60.0
 
 
-def _format_synced(result: ForgeSynced) -> Iterator[str]:
+def _format_synced(result: ForgeSynced) -> Iterator[str | UserAction]:
     yield from (f"done     {rounds.format_step(step)}" for step in result.done)
     label = "planned" if result.dry_run else "not done"
     yield from (f"{label:<8} {rounds.format_step(step)}" for step in result.planned)
@@ -32,11 +33,18 @@ def _format_synced(result: ForgeSynced) -> Iterator[str]:
         f"note     {sanitize_line(text, rounds.MESSAGE_CHARS_MAX)}" for text in result.notes
     )
     if not (result.done or result.planned or result.failed):
-        yield "nothing to do: the queue and the forge agree"
+        yield (
+            "There is nothing to do: waggle's tasks already agree with the issues and pull "
+            "requests."
+        )
     elif result.dry_run:
-        yield f"dry run: {format_count(len(result.planned), 'action')} planned, nothing changed"
+        yield (
+            "This was a dry run, so nothing was changed. It planned "
+            f"{format_count(len(result.planned), 'action')}."
+        )
     elif result.failed or result.planned:
-        yield "the sync is incomplete; `waggle forge sync` tries the rest again"
+        yield "The sync is incomplete: the steps marked “failed” or “not done” are still open."
+        yield UserAction(label="Sync again", command="forge sync", outcome="try the rest again")
 
 
 def _get_exit_status(result: ForgeSynced) -> int:
@@ -70,7 +78,8 @@ def forge_sync(
     if dry_run and not has_store(context):
         raise WaggleError(
             "environment",
-            "nothing was planned: this clone has no copy of waggle's log to compare the forge with",
+            "the dry run planned nothing, because this clone does not have waggle's log yet, "
+            "which it needs to know which issues already have tasks",
             "Run `waggle init` and `waggle sync`, which do not change issues or pull requests. "
             "Then run the command again.",
         )
@@ -89,11 +98,13 @@ def forge_sync(
     result = rounds.run_round(context, options)
     _raise_if_nothing_happened(result)
     if config.active is None:
-        preview = "this preview uses [forge] from your working tree"
-        notes = (f"{preview}; it takes effect once it is on {config.target_label}",)
+        note = (
+            "This preview uses the [forge] settings from your working tree. They take effect only "
+            f"once they are on {config.target_label}."
+        )
     else:
-        notes = (config.describe_unused_settings(),)
-    return replace(result, notes=tuple(filter(None, (*notes, *result.notes))))
+        note = config.describe_unused_settings()
+    return replace(result, notes=tuple(filter(None, (note, *result.notes))))
 
 
 def _raise_if_nothing_happened(result: ForgeSynced) -> None:
