@@ -48,7 +48,8 @@ EXIT_FAILED, EXIT_PARTIAL, EXIT_TAKEN = 10, 11, 13
 OUTCOME_DESCRIPTIONS: dict[int, str] = {
     EXIT_FAILED: "tests failed, or no candidate in a race passed all tests",
     EXIT_PARTIAL: (
-        "partial success: a line could not be read, or something was not pushed to a remote"
+        "the command succeeded only in part: a line of its input could not be read, or something "
+        "was not pushed to a remote"
     ),
     EXIT_TAKEN: "the requested task is claimed by another agent",
 }

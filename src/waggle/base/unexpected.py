@@ -78,7 +78,8 @@ def wrap_unexpected_error(error: BaseException, report_hint: str) -> WaggleError
         )
         return WaggleError(
             "in_doubt",
-            f"disk operation failed{location} and may be incomplete: {error.strerror}",
+            f"a disk operation failed{location}, so the command may have done only part of its "
+            f"work: {error.strerror}",
             next_step,
         )
     message = f"{type(error).__name__}: {error}"
@@ -92,7 +93,8 @@ def wrap_unexpected_error(error: BaseException, report_hint: str) -> WaggleError
     if package := _find_deleted_package(error):
         return WaggleError(
             "environment",
-            f"this cannot be done, because this installation lacks {package}",
+            f"this cannot be done, because the Python package {package} is missing from this "
+            "installation of waggle",
             "Install waggle again, with all of its packages.",
         )
-    return WaggleError("internal", message, report_hint)
+    return WaggleError("internal", f"an unexpected error occurred: {message}", report_hint)

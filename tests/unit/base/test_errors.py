@@ -110,7 +110,8 @@ def test_disk_errors_are_not_reported_as_internal() -> None:
     )
     assert full.code == "in_doubt"
     expected_message = (
-        "disk operation failed for /a/b and may be incomplete: No space left on device"
+        "a disk operation failed for /a/b, so the command may have done only part of its work: No "
+        "space left on device"
     )
     assert full.message == expected_message
     unnamed = wrap_unexpected_error(OSError(errno.ENOSPC, "No space left on device"), "Report it.")

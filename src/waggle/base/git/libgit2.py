@@ -89,9 +89,11 @@ class LibgitRefs:
                 raise
             raise WaggleError(
                 "busy",
-                f"{lock} exists: git is updating this ref, or was killed while doing so",
-                "Nothing is lost; try again shortly. The lock is removed once it is older than "
-                f"{LOCK_STALE_S} s and no git process is running in this repository.",
+                f"waggle cannot update a git ref, because the lock file {lock} exists. Another "
+                "git process is updating that ref, or was killed while doing so",
+                "Nothing is lost, so try again shortly. waggle removes the lock file by itself "
+                f"once it is older than {LOCK_STALE_S} s and no git process is running in this "
+                "repository.",
             ) from error
         self.fsync_ref(name)
 
@@ -172,7 +174,8 @@ class Objects(Repo):
             raise WaggleError(
                 "environment",
                 f"libgit2 cannot open {self.common_dir}: {error}",
-                "waggle needs a repository with SHA-1 objects.",
+                "Check the repository with `git fsck`. waggle needs SHA-1 objects, so it cannot "
+                "work in a SHA-256 repository.",
             ) from error
 
     def _list_allowed_extensions(self) -> list[str]:
@@ -206,8 +209,8 @@ class Objects(Repo):
                     raise WaggleError(
                         "environment",
                         f"cannot write git objects: {error}",
-                        "Free some disk space or make .git/objects writable; all entries are "
-                        "safe in the journal.",
+                        "Free some disk space or make .git/objects writable, then run the "
+                        "command again. What waggle has recorded is safe on this device.",
                     ) from error
             else:
                 return oid
@@ -387,8 +390,9 @@ class Objects(Repo):
         except GitFailedError as error:
             raise WaggleError(
                 "not_found",
-                f"git is missing objects of {', '.join(commits)}: {error.message}",
-                "Create the commit again, then publish it; nothing was appended.",
+                f"nothing was recorded, because parts of the commit {', '.join(commits)} are "
+                f"missing from this repository: {error.message}",
+                "Create the commit again, then publish it.",
             ) from error
         if object_ids:
             self.import_pack(pack, f"--keep={' '.join((_KEEP_MARKER, *commits))}")

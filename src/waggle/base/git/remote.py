@@ -83,8 +83,8 @@ def find_remotes(
     if configured and not names:
         raise WaggleError(
             "invalid",
-            f"cannot determine which of the remotes {', '.join(configured)} has this project's "
-            "logs",
+            "waggle does not know which remote to sync its logs with, because none of these is "
+            f"named origin: {', '.join(configured)}",
             f"Choose one, for example with `waggle init --remote {next(iter(configured))}`.",
         )
     if not names:
@@ -197,7 +197,8 @@ def compute_project_id(git: Git) -> str:
     if status or not stdout or git.run_text("rev-parse", "--is-shallow-repository") == "true":
         raise WaggleError(
             "environment",
-            "cannot identify this project: it has no commits or is a shallow clone",
+            "waggle cannot tell which project this is, because it goes by the first commit, and "
+            "this repository has no commits or is a shallow clone",
             "Make a commit, or run `git fetch --unshallow`. Alternatively, set `project` in "
             ".git/waggle/config.toml to the value that `waggle up` shows in a full clone.",
         )

@@ -47,61 +47,60 @@ LINE_CHARS_MAX = 1000
 WAIT_S_MAX = 3600
 """The longest delay that a host can request."""
 FAILURE_MEANINGS: dict[str, str] = {
-    "slow": "the remote took too long",
-    "limited": "the host is rate limiting requests",
-    "hostile": "the remote has objects that are corrupt or that git rejects",
-    "large": "the remote has more data than this device accepts",
-    "rewound": "the remote has a version of a ref that this device cannot replace",
-    "layout": "the host does not accept the names of waggle's refs",
-    "shallow": "this clone is shallow, and lacks history that the sync needs",
-    "full": "a disk is full, or a size limit or quota is exceeded",
-    "readonly": "the remote cannot be written to",
-    "busy": "the remote could not update a ref for the moment",
-    "denied": "access was refused, because of credentials, a certificate or a rule of the host",
-    "absent": "the repository was not found, or this device may not see it",
-    "offline": "the remote could not be reached",
-    "broken": "git reported an unexpected error",
+    "slow": "The remote took too long to respond.",
+    "limited": "The host is limiting how many requests it accepts.",
+    "hostile": "The remote has data that is corrupt or that git rejects.",
+    "large": "The remote has more data than this device is set to accept.",
+    "rewound": "The remote has a version of a log that this device cannot replace.",
+    "layout": "The host does not accept the names of the git refs in which waggle keeps its logs.",
+    "shallow": "This clone is shallow, and lacks history that the sync needs.",
+    "full": "A disk is full, or a size limit or quota is exceeded.",
+    "readonly": "This device cannot write to the remote.",
+    "busy": "The remote could not accept the update for the moment.",
+    "denied": "The host refused access, because of credentials, a certificate or one of its rules.",
+    "absent": "The remote repository was not found, or this device may not see it.",
+    "offline": "The remote could not be reached.",
+    "broken": "Git reported an unexpected error.",
 }
-"""Each `FailureKind` in plain words."""
+"""Each `FailureKind` as a sentence."""
+_WORK_IS_SAFE = "What waggle has recorded is safe on this device."
 _NEXT_STEPS: dict[FailureKind, str] = {
-    "slow": "Try again later or with a longer --timeout; your entries are safe on this device.",
-    "limited": "Wait a minute before syncing again; the host is rate limiting requests.",
+    "slow": f"Try again later, or with a longer --timeout. {_WORK_IS_SAFE}",
+    "limited": "The host is rate limiting requests, so wait a minute before you sync again.",
     "hostile": (
-        "Report this to the operator: the remote has objects that are corrupt or that git "
-        "rejects. `waggle doctor` checks whether the local objects are intact."
+        "The remote has objects that are corrupt or that git rejects, so report this to the "
+        "person who manages it. To check that this clone is intact, run `waggle doctor`."
     ),
     "large": (
-        "To accept it, raise `content_bytes_max` in .git/waggle/config.toml and sync again. To "
-        "skip that log, use `waggle members distrust`."
+        "To accept that much data, raise `content_bytes_max` in .git/waggle/config.toml and sync "
+        "again. To ignore the device that sent it instead, use `waggle members distrust`."
     ),
     "rewound": (
-        "Run `waggle sync` again: another copy of this store may have written to its log. If the "
-        "error persists, the remote forbids replacing the ref; ask its owner to delete it."
+        "Run `waggle sync` again, because a copy of this clone may have written to the same log. "
+        "If the error persists, the remote forbids replacing that git ref, so ask its owner to "
+        "delete the ref."
     ),
     "layout": (
         "Run `waggle doctor --remote NAME` to find out which refs this host accepts, and set "
         "`prefix` in .git/waggle/config.toml accordingly."
     ),
-    "shallow": "Deepen this clone (`git fetch --unshallow`), then sync again.",
+    "shallow": "Fetch the full history with `git fetch --unshallow`, then sync again.",
     "full": (
-        "Free some space on the remote or raise its quota; your entries are safe on this device. "
-        "If one candidate is too large for it, run `waggle sync --skip-refused`."
+        f"Free some space on the remote or raise its quota. {_WORK_IS_SAFE} If one candidate is "
+        "too large for the remote, run `waggle sync --skip-refused` to send everything else."
     ),
-    "readonly": (
-        "Use another remote or make this one writable; your entries are safe on this device."
-    ),
-    "busy": "Sync again in a moment; another process holds a local or remote lock.",
+    "readonly": f"Use another remote or make this one writable. {_WORK_IS_SAFE}",
+    "busy": "Sync again in a moment, because another process holds a lock here or on the remote.",
     "denied": (
         "Check that `git push` and `git fetch` work here with your credentials, then sync again. "
-        "If they work, run `waggle doctor --remote NAME` to find out which refs this host "
-        "accepts."
+        "If they work, run `waggle doctor --remote NAME` to find out which refs this host accepts."
     ),
     "absent": "Check the remote's URL with `git remote -v`.",
     "offline": (
-        "You can keep working; everything is safe on this device. Sync again when the remote is "
-        "reachable."
+        "You can keep working, because everything is safe on this device. Sync again when the "
+        "remote is reachable."
     ),
-    "broken": "Run `git fetch` yourself to see the error; your entries are safe on this device.",
+    "broken": f"Run `git fetch` yourself to see the error. {_WORK_IS_SAFE}",
 }
 _PROMPT_STEPS = {
     r"could not read (username|password)|terminal prompts disabled": (
@@ -328,10 +327,14 @@ def get_refusal_next_step(kind: FailureKind, cause: RefusalCause, link: str = ""
     """Return what to do about a host that refuses this device's log."""
     if kind != "denied":
         return _NEXT_STEPS[kind]
-    safe, see_link = "Your entries are safe on this device.", f" See {link}" if link else ""
+    safe = _WORK_IS_SAFE
+    see_link = f" See {link}" if link else ""
     if cause == "secret":
         place = f"at {link}" if link else "on the host"
-        return f"{safe} If it is not a secret, allow it {place} first. Otherwise, {_SKIP_REFUSED}."
+        return (
+            f"{safe} If what the host has found is not a secret, allow it {place} and sync again. "
+            f"Otherwise, {_SKIP_REFUSED}."
+        )
     if cause == "size":
         return f"{safe} To get past the limit, {_SKIP_REFUSED}.{see_link}"
     if cause in COMMIT_CAUSES or cause == "protected":

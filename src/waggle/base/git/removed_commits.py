@@ -15,7 +15,10 @@ class RemovedCommitError(MissingObjectError):
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
-        self.message = f"commit {name[:12]} was removed from the log when history was rewritten"
+        self.message = (
+            f"commit {name[:12]}, which held an agent's change, can no longer be used, because it "
+            "was removed from waggle's log when the git history was rewritten"
+        )
         self.next_step = "Run `waggle work` or a new race to have an agent redo the task."
 
 

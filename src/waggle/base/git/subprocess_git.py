@@ -66,7 +66,12 @@ class MissingObjectError(DamagedError):
             "Run `waggle sync` to fetch it from a remote. If that does not help, run `waggle "
             "doctor`."
         )
-        super().__init__("damaged", f"git object {name} is missing", next_step)
+        super().__init__(
+            "damaged",
+            f"waggle cannot read data that it needs, because the git object {name} is missing "
+            "from this repository",
+            next_step,
+        )
         self.name = name
 
     def __str__(self) -> str:

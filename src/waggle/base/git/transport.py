@@ -399,7 +399,11 @@ class Transport:
             if isinstance(remote_refs, RemoteProblem) or name in remote_refs:
                 return None
             time.sleep(HOST_LAG_S / HOST_LAG_POLLS if polls_left else 0)
-        return make_remote_failure("layout", f"it accepted {name} but does not allow fetching it")
+        return make_remote_failure(
+            "layout",
+            f"the remote accepted the ref {name}, but does not allow fetching it, so other "
+            "devices cannot get it",
+        )
 
     def delete_probe_ref(self, remote: Remote, name: str) -> bool:
         """Delete a probe ref (never a log) on the remote and return whether that succeeded."""

@@ -26,16 +26,21 @@ POLL_INTERVAL_S_MIN = 0.001
 POLL_INTERVAL_S_MAX = 0.1
 
 _OPTIONS_HINT = (
-    "Pass --no-stdin to keep the input from the command, or --stdin if it is the command's."
+    "If the input is not meant for the command, pass --no-stdin. If it is, pass --stdin."
 )
-_WAS_READ = "from the standard input, so a loop that reads the same input will miss lines"
+_WAS_READ = (
+    "from the standard input. If you run waggle in a loop that reads the same input, that loop "
+    "will miss lines."
+)
 
 
 def select_input_mode(*, stdin: bool, no_stdin: bool) -> InputMode:
     """Return the mode for the options `--stdin` and `--no-stdin`. Raise `usage` for both."""
     if stdin and no_stdin:
         raise WaggleError(
-            "usage", "both --stdin and --no-stdin were given; nothing was run", _OPTIONS_HINT
+            "usage",
+            "nothing was run, because --stdin and --no-stdin contradict each other",
+            _OPTIONS_HINT,
         )
     if stdin:
         return "pass"
@@ -104,7 +109,7 @@ class DirectInput:
         loss = self._stop_and_explain_loss()
         if not loss:
             return ""
-        return f"{loss}. {_OPTIONS_HINT}"
+        return f"{loss} {_OPTIONS_HINT}"
 
     def _stop_and_explain_loss(self) -> str:
         return ""
@@ -120,7 +125,7 @@ class _WatchedFile(DirectInput):
     def _stop_and_explain_loss(self) -> str:
         if os.lseek(self.fd, 0, os.SEEK_CUR) == self._start:
             return ""
-        return f"the command has read {_WAS_READ}"
+        return f"The command has read {_WAS_READ}"
 
 
 class _WatchedStream(DirectInput):
@@ -134,7 +139,7 @@ class _WatchedStream(DirectInput):
         current = streams.observe_stream(self.fd)
         if current == self._start or not streams.may_have_lost_input(self._start, current):
             return ""
-        return f"the command may have read {_WAS_READ}"
+        return f"The command may have read {_WAS_READ}"
 
 
 class _RelayedStream(DirectInput):
@@ -244,9 +249,9 @@ class _RelayedStream(DirectInput):
             is_still_open = streams.has_reader(self._write_fd)
             os.close(self._write_fd)
         if was_cut_short:
-            return f"the command may have missed part of the standard input: {self._failure}"
+            return f"The command may have missed part of the standard input: {self._failure}."
         if self._has_taken_input:
-            return f"the command has read {_WAS_READ}"
+            return f"The command has read {_WAS_READ}"
         if is_still_open:
-            return "a process that the command left running gets no more of the standard input"
+            return "The command left a process running, which gets no more of the standard input."
         return ""

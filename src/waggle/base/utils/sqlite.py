@@ -62,45 +62,48 @@ def translate_sqlite_error(
     Only a failed commit (`committing`) leaves it uncertain whether anything was appended.
     """
     name = _get_sqlite_error_name(error)
-    message = f"{os.path.basename(path)}: {error}"
+    database = f"waggle's database {os.path.basename(path)}"
     if name == "SQLITE_FULL":
         return WaggleError(
             "environment",
-            f"{message}; nothing was appended",
-            "Free some disk space and run the command again; the journal is intact.",
+            f"nothing was recorded, because {database} cannot grow: {error}",
+            "Free some disk space and run the command again. What was recorded earlier is intact.",
         )
     if name.startswith("SQLITE_IOERR") and not committing:
         return WaggleError(
             "environment",
-            f"{message} ({name}); nothing was appended",
+            f"nothing was recorded, because {database} could not be read or written: {error} "
+            f"({name})",
             "Check whether the disk is full or failing, then run the command again.",
         )
     if name.startswith("SQLITE_IOERR"):
         return WaggleError(
             "in_doubt",
-            message,
-            "Check the disk, then run `waggle log`. To retry safely, use the same --key.",
+            f"the disk failed while {database} was being saved: {error}",
+            "Check the disk, then run `waggle log` to see whether your change was recorded. If "
+            "you gave a --key, you can safely repeat the command with the same one.",
         )
     if name.startswith(("SQLITE_BUSY", "SQLITE_LOCKED")):
         return WaggleError(
             "busy",
-            f"{message}; nothing was appended",
+            f"nothing was recorded, because another process is using {database}: {error}",
             "Run the command again when the other process has finished.",
         )
     if name.startswith(("SQLITE_READONLY", "SQLITE_CANTOPEN", "SQLITE_PERM")):
-        problem = f"{message} ({path})"
+        problem = f"waggle cannot write to its database {path}: {error}"
         next_step = "Make the directory writable for this user, or work in your own clone."
         if _belongs_to_other_user(path):
             problem = f"{os.path.dirname(path)} belongs to another user"
             next_step = (
-                "A store is one user's device. Work in your own clone (`git clone`, then `waggle "
-                "init`), and exchange entries with `waggle sync`."
+                "Users cannot share one clone for waggle. Work in your own (`git clone`, then "
+                "`waggle init`), and exchange work with `waggle sync`."
             )
-        return WaggleError("environment", f"{problem}; nothing was appended", next_step)
+        return WaggleError("environment", f"nothing was recorded, because {problem}", next_step)
     return WaggleError(
         "damaged",
-        f"{message} ({path})",
-        "Run `waggle doctor`. Keep the file: it may contain entries that are not in git yet.",
+        f"waggle cannot use its database {path}, which seems to be damaged: {error}",
+        "Run `waggle doctor`. Do not delete the file, because it may contain recent work that is "
+        "not saved in git yet.",
     )
 
 
@@ -163,7 +166,8 @@ def connect_database(path: str) -> sqlite3.Connection:
         if not _enable_wal(db):
             raise WaggleError(
                 "environment",
-                f"SQLite cannot use its write-ahead log at {path}",
+                f"waggle cannot safely keep its database at {path}, because SQLite cannot use a "
+                "write-ahead log there",
                 "Keep the repository on a local disk; SQLite is not safe on network file systems.",
             )
     except sqlite3.Error as error:
@@ -296,7 +300,9 @@ def _backup_database(path: str, db: sqlite3.Connection, locking_mode: str) -> No
         nonlocal attempts
         attempts += 1
         if attempts > COPY_ATTEMPTS_MAX:
-            message = f"{path} is locked by another process"
+            message = (
+                f"waggle cannot use its database {path}, because it is locked by another process"
+            )
             raise WaggleError(
                 "busy", message, "Run the command again when that process has finished."
             )
@@ -336,7 +342,8 @@ def hold_lock(store_dir: str, name: str, wait_ms: int = BUSY_TIMEOUT_MS) -> Iter
                 if wait_ms <= 0:
                     raise WaggleError(
                         "busy",
-                        f"{path} is locked by another process",
+                        f"waggle cannot use its database {path}, because it is locked by another "
+                        "process",
                         "Wait for it to finish, or stop the process that `waggle doctor` reports.",
                     ) from error
         yield
@@ -505,7 +512,8 @@ class DisposableDatabase:
         return WaggleError(
             "environment",
             f"cannot write {self.path}: {error.strerror}",
-            "Free some disk space or make the directory writable; log entries are not affected.",
+            "Free some disk space or make the directory writable, then run the command again. "
+            "Nothing in waggle's log is lost.",
         )
 
 

@@ -72,12 +72,15 @@ def list_decoding_warnings(name: str, text: str, encoding: str) -> list[str]:
     if encoding == WINDOWS_ENCODING and (guessed := _NOT_ASCII.search(text)):
         line = _count_lines(text[: guessed.start()])
         warnings.append(
-            f"{name} is not UTF-8, so it was read as {encoding}; "
-            f"if {guessed[0]!r} on line {line} is wrong, save it as UTF-8"
+            f"waggle read {name} as {encoding}, because it is not UTF-8. If the character "
+            f"{guessed[0]!r} on line {line} is wrong, save the file as UTF-8."
         )
     if "\0" in text:  # so does the UTF-16 that PowerShell appends to a file in UTF-8
         line = _count_lines(text[: text.index("\0")])
-        warnings.append(f"{name} has a NUL character on line {line}, which was read as text")
+        warnings.append(
+            f"There is a NUL character on line {line} of {name}, which waggle kept as part of the "
+            "text. If you did not intend that, save the file again as UTF-8."
+        )
     return warnings
 
 

@@ -18,7 +18,7 @@ from msgspec import Struct
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import LOG_REF_PREFIX
 from waggle.base.git.private_refs import list_private_refs
-from waggle.base.git.removed_commits import RemovedCommitError, load_removed_commits
+from waggle.base.git.removed_commits import load_removed_commits
 from waggle.base.git.subprocess_git import MissingObjectError, TooLargeError
 from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX, is_in_future
 from waggle.base.utils.grouping import group_pairs
@@ -30,6 +30,7 @@ from waggle.core.log.format.chain import (
     Head,
     Link,
     Refusal,
+    describe_refusal,
     make_initial_head,
     parse_lines_until_invalid,
 )
@@ -146,7 +147,10 @@ class JournalTail:
         if seq != link.seq:
             return
         if entry_id != link.id or line != link.line:
-            reason = "the journal and git have different entries at this position"
+            reason = (
+                "The copy of this entry in git differs from the one in this device's database "
+                "(the journal), so one of them is damaged."
+            )
             self._report.add(self._journal.replica, link.seq, reason)
         self._next = next(self._rows, None)
 
@@ -157,14 +161,22 @@ class JournalTail:
             seq, entry_id, line = self._next
             links, refusal = parse_lines_until_invalid(head, [line])
             if seq != head.seq + 1:
-                reason = f"the journal continues at {seq}, but the log in git ends at {head.seq}"
+                reason = (
+                    f"Entries are missing: the log in git ends at entry {head.seq}, but this "
+                    f"device's database (the journal) continues at entry {seq}."
+                )
                 self._report.add(replica, seq, reason)
                 return
             if refusal is not None:
-                self._report.add(replica, seq, refusal.reason)
+                self._report.add(replica, seq, describe_refusal(refusal))
                 return
             if links[0].id != entry_id:
-                self._report.add(replica, seq, "the journal's id does not match the running hash")
+                self._report.add(
+                    replica,
+                    seq,
+                    "This entry is damaged in this device's database (the journal): its id does "
+                    "not match its contents.",
+                )
                 return
             yield links[0]
             head = Head(seq, entry_id, links[0].envelope.at)
@@ -245,7 +257,12 @@ class _Verifier:
             if is_replica_id(replica):
                 refs[replica] = oid
             else:
-                self.report.add(replica, 0, f"{name} does not name a device", "note")
+                self.report.add(
+                    replica,
+                    0,
+                    f"The git ref {name} is not the log of any device, so waggle ignores it.",
+                    "note",
+                )
         forks = list_private_refs(self.objects.refs, "fork", self.space)
         return refs, group_pairs((name.split(",")[2], oid) for name, oid in forks.items())
 
@@ -266,7 +283,9 @@ class _Verifier:
         chains = list(dict.fromkeys(ends))
         if tips and ref is None:
             self.report.add(
-                replica, 0, "its ref is missing; git may prune objects that only the ref kept alive"
+                replica,
+                0,
+                "The git ref of this log is missing, so `git gc` may delete the log's data.",
             )
         elif ref is not None and ref not in tips:
             self._report_ref_mismatch(replica, ref, tips)
@@ -282,7 +301,10 @@ class _Verifier:
                 self._verify_entry(replica, link)
         if replica in self.future_entries:
             first, count = self.future_entries[replica]
-            reason = f"{format_count(count, 'entry')} with future timestamps, deferred until then"
+            reason = (
+                f"waggle holds back {format_count(count, 'entry')} dated in the future until that "
+                "time has come. Check the clocks of both devices."
+            )
             self.report.add(replica, first, reason, "note")
         for other in chains[1:]:
             self._detect_fork(replica, chains[0], other)
@@ -290,18 +312,24 @@ class _Verifier:
     def _report_ref_mismatch(self, replica: str, ref: str, tips: list[str]) -> None:
         """Report how a ref that differs from the verified tips relates to them."""
         if not tips:
-            reason = "its log has not been read yet; the next sync or rebuild will read it"
+            reason = "This log has not been read yet. The next sync or rebuild will read it."
         elif any(self.objects.is_ancestor(ref, tip) for tip in tips):
-            reason = "its ref was rewound; the verified tip is kept"
+            reason = (
+                "The git ref of this log was rewound to an older state. waggle keeps the newer "
+                "entries that it has verified, so nothing is lost."
+            )
         else:
-            reason = "its ref does not point to the verified tip"
+            reason = (
+                "The git ref of this log does not point to the latest entries that waggle has "
+                "verified. waggle goes by the verified entries."
+            )
         self.report.add(replica, 0, reason, "note")
 
     def _verify_chain(self, replica: str, oid: str, tail: JournalTail | None) -> Head:
         head = make_initial_head(self.space, replica)
         for part in self.logs.walk_forward(oid, self.space, replica, head):
             if isinstance(part, Refusal):
-                self.report.add(replica, part.seq, part.reason)
+                self.report.add(replica, part.seq, describe_refusal(part))
                 break
             segment, links = part
             self.report.frames += 1
@@ -331,17 +359,26 @@ class _Verifier:
             try:
                 value = decode(link.line)
             except msgspec.DecodeError as error:
-                report.add(replica, link.seq, f"skipped, not a valid {kind}: {error}", "note")
+                report.add(
+                    replica,
+                    link.seq,
+                    f"This entry is skipped and has no effect, because it is not a valid {kind}: "
+                    f"{error}.",
+                    "note",
+                )
             else:
                 self._report_unaccepted_trust_decision(replica, link.seq, value)
                 action = pools.find_forbidden_action(value)
                 if action and pools.is_enrolled(self.view.db, replica):
-                    reason = f"skipped, because an invited worker may not {action}"
+                    reason = (
+                        "This entry is skipped and has no effect, because its device is an "
+                        f"invited worker, which may not {action}."
+                    )
                     report.add(replica, link.seq, reason, "note")
         if msgspec.json.encode(msgspec.json.decode(link.line), order="sorted") != link.line:
             reason = (
-                "not canonical JSON (key order, whitespace or duplicate keys); the last "
-                "duplicate is used"
+                "This entry is not canonical JSON: it has unusual key order, whitespace or "
+                "duplicate keys. It still applies, and of duplicate keys, the last is used."
             )
             report.add(replica, link.seq, reason, "note")
 
@@ -351,7 +388,12 @@ class _Verifier:
             return
         reason = find_rejection_reason(value, value.get_bytes_to_sign(self.space), self.operators)
         if reason is not None:
-            self.report.add(replica, seq, f"{value.KIND} is not accepted: {reason}", "note")
+            self.report.add(
+                replica,
+                seq,
+                f"This decision ({value.KIND}) has no effect on this device, because {reason}.",
+                "note",
+            )
 
     def _report_missing_candidate_content(
         self, replica: str, link: Link, segment: str, parents: list[str]
@@ -366,9 +408,17 @@ class _Verifier:
             try:
                 self.objects.read_file(segment, stored_path)
             except MissingObjectError:
-                self.report.add(replica, link.seq, f"its file {path!r} is missing")
+                self.report.add(
+                    replica,
+                    link.seq,
+                    f"This candidate is incomplete, because its file {path!r} is missing.",
+                )
             except TooLargeError as error:
-                self.report.add(replica, link.seq, f"its file {path!r}: {error}")
+                self.report.add(
+                    replica,
+                    link.seq,
+                    f"This candidate's file {path!r} is too large to read: {error}.",
+                )
         commit = content.commit
         if commit is None:
             return
@@ -388,11 +438,18 @@ class _Verifier:
         """Report candidate commits that no segment includes because their base is unpushed."""
         for (replica, commit), seq in self.pending_commits.items():
             if commit in self.removed_commits:
-                self.report.add(replica, seq, RemovedCommitError(commit).message, "note")
+                reason = (
+                    f"This candidate can no longer be used, because its commit {commit[:12]} was "
+                    "removed from the log when the git history was rewritten."
+                )
+                self.report.add(replica, seq, reason, "note")
             elif replica == self.journal.replica:
                 self._report_missing_commit_objects(replica, seq, commit)
             else:
-                reason = f"its commit {commit[:12]} is only on the device that created it"
+                reason = (
+                    f"This candidate cannot be used here yet, because its commit {commit[:12]} is "
+                    "only on the device that created it."
+                )
                 self.report.add(replica, seq, reason, "note")
 
     def _report_missing_commit_objects(self, replica: str, seq: int, commit: str) -> None:
@@ -402,9 +459,17 @@ class _Verifier:
             tree = raw_commit[COMMIT_TREE_FIELD].decode("ascii", "replace")
             self.objects.read_bytes(tree, CONTENT_BYTES_HARD_MAX)
         except MissingObjectError:
-            self.report.add(replica, seq, f"its commit {commit[:12]} is missing")
+            self.report.add(
+                replica,
+                seq,
+                f"This candidate cannot be used, because its commit {commit[:12]} is missing.",
+            )
         except TooLargeError as error:
-            self.report.add(replica, seq, f"its commit {commit[:12]}: {error}")
+            self.report.add(
+                replica,
+                seq,
+                f"This candidate's commit {commit[:12]} is too large to read: {error}.",
+            )
 
     def _report_gossip_forks(self) -> None:
         """Report the forks that are proved only by gossip, not by segments."""
@@ -419,7 +484,10 @@ class _Verifier:
                 fork_proofs.verify_proof(log, proof)
             except ValueError as error:
                 self.report.add(
-                    replica, proof.seq, f"the stored proof of a fork is invalid: {error}"
+                    replica,
+                    proof.seq,
+                    "waggle has recorded that the log's device wrote two conflicting histories, "
+                    f"but the stored proof of that is invalid: {error}.",
                 )
                 continue
             first, second = proof.sides
@@ -433,7 +501,10 @@ class _Verifier:
             replica = name.split(",")[2]
             for part in self.logs.walk_forward(oid, self.space, replica):
                 if isinstance(part, Refusal):
-                    reason = f"rejected, and kept under {name}: {part.reason}"
+                    reason = (
+                        "waggle rejected a copy of this log that it received, and keeps it under "
+                        f"the git ref {name} for inspection. The problem with it: {part.reason}."
+                    )
                     self.report.add(replica, part.seq, reason, "note")
 
     def _report_skipped_entries(self) -> None:
@@ -443,7 +514,11 @@ class _Verifier:
             for seq, reason in sorted(self.view.get_skip_reasons_by_seq(replica).items()):
                 if reason and (replica, seq) not in reported:
                     self.report.add(
-                        replica, seq, f"skipped, because no fold can apply it: {reason}", "note"
+                        replica,
+                        seq,
+                        "This entry is skipped and has no effect, because waggle cannot apply "
+                        f"it: {reason}.",
+                        "note",
                     )
 
     # --- forks -----------------------------------------------------------------------------
@@ -467,4 +542,4 @@ class _Verifier:
                 return
         for part in self.logs.walk_forward(other_tip, self.space, replica):
             if isinstance(part, Refusal):
-                self.report.add(replica, part.seq, part.reason)
+                self.report.add(replica, part.seq, describe_refusal(part))

@@ -32,13 +32,17 @@ def find_write_refusal(
     if decision is None:
         return WaggleError(
             "not_allowed",
-            "the invitation of this worker was revoked, so it writes nothing",
-            "Ask the operator for a new invitation, and use it in a new clone.",
+            "this worker can no longer record any work, because its invitation to the project "
+            "was revoked",
+            "Ask the person who invited you (the operator) for a new invitation, and use it in a "
+            "new clone.",
         )
-    reason = sanitize_line(decision.reason, REASON_BYTES_MAX) or "no reason given"
+    reason = sanitize_line(decision.reason, REASON_BYTES_MAX) or "none"
     return WaggleError(
         "not_allowed",
-        f"this device is distrusted ({reason}), so it writes nothing: no device would accept that",
+        "this device can no longer record any work, because it is distrusted: the person in "
+        "charge (the operator) has told all devices to ignore what it writes. The stated reason: "
+        f"{reason}",
         f"The operator can undo that with `waggle members trust {replica} --reason TEXT` on a "
         "trusted device. Then run `waggle sync` there and here.",
     )

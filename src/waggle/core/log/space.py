@@ -298,8 +298,9 @@ class LocalSpace:
         if self.is_enrolled:
             raise WaggleError(
                 "not_allowed",
-                f"this device is an invited worker, which may not {action}",
-                "Nothing was written. Ask the operator to do this on their own device.",
+                f"this device is an invited worker with limited rights, which may not {action}",
+                "Nothing was written. Ask the person who invited you (the operator) to do this "
+                "on their own device.",
             )
 
     def _filter_publishable_commits(
@@ -473,10 +474,11 @@ class LocalSpace:
             self._become_new_replica(committer)
         raise WaggleError(
             "damaged",
-            "disk corruption damaged entries that existed only on this device; their remains are "
-            f"in {local_files.DAMAGED_LINES.get_path(self.store_dir)}, and all other entries are "
-            "intact",
-            "Check the disk and write the lost entries again, then rerun the command.",
+            "some of this device's latest log entries are lost, because disk corruption damaged "
+            "them before they were saved in git. Their remains are in "
+            f"{local_files.DAMAGED_LINES.get_path(self.store_dir)}. All other entries are intact",
+            "Check the disk. Look in that file for what was lost, such as a task or a vote, and "
+            "enter it again. Then rerun this command.",
         )
 
     # --- reading ---------------------------------------------------------------------------

@@ -61,7 +61,8 @@ def initialize_store(
     if filesystem in UNSAFE_FILESYSTEMS:
         raise WaggleError(
             "environment",
-            f"{repository.common_dir} is on {filesystem}, where SQLite's write-ahead log is unsafe",
+            f"waggle cannot be set up in {repository.common_dir}, because that is on a file "
+            f"system ({filesystem}) on which its SQLite database could be corrupted",
             "Use a clone on a local disk. Clones exchange everything through git.",
         )
     objects = Objects(repository.common_dir)

@@ -43,8 +43,8 @@ def refuse_ambiguous_name(
     if len(choices) > 1:
         raise WaggleError(
             "ambiguous",
-            f"{name} has candidates for {len(choices)} tasks: "
-            f"{format_truncated_list(choices, MAX_CHOICES_SHOWN)}",
+            f"waggle cannot tell which candidate you mean, because {name} has candidates for "
+            f"{len(choices)} tasks: {format_truncated_list(choices, MAX_CHOICES_SHOWN)}",
             "Nothing was changed. Repeat the command with the id of the candidate you want.",
         )
 
@@ -60,6 +60,6 @@ def find_candidate_of_agent(space: LocalSpace, name: str, task: str, id_error: W
         "invalid",
         f"{name!r} is neither an id nor the name of an agent with a candidate for task "
         f"{shorten_id(task)}",
-        f"`waggle show {shorten_id(task)}` lists that task's candidates. For a candidate of "
-        "another task, use its id.",
+        f"To list that task's candidates, run `waggle show {shorten_id(task)}`. For a candidate "
+        "of another task, use its id.",
     ) from id_error

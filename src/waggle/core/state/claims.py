@@ -303,7 +303,9 @@ def find_claim(db: sqlite3.Connection, claim_id: str) -> Claim:
     if not claims:
         raise WaggleError(
             "not_found",
-            f"claim {claim_id[:8]} is not accepted on this device",
-            "Run `waggle members` to see why this log's entries are being ignored.",
+            f"this device ignores the claim {claim_id[:8]}, which was to reserve a task for an "
+            "agent, so that claim has no effect here",
+            "Run `waggle members` to see why entries of the device that made the claim are being "
+            "ignored.",
         )
     return claims[0]

@@ -31,11 +31,14 @@ def select_superseded_writes(
     write_ids = read_write_ids(db, task)
     arguments = {argument.strip() for part in supersedes for argument in part.split(",")} - {""}
     include_all = "all" in arguments
-    hint = f"Use the `seen` value from `waggle task show {shorten_id(task)} --json`."
+    hint = (
+        f"Run `waggle task show {shorten_id(task)} --json`, and pass its `seen` value, which lists "
+        "the edits that you have seen."
+    )
     named_ids = set()
     for prefix in map(normalize_id_prefix, sorted(arguments - {"all"})):
         matches = [write_id for write_id in write_ids if write_id.startswith(prefix)]
-        named_ids.add(require_unique_match(prefix, matches, "write to this task", hint))
+        named_ids.add(require_unique_match(prefix, matches, "edit of this task", hint))
     superseded: dict[str, None] = {}
     for name in names:
         for head in fields[name].heads:

@@ -62,7 +62,8 @@ def select_superseded_fact_ids(
     if len(chosen) > SUPERSEDES_MAX:
         raise WaggleError(
             "limit",
-            f"cannot supersede {len(chosen)} facts: the limit per entry is {SUPERSEDES_MAX}",
+            "nothing was changed, because one command can replace (supersede) at most "
+            f"{SUPERSEDES_MAX} facts, and you named {len(chosen)}",
             "Supersede some of them now, and the rest in a second command.",
         )
     return tuple(dict.fromkeys([*chosen, *own_heads]))[:SUPERSEDES_MAX]

@@ -20,6 +20,7 @@ COUNTER_ELECTORATE = (f"{ANY_DEVICE}/{COUNTER_NAME}",)
 VOTED_FIELDS_MAX = DEPENDS_MAX
 """The most names that a list in a task's entry can hold."""
 FIELDS_SHOWN_MAX = 20
+_ASK_HINT = "Add --answer to ask a question, or omit those options."
 _AHEAD_RULE = re.compile(r"\s*ahead\(([0-9]{1,6})\)\s*")
 
 
@@ -38,7 +39,10 @@ def apply_terms(
     `schema` must come from `answer_schemas`, and `check` must be a portable command.
     """
     if not body.wants_answer and (explain or vote_on):
-        raise _refuse("--explain and --vote-on apply to answers", "Add --answer.")
+        raise _refuse(
+            "--explain and --vote-on apply only to a question, and this task asks for a change",
+            _ASK_HINT,
+        )
     fields = tuple(sorted(set(vote_on)))
     if fields:
         require_record_fields(fields, schema)
@@ -63,13 +67,15 @@ def require_record_fields(fields: Sequence[str], schema: str) -> None:
     """Raise `usage` unless `schema` declares `fields`. All samples would agree on a missing one."""
     if not schema:
         raise _refuse(
-            "--vote-on names fields of a record, but the question has no schema",
-            "Describe the record with --schema, or omit --vote-on.",
+            "--vote-on names the fields of an answer on which agents must agree, but the "
+            "question has no schema that defines any fields",
+            "Describe the answer's fields with --schema, or omit --vote-on.",
         )
     declared = list_record_fields(schema)
     if not declared:
         raise _refuse(
-            "--vote-on names fields of a record, but none was found at the schema's top level",
+            "--vote-on names the fields of an answer on which agents must agree, but the schema "
+            "has no fields at its top level",
             'Declare them in the schema\'s "properties", or omit --vote-on.',
         )
     for name in fields:
@@ -77,12 +83,14 @@ def require_record_fields(fields: Sequence[str], schema: str) -> None:
             choices = format_truncated_list([*map(repr, declared)], FIELDS_SHOWN_MAX)
             raise _refuse(
                 f"the schema has no top-level field {name!r} to vote on",
-                f"Give --vote-on once for each field that counts; it has {choices}.",
+                "Give --vote-on once for each field on which agents must agree. The schema has "
+                f"{choices}.",
             )
     if len(fields) > VOTED_FIELDS_MAX or max(map(len, fields)) > NAME_CHARS_MAX:
         raise _refuse(
-            f"--vote-on takes at most {VOTED_FIELDS_MAX} fields of {NAME_CHARS_MAX} characters",
-            "Name fewer or shorter fields, or omit --vote-on to count all of them.",
+            f"--vote-on takes at most {VOTED_FIELDS_MAX} fields, with names of at most "
+            f"{NAME_CHARS_MAX} characters",
+            "Name fewer or shorter fields, or omit --vote-on to have agents agree on all of them.",
         )
 
 
@@ -90,7 +98,11 @@ def _apply_counting_terms(
     body: TaskAdd, lead: int | None, attempts: int | None, schema: str, check: str | None
 ) -> TaskAdd:
     if not body.wants_answer and (lead or schema or check):
-        raise _refuse("--lead, --check and --schema apply to answers", "Add --answer.")
+        raise _refuse(
+            "--lead, --check and --schema apply only to a question, and this task asks for a "
+            "change",
+            _ASK_HINT,
+        )
     if check is not None and not check.strip():
         raise _refuse("--check is empty", "Give a command that exits with 0 for a right answer.")
     ahead = _AHEAD_RULE.fullmatch(body.rule or "")
@@ -105,7 +117,7 @@ def _apply_counting_terms(
     if attempts and attempts > INDEPENDENT_ATTEMPTS_MAX:
         raise _refuse(
             f"--attempts must be at most {INDEPENDENT_ATTEMPTS_MAX} without --lead or --check",
-            "Ask for fewer.",
+            "Ask for fewer attempts.",
         )
     if (schema or body.margin) and not (body.rule or body.electorate):
         body = replace(body, electorate=COUNTER_ELECTORATE)
@@ -122,12 +134,14 @@ def replace_terms(
     """
     if added.step or added.has_check_function:
         raise _refuse(
-            "this question belongs to a call of `decide`, which sets its terms",
-            "Change the arguments of that call.",
+            "this question was asked by a Python program's call of `decide`, so only that call "
+            "can change how it is decided",
+            "Change the arguments of that call in the program.",
         )
     if not wants_answer and (added.check or added.schema):
         raise _refuse(
-            "this question has a check or a schema, which a change could not meet",
+            "this question cannot be turned into a task for a change, because it has a check or "
+            "a schema, which only an answer can meet",
             "Ask for the change in a new task, with `waggle task add TITLE`.",
         )
     body = replace(added, wants_answer=wants_answer, lead=0, electorate=list_named_voters(added))
@@ -181,8 +195,10 @@ def _can_count(body: TaskAdd, margin: int, lead: int | None, attempts: int | Non
 def _apply_lead(body: TaskAdd, lead: int, attempts: int | None) -> TaskAdd:
     if body.rule or body.electorate:
         raise _refuse(
-            "--lead and --check decide by counting, which excludes --rule and --voter",
-            "Omit one side. With --review, the answer also needs your approval.",
+            "--lead and --check cannot be combined with --rule or --voter, because they choose "
+            "the answer in a different way, by counting the agents' answers",
+            "Omit either --lead and --check, or --rule and --voter. If you want the last word on "
+            "the answer, add --review.",
         )
     attempts = attempts or compute_default_attempts(lead)
     require_reachable_lead(lead, attempts)
@@ -197,16 +213,17 @@ def compute_default_attempts(lead: int) -> int:
 def require_reachable_lead(lead: int, attempts: int) -> None:
     """Raise `usage` unless `attempts` is within the limit and is enough to reach `lead`."""
     if attempts > SAMPLES_MAX:
-        raise _refuse(f"--attempts must be at most {SAMPLES_MAX}", "Ask for fewer.")
+        raise _refuse(f"--attempts must be at most {SAMPLES_MAX}", "Ask for fewer attempts.")
     if not 0 < lead <= attempts:
         raise _refuse(
-            f"a lead of {lead} is out of reach with --attempts {attempts}",
+            f"a lead of {lead} is out of reach with --attempts {attempts}: each attempt casts one "
+            f"vote, and the winning answer must be {lead} votes ahead",
             f"Choose a lead from 1 to {attempts}, or omit --attempts.",
         )
 
 
 def _refuse(problem: str, next_step: str) -> WaggleError:
-    return WaggleError("usage", f"{problem}; nothing was done", next_step)
+    return WaggleError("usage", f"{problem}. Nothing was done", next_step)
 
 
 def read_terms(body: TaskAdd) -> Terms:

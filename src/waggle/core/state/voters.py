@@ -84,9 +84,9 @@ def _expand_device_id(prefix: str, devices: Iterable[str]) -> str:
         code = "ambiguous" if matches else "not_found"
         raise WaggleError(
             code,
-            f"the task was not added: --voter names the device {prefix}, which matches "
-            f"{len(matches)} of the devices known here",
-            "Run `waggle sync`, and take its id from `waggle members`. A name without a device "
-            "counts on any trusted one.",
+            f"the task was not added, because --voter must name exactly one device, but {prefix} "
+            f"matches {len(matches)} of the devices known here",
+            "Run `waggle sync`, and take the device's id from `waggle members`. If you name a "
+            "voter without a device, it may vote from any trusted device.",
         )
     return matches[0]

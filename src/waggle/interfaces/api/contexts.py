@@ -96,6 +96,11 @@ def create_store_as_operator(context: Context) -> None:
     try:
         operators = ensure_operators(context)
     except (WaggleError, OSError) as error:  # a service may have no writable home directory
-        _LOG.warning("no operator key was set up; name its file in WAGGLE_OPERATOR_KEY: %s", error)
+        _LOG.warning(
+            "waggle could not create the operator key that signs your approvals, so this space "
+            "has no operator to approve anything. To use a key, name its file in "
+            "WAGGLE_OPERATOR_KEY and run `waggle init`. The error was: %s",
+            error,
+        )
         operators = ()
     initialize_store(context.cwd_repository, context.runtime, operators)

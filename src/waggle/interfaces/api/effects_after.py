@@ -27,7 +27,8 @@ class EffectsAfter:
         if not steps or not all(isinstance(step, DecidedStep) for step in steps):
             raise WaggleError(
                 "usage",
-                "after takes the steps that `decide` has returned; nothing was run",
+                "nothing was run, because `after` accepts only the steps that `decide` has "
+                "returned",
                 "Pass each awaited step as an argument, as in `space.after(total, approval)`.",
             )
         self._open_space = open_space

@@ -41,7 +41,8 @@ def _build_function_command(function: AgentFunction) -> str:
     if file is None or _resolve_qualified_name(module, name) != function:
         raise WaggleError(
             "invalid",
-            f"{function!r} cannot be imported by another process",
+            f"{function!r} cannot be used as an agent, because agents run in another process, "
+            "which cannot import it",
             "Define it with `def` at the top level of a module. Nothing was started.",
         )
     directory, stem = os.path.split(os.path.splitext(os.path.abspath(file))[0])

@@ -41,8 +41,8 @@ class GuardedBlock(Generic[T]):
         if is_async_function(function) or inspect.isgeneratorfunction(function):
             raise WaggleError(
                 "usage",
-                "the body of an async function or a generator would run after the lock or saga "
-                "has ended; nothing was run",
+                "nothing was run, because a lock or saga cannot decorate an async function or a "
+                "generator. Its body would run only after the lock or saga had ended",
                 "Put a `with` statement inside the function instead of decorating it.",
             )
 

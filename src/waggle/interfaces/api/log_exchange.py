@@ -9,6 +9,7 @@ from collections.abc import Callable
 from functools import partial
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import join_sentences
 from waggle.core.log.space import LocalSpace
 from waggle.core.sync import catch_up
 from waggle.interfaces.api.effects_after import OpenSpace
@@ -21,14 +22,28 @@ POLL_INTERVAL_S = 0.01
 async def fetch_at_start(open_space: OpenSpace) -> None:
     """Fetch the logs, so that a program begins with the corrections that have been pushed."""
     if problem := await _run_exchange(open_space, catch_up.fetch_logs):
-        warnings.warn(f"this program may use outdated answers: {problem}", stacklevel=1)
+        warnings.warn(
+            join_sentences(
+                "waggle could not fetch everything that other devices have recorded, so this "
+                "program may use outdated answers. To try again, run `waggle sync`.",
+                f"The problem: {problem}",
+            ),
+            stacklevel=1,
+        )
 
 
 async def send_at_end(open_space: OpenSpace) -> None:
     """Send the entries that the sync daemon has not sent before it stopped."""
     send = partial(catch_up.send_log, announce=logging.getLogger("waggle").warning)
     if problem := await _run_exchange(open_space, send):
-        warnings.warn(f"the last entries wait for the next sync: {problem}", stacklevel=1)
+        warnings.warn(
+            join_sentences(
+                "waggle could not send this program's latest results to other devices. They are "
+                "safe here and wait for the next sync. To send them, run `waggle sync`.",
+                f"The problem: {problem}",
+            ),
+            stacklevel=1,
+        )
 
 
 async def _run_exchange(open_space: OpenSpace, exchange: Callable[[LocalSpace, float], str]) -> str:

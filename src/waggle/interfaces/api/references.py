@@ -76,7 +76,8 @@ def convert_result_to_id(value: object, parameter: Parameter) -> object:
             if referenced is None:
                 raise WaggleError(
                     "not_found",
-                    f"this {type(value).__name__} has no {field}",
+                    f"the {type(value).__name__} that you passed has no {field}, which this call "
+                    "needs",
                     f"Nothing was done. Check that its `{field}` is not None first.",
                 )
             return convert_result_to_id(referenced, parameter)

@@ -92,5 +92,7 @@ def _convert_row(row: DecidedRow, value_type: ValueType) -> DecidedRow:
     except ValueError as error:
         # A known cell can hold one field of a record, and a person's answer need only fit the
         # schema. Neither may cost the caller the other rows.
-        problem = f"its answer does not have the requested type: {error}"
+        problem = (
+            f"This row has no value, because its answer does not have the requested type: {error}."
+        )
         return replace(row, value=None, problem=problem)

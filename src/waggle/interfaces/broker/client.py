@@ -30,23 +30,32 @@ def forward_to_broker(socket_path: str, argv: Sequence[str]) -> int | None:
     """Run a command through the broker. Return its exit status, or None to run it locally."""
     data = b"\0".join([os.fsencode(_get_cwd()), *map(os.fsencode, argv)])
     if len(data) > REQUEST_BYTES_MAX:
-        size_message = f"the command is {len(data)} bytes long; the limit is {REQUEST_BYTES_MAX}"
-        return _report_failure("limit", size_message, "Shorten it; nothing was done.", argv)
+        size_message = (
+            f"the command was not run, because it is {len(data)} bytes long, and the limit is "
+            f"{REQUEST_BYTES_MAX}"
+        )
+        return _report_failure(
+            "limit", size_message, "Shorten the command, and run it again.", argv
+        )
     connection = socket(AF_UNIX)
     try:
         connection.connect(socket_path)
     except OSError as error:
-        message = f"cannot connect to the race that started this agent: {error.strerror}"
+        message = (
+            "the command was not run, because waggle cannot connect to the race that started this "
+            f"agent: {error.strerror}"
+        )
         return _report_failure("environment", message, "If the race has ended, stop working.", argv)
     try:
         connection.sendall(len(data).to_bytes(4) + data)
         status, stdout, stderr = _read_response(connection)
     except (OSError, EOFError):
-        message = "the race ended before it responded"
+        message = "the race that started this agent ended before it responded to this command"
         return _report_failure(
             "in_doubt",
             message,
-            "Check with `waggle prime`. Use --key to make a write safe to repeat.",
+            "Run `waggle prime` to check whether the command took effect. Use --key to make a "
+            "write safe to repeat.",
             argv,
         )
     if status == RUN_LOCALLY:
@@ -182,14 +191,17 @@ def _run_under_lock(
     if process is not None:
         watcher.join()  # the broker has now released the lock
     if stopped:
-        message = "interrupted; the command that held the lock was stopped"
+        message = (
+            "waggle was interrupted, so it stopped the command that held the lock, which may be "
+            "unfinished"
+        )
         return _report_failure(
-            "interrupted", message, "Check how far it got, then take the lock again.", ()
+            "interrupted", message, "Check how far the command got, then take the lock again.", ()
         )
     if lost:
         message = "the lock was lost, so the command that held it was killed"
         return _report_failure(
-            "undecided", message, "Check how far it got, then take the lock again.", ()
+            "undecided", message, "Check how far the command got, then take the lock again.", ()
         )
     return status if status >= 0 else 128 - status
 

@@ -294,7 +294,8 @@ class BrokerContext(Context):
             # probed.
             if stays_blind:
                 raise _build_not_allowed_error(
-                    "this task's attempts are independent, so you can see only your own candidate",
+                    "you can see only your own candidate, because the attempts at this task must "
+                    "stay independent",
                     "Finish your work and exit. The candidates are compared afterwards.",
                 ) from None
             raise _build_not_allowed_error(
@@ -319,7 +320,8 @@ class BrokerContext(Context):
         for field, claimed in self._claimed_identity.items():
             if claimed is not None and claimed != actual.get(field):
                 raise _build_not_allowed_error(
-                    f"in this race your {field} is {actual.get(field)!r}, not {claimed!r}",
+                    f"the command was not run, because in this race your {field} is "
+                    f"{actual.get(field)!r}, and you cannot act as {claimed!r}",
                     "Repeat the command without that option.",
                 )
 
@@ -395,8 +397,8 @@ def _require_race_task(context: BrokerContext, request: Any) -> None:  # noqa: A
         and context.resolve_task(request.task).id != context.sandboxed_agent.task
     ):
         raise _build_not_allowed_error(
-            f"task {request.task} is not the task of this race",
-            f"Your task is {shorten_id(context.sandboxed_agent.task)}.",
+            f"you cannot use task {request.task} here, because it is not the task of this race",
+            f"Repeat the command for your own task, {shorten_id(context.sandboxed_agent.task)}.",
         )
 
 

@@ -14,6 +14,7 @@ from urllib.parse import unquote
 import msgspec
 from msgspec import NODEFAULT, Meta, Struct, ValidationError
 
+from waggle.base.actions import format_lines
 from waggle.base.errors import WaggleError
 from waggle.base.unexpected import explain_failed_imports, wrap_unexpected_error
 from waggle.base.utils.clock import NAME_CHARS_MAX
@@ -293,10 +294,9 @@ class Dispatcher:
         context.explicit_agent, context.render_command = tool_request.acting, format_tool_call
         bind_stop_future(context, self.stopped)
         result = _clear_hidden_fields(context.execute(operation, tool_request.request), tool.hidden)
+        lines = format_lines(operation.show(result))
         text = truncate_text(
-            "\n".join(
-                escape_invisible(replace_control_chars(row)) for row in operation.show(result)
-            ),
+            "\n".join(escape_invisible(replace_control_chars(line)) for line in lines),
             TEXT_CHARS_MAX,
         )
         fields = _to_result_fields(result)
@@ -319,7 +319,8 @@ class Dispatcher:
         if acting and self._caller.name and acting != self._caller.name:
             raise WaggleError(
                 "not_allowed",
-                f"this server acts as {self._caller.name}; nothing was done as {acting}",
+                f"nothing was done, because this server acts as {self._caller.name}, so a call "
+                f"cannot act as {acting}",
                 "Omit `as`. To share one server between agents, start it without `--as`.",
             )
         agent_name = acting or self._caller.name or self._server_context.environ.get("WAGGLE_AGENT")

@@ -96,7 +96,7 @@ def test_reader_beside_the_command_is_reported(stack):
 def test_reader_that_outlives_the_command_is_reported(stack):
     opened = open_input(open_stream(stack)[0], is_shared=True, keeps_input=True)
     stack.callback(os.close, os.dup(opened.fd))
-    assert "left running" in opened.finish()
+    assert "left a process running" in opened.finish()
 
 
 @pytest.mark.parametrize("has_ended", [True, False])

@@ -32,7 +32,7 @@ def test_errors_mention_python_arguments(space: waggle.Space, top: Path) -> None
     space.publish(space.task.add("name the bees"), text="Bea", by="ann")
     with pytest.raises(waggle.UsageError) as caught:
         space.vote("ann")
-    assert str(caught.value) == "specify exactly one of up=True, down=True and score=0..100"
+    assert str(caught.value).endswith("exactly one of up=True, down=True and score=0..100")
     assert caught.value.__notes__ == [caught.value.next_step]
     with pytest.raises(waggle.UsageError) as caught:
         asyncio.run(waggle.race(path=top))

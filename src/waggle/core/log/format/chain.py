@@ -53,6 +53,14 @@ class Refusal(Struct, frozen=True):
     reason: str
 
 
+def describe_refusal(refusal: Refusal) -> str:
+    """Return sentences about `refusal`, for a line that already names the log and the entry."""
+    return (
+        "waggle cannot accept this log from this entry on, because it fails verification: "
+        f"{refusal.reason}. That part of the log is damaged, incomplete or forged."
+    )
+
+
 def make_initial_head(space: str, replica: str) -> Head:
     return Head(0, compute_genesis_hash(space, replica), 0)
 
@@ -67,7 +75,7 @@ def parse_lines_until_invalid(
         try:
             parsed_envelope = _decode_checked_envelope(line)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            return links, Refusal(seq + 1, f"not a valid entry: {error}")
+            return links, Refusal(seq + 1, f"it is not a valid entry: {error}")
         if parsed_envelope.at <= timestamp:
             return links, Refusal(seq + 1, "its timestamp is not later than the previous entry's")
         seq += 1

@@ -205,7 +205,9 @@ def validate_body(decode: Callable[[bytes], Body], encoded: bytes) -> None:
         from waggle.base.utils.text import describe_validation_error
 
         raise WaggleError(
-            "invalid", describe_validation_error(error), "Correct the value; nothing was appended."
+            "invalid",
+            f"a value is not valid, so nothing was recorded: {describe_validation_error(error)}",
+            "Correct the value, and try again.",
         ) from error
 
 

@@ -37,15 +37,20 @@ def validate_attachment(path: str, data: bytes, limit: int) -> None:
     if not path or any(part in {"", ".", ".."} or "\0" in part for part in parts):
         raise WaggleError(
             "invalid",
-            f"{path!r} is not a valid path in a candidate",
+            f"a candidate cannot contain a file with the path {path!r}",
             "Use a relative path without `..`.",
         )
     if ".git" in {part.lower() for part in parts}:
-        raise WaggleError("invalid", f"{path!r} is inside a .git directory", "Omit that file.")
+        raise WaggleError(
+            "invalid",
+            f"a candidate cannot contain {path!r}, because that is inside a .git directory",
+            "Omit that file.",
+        )
     if len(data) > limit:
         raise WaggleError(
             "limit",
-            f"{path} has {len(data)} bytes; the limit is {limit}",
+            f"{path} is too large for a candidate: it has {len(data)} bytes, and the limit is "
+            f"{limit}",
             "Omit the file, or raise content_bytes_max in .git/waggle/config.toml.",
         )
 
@@ -80,7 +85,8 @@ def make_key_reused_error(key: str, entry_id: str) -> WaggleError:
     """Return the error for a key that the caller has already used for a different request."""
     return WaggleError(
         "invalid",
-        f"the key {key!r} was already used for a different write, {entry_id}; nothing was written",
+        f"nothing was written, because you have already used the key {key!r} for a different "
+        f"write ({entry_id})",
         "Try again with a new key. Reuse a key only to retry exactly the same command.",
     )
 
@@ -90,7 +96,7 @@ def validate_idempotency_key(key: str | None) -> str | None:
     if key is not None and not (0 < len(key) <= KEY_CHARS_MAX and key.isprintable()):
         raise WaggleError(
             "invalid",
-            "an idempotency key must have 1 to 256 printable characters",
+            "the key that makes a retry safe (--key) must have 1 to 256 printable characters",
             "Use a shorter, printable key; it only has to be unique among your own writes on "
             "this device.",
         )
@@ -131,13 +137,15 @@ def encode_body(
     except UnicodeEncodeError as error:
         raise WaggleError(
             "invalid",
-            f"the text of {kind} is not valid Unicode: {error.reason}",
-            "Send UTF-8 without lone surrogates.",
+            f"nothing was recorded, because the text of this {kind} entry is not valid Unicode: "
+            f"{error.reason}",
+            "Convert the text to valid UTF-8, and try again.",
         ) from error
     if len(encoded) + _TIMESTAMP_BYTES_MAX > ENTRY_BYTES_MAX:
         raise WaggleError(
             "limit",
-            f"the entry would be {len(encoded)} bytes; the limit is {ENTRY_BYTES_MAX}",
+            "this is too long for one entry in waggle's log, so it was not recorded. It has "
+            f"{len(encoded)} bytes, and the limit is {ENTRY_BYTES_MAX}",
             "Shorten the text, or attach it to the candidate as a file with `waggle publish "
             "--file`.",
         )

@@ -96,14 +96,22 @@ def validate_segment(
 ) -> list[Link] | Refusal:
     """Return the segment's entries as links that follow `head`, or a refusal if it is invalid."""
     if statement.first != head.seq + 1:
-        return Refusal(statement.first, f"follows seq {head.seq} but starts at {statement.first}")
+        return Refusal(
+            statement.first,
+            f"the previous commit ends at entry {head.seq}, but this one starts at entry "
+            f"{statement.first}",
+        )
     if not 0 < len(lines) <= SEGMENT_ENTRIES_MAX:
-        return Refusal(statement.first, f"is empty or has more than {SEGMENT_ENTRIES_MAX} entries")
+        return Refusal(
+            statement.first, f"the commit is empty or has more than {SEGMENT_ENTRIES_MAX} entries"
+        )
     if statement.last - statement.first + 1 != len(lines):
-        return Refusal(statement.first, "has a different number of entries than it states")
+        return Refusal(
+            statement.first, "the commit has a different number of entries than it states"
+        )
     links, refusal = parse_lines_until_invalid(head, lines)
     if refusal is not None:
         return refusal
     if links[-1].id != statement.hash:
-        return Refusal(statement.last, "its entries do not match the chain hash that it states")
+        return Refusal(statement.last, "the commit's entries do not match the hash that it states")
     return links

@@ -115,7 +115,10 @@ def find_unknown_settings(
 
 def format_unknown_settings(names: Sequence[str]) -> str:
     """Return a warning that the settings in `names` are ignored."""
-    return f"this version does not recognize {', '.join(map(repr, names))}, which has no effect"
+    return (
+        f"This version of waggle does not recognize {', '.join(map(repr, names))}, and ignores "
+        "what it does not know. Check the spelling, or upgrade waggle."
+    )
 
 
 def convert_settings_to_struct(settings: Mapping[str, object], struct_type: type[S]) -> S:

@@ -140,8 +140,10 @@ def load_identity(store_dir: str) -> Identity | None:
     except (ValueError, KeyError, TypeError) as error:
         raise WaggleError(
             "damaged",
-            f"the key file {path} does not contain a valid key",
-            "Move it aside and run `waggle init`; the store will continue as a new device.",
+            f"this device cannot sign what it records, because its key file {path} does not "
+            "contain a valid key",
+            "Move that file aside and run `waggle init`. This clone then continues as a new "
+            "device.",
         ) from error
 
 

@@ -146,8 +146,8 @@ class Journal:
         elif version != SCHEMA_VERSION:
             raise WaggleError(
                 "damaged",
-                f"{self.path} has format {version}, but this version of waggle supports format "
-                f"{SCHEMA_VERSION}",
+                f"this version of waggle cannot open its database {self.path}, because that has "
+                f"format {version}, and this version supports only format {SCHEMA_VERSION}",
                 "Upgrade waggle.",
             )
 

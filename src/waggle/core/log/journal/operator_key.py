@@ -112,7 +112,8 @@ def require_passphrase(environ: Mapping[str, str], outcome: str) -> None:
         next_step = "Run `waggle web` in a terminal, which offers to set one, and try again."
     raise WaggleError(
         "not_allowed",
-        f"{outcome}: the operator key has no passphrase, which a public URL requires",
+        f"{outcome}: a public URL requires a passphrase on your operator key (the key that signs "
+        "your approvals), and it has none",
         next_step,
     )
 
@@ -137,8 +138,9 @@ def load_authorized_key(
     if derive_public_key(key) not in operators:
         raise WaggleError(
             "not_allowed",
-            "your operator key is not listed as an operator of this store",
-            "Run `waggle init` here as the operator to add your key to config.toml.",
+            "you cannot make decisions in this clone, because your operator key (the key that "
+            "signs your approvals) is not listed under `operators` in .git/waggle/config.toml",
+            "If you are in charge of this clone, run `waggle init` here to add your key.",
         )
     return key
 
@@ -147,7 +149,10 @@ def _require_key_path(environ: Mapping[str, str]) -> str:
     path = get_key_path(environ)
     if not os.path.exists(path):
         raise WaggleError(
-            "not_found", f"there is no operator key at {path}", "Run `waggle init` as the operator."
+            "not_found",
+            "this needs your operator key (the key that signs your approvals), but there is no "
+            f"operator key at {path}",
+            "If you are in charge of this clone, run `waggle init` to create one.",
         )
     return path
 
@@ -177,7 +182,8 @@ def _raise_if_race_agent(environ: Mapping[str, str]) -> None:
     if is_race_agent(environ):
         raise WaggleError(
             "not_allowed",
-            "an agent in a race cannot act as the operator",
+            "an agent in a race cannot act as the operator, who is the person that approves and "
+            "rejects work",
             "Vote instead with `waggle vote CANDIDATE --up`; only the operator decides.",
         )
 
@@ -200,8 +206,9 @@ def _load_unencrypted_key(path: str) -> Ed25519PrivateKey | None:
     if not isinstance(key, Ed25519PrivateKey):
         raise WaggleError(
             "damaged",
-            f"{path} does not contain a valid operator key",
-            "Move the file aside and run `waggle init` again.",
+            f"waggle cannot sign your decisions, because {path} does not contain a valid operator "
+            "key",
+            "Move that file aside, and run `waggle init` again to create a new key.",
         )
     return key
 
@@ -223,8 +230,9 @@ def _unlock_key(path: str, prompt: PassphrasePrompt | None) -> Ed25519PrivateKey
     if prompt is None:
         raise WaggleError(
             "not_allowed",
-            "the operator key has a passphrase, but there is no terminal to prompt for it",
-            "Run this command in your own terminal; nothing was written.",
+            "your operator key (the key that signs your approvals) has a passphrase, but there "
+            "is no terminal in which waggle could ask for it",
+            "Nothing was written. Run this command in your own terminal.",
         )
     data = read_file(path)
     for _ in range(PASSPHRASE_ATTEMPTS):
@@ -234,15 +242,16 @@ def _unlock_key(path: str, prompt: PassphrasePrompt | None) -> Ed25519PrivateKey
     raise WaggleError(
         "not_allowed",
         "incorrect passphrase for the operator key",
-        f"Try again; nothing was written. To create a new key, move {path} aside first.",
+        f"Nothing was written, so try again. If you have lost the passphrase, move {path} aside, "
+        "and run `waggle init` to create a new key.",
     )
 
 
 def _offer_passphrase(path: str, key: Ed25519PrivateKey, prompt: PassphrasePrompt) -> None:
     """Offer to set a passphrase, without which any agent could sign decisions."""
     passphrase = prompt(
-        "Your operator key has no passphrase, so any program you run could sign decisions with "
-        "it.\nNew passphrase (leave empty to skip): "
+        "waggle signs your approvals with your operator key. That key has no passphrase, so any "
+        "program you run could approve work in your name.\nNew passphrase (leave empty to skip): "
     )
     if not passphrase:
         return

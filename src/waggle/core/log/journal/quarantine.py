@@ -87,7 +87,8 @@ def list_quarantined(objects: Repo, space: str) -> list[QuarantinedEntry]:
 
 
 _LISTING_HINT = (
-    "Run `waggle held` to list them. To release a claimed task, use `waggle task release`."
+    "To list the entries that are held because they may contain a secret, run `waggle held`. To "
+    "release a claimed task, use `waggle task release`."
 )
 
 
@@ -122,7 +123,8 @@ def make_suspected_secret_error(oid: str, findings: Sequence[SecretFinding]) -> 
         locations += f" and {len(findings) - len(shown)} more"
     return WaggleError(
         "held",
-        f"{locations}; quarantined locally as {oid[:12]} and not added to the log",
-        "Remove the secret and try again. If it is not a secret, the operator can run `waggle "
-        f"release {oid[:12]}`.",
+        f"this was not added to waggle's log, because it may contain a secret: {locations}. It is "
+        f"quarantined as {oid[:12]}, which means that it stays on this device and is not synced",
+        "Remove the secret and try again. If it is not a secret, the person in charge (the "
+        f"operator) can add it to the log with `waggle release {oid[:12]}`.",
     )

@@ -119,4 +119,4 @@ def format_withheld_candidates(withheld: WithheldCandidates) -> str:
     commits = f"{withheld.commits} commits"
     if withheld.commits == 1:
         commits = "a commit"
-    return f"{subject} on {commits} ({format_size(withheld.bytes)}) that no remote has"
+    return f"{subject} on {commits} ({format_size(withheld.bytes)}) that no remote has."

@@ -175,7 +175,8 @@ def _make_daemon_running_error(store_dir: str, path: str) -> WaggleError:
         holder = "another process"  # it has just started and has not written its pid yet
     return WaggleError(
         "busy",
-        f"{holder} is already running the sync daemon for {store_dir}",
+        f"nothing was started, because {holder} is already running the sync daemon, which syncs "
+        f"{store_dir} in the background",
         "All commands work while it is running. To run the daemon here instead, stop that "
         "process first.",
     )

@@ -125,8 +125,10 @@ class LostSegmentError(DamagedError):
     def __init__(self, oid: str) -> None:
         super().__init__(
             "damaged",
-            f"git has lost commit {oid[:12]} of this device's log: it was rewritten or pruned",
-            "Run `waggle sync` to restore the log. Entries that are not in git yet are safe.",
+            f"waggle cannot save new log entries to git, because git has lost commit {oid[:12]} "
+            "of this device's log. That commit was rewritten or pruned",
+            "Run `waggle sync` to restore the log. The new entries are safe on this device in "
+            "the meantime.",
         )
 
 
@@ -347,9 +349,10 @@ class JournalCommitter:
         if [row[0] for row in rows] != list(range(plan.first, plan.last + 1)):
             raise WaggleError(
                 "damaged",
-                f"the journal is missing entries in {plan.first}-{plan.last} that are not in git "
-                "yet",
-                "Do not modify journal.db. Run `waggle doctor`.",
+                "waggle cannot save this device's log to git, because some of the entries "
+                f"{plan.first}-{plan.last} are missing from its database (the journal)",
+                "Run `waggle doctor`. Do not modify or delete journal.db, which holds the other "
+                "unsaved entries.",
             )
         return rows
 
@@ -430,8 +433,10 @@ class JournalCommitter:
             if self._is_own_segment(current, plan):
                 raise WaggleError(
                     "damaged",
-                    f"{name} points at {current[:12]}, which this journal did not write",
-                    "Run `waggle doctor`; it can distinguish a restored backup from a damaged ref.",
+                    f"waggle cannot save this device's log to git, because its ref {name} points "
+                    f"at commit {current[:12]}, which this device has no record of writing",
+                    "Run `waggle doctor`, which can tell whether a backup was restored or the "
+                    "ref is damaged.",
                 )
             refused_ref = format_private_ref("refused", plan.space, self.journal.replica, current)
             self.objects.refs.set_ref(refused_ref, current)
@@ -480,8 +485,9 @@ class JournalCommitter:
         if not self._reproduce_segment(plan, oid):
             raise WaggleError(
                 "damaged",
-                f"log segment {oid[:12]} cannot be reproduced from the journal",
-                "Do not modify the repository. Run `waggle verify`.",
+                f"waggle cannot confirm that commit {oid[:12]} of this device's log is intact, "
+                "because that commit cannot be reproduced from its database (the journal)",
+                "Run `waggle verify` to find the damage. Do not modify the repository until then.",
             )
         self.objects.fsync_objects(reused=False)
         return oid
@@ -508,8 +514,9 @@ class JournalCommitter:
         if self.objects.is_gc_running():
             raise WaggleError(
                 "busy",
-                "`git gc` is running, so the commits cannot be confirmed as safe yet",
-                "Run the command again when it has finished; nothing is lost.",
+                "waggle cannot confirm yet that its log is safely stored in git, because `git "
+                "gc` is running",
+                "Nothing is lost. Run the command again when `git gc` has finished.",
             )
         for plan in self._list_untrimmed_segments(space):
             self._verify_in_git(plan)

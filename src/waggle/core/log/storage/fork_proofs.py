@@ -134,6 +134,7 @@ def load_proof(journal: Journal, log: LogKey) -> ForkProof | None:
     except msgspec.DecodeError as error:
         raise WaggleError(
             "damaged",
-            f"cannot read the proof that the log of {log[1][:12]} has two histories: {error}",
-            "Run `waggle doctor`; entries that were already accepted are not affected.",
+            f"waggle has recorded that device {log[1][:12]} wrote two conflicting histories, but "
+            f"cannot read the stored proof of that: {error}",
+            "Run `waggle doctor`. Entries that were already accepted are not affected.",
         ) from error

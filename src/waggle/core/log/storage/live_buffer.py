@@ -327,8 +327,9 @@ class LiveBufferWriter(LiveBuffer):
         except DamagedFileError as error:
             raise WaggleError(
                 "damaged",
-                f"{self.path} is corrupt again right after being recreated: {error}",
-                "Check the disk; no data is lost without this file.",
+                f"waggle recreated its temporary database {self.path} because it was corrupt, but "
+                f"it is corrupt again: {error}",
+                "Check the disk, which may be failing. No data is lost without this file.",
             ) from error
 
     # --- one log, within a transaction -----------------------------------------------------

@@ -35,8 +35,10 @@ class DamagedLineError(DamagedError):
     def __init__(self, refusal: Refusal) -> None:
         super().__init__(
             "damaged",
-            f"journal entry {refusal.seq} is corrupt: {refusal.reason}",
-            "Run `waggle seal`; it restores the entry from git or continues without it.",
+            f"waggle cannot read this device's log, because entry {refusal.seq} is corrupt in its "
+            f"database (the journal): {refusal.reason}",
+            "Run `waggle seal`. It restores the entry from git or, if git does not have it, "
+            "continues without it.",
         )
 
 
@@ -278,6 +280,8 @@ def _make_damaged_error(replica: str, refusal: Refusal) -> WaggleError:
         return MissingObjectError(refusal.name)
     return WaggleError(
         "damaged",
-        f"log {replica[:12]} at seq {refusal.seq}: {refusal.reason}",
-        "Run `waggle verify` and `waggle doctor`; nothing was changed.",
+        f"waggle cannot read the log of device {replica[:12]}, because it is damaged at entry "
+        f"{refusal.seq}: {refusal.reason}",
+        "Nothing was changed. Run `waggle verify` to see what is damaged, and `waggle doctor` "
+        "for advice on repairing it.",
     )

@@ -52,10 +52,14 @@ class MissingObjectRefusal(Refusal, frozen=True):
 class InvalidSegmentError(DamagedError):
     """A commit is not a valid segment of its log."""
 
-    def __init__(self, message: str) -> None:
+    def __init__(self, detail: str) -> None:
         super().__init__(
-            "damaged", message, "Run `waggle verify`, then `waggle sync` to fetch it again."
+            "damaged",
+            f"a device's log is damaged, so waggle cannot read it: {detail}",
+            "Run `waggle verify` to see what is damaged, then `waggle sync` to fetch the log "
+            "again.",
         )
+        self.detail = detail
 
 
 class SegmentReader:
@@ -127,7 +131,7 @@ class SegmentReader:
             except ValueError as error:
                 raise InvalidSegmentError(f"log segment {commit_id[:12]}: {error}") from error
             if not 0 < statement.first <= statement.last < next_first_seq:
-                raise InvalidSegmentError(f"log segment {commit_id[:12]}: out of order")
+                raise InvalidSegmentError(f"log segment {commit_id[:12]} is out of order")
             next_first_seq = statement.first
             yield commit_id, statement
             if statement.first == 1:
@@ -156,9 +160,11 @@ class SegmentReader:
                 yield commit_id, result
                 head = Head(result[-1].seq, result[-1].id, result[-1].envelope.at)
         except MissingObjectError as error:
-            yield MissingObjectRefusal(head.seq + 1, f"object {error} is missing", error.name)
+            yield MissingObjectRefusal(
+                head.seq + 1, f"the git object {error} is missing", error.name
+            )
         except InvalidSegmentError as error:
-            yield Refusal(head.seq + 1, str(error))
+            yield Refusal(head.seq + 1, error.detail)
 
     def _list_commits_after(self, oid: str, seq: int) -> list[str]:
         """Return the segments that follow `seq`, oldest first."""
@@ -191,7 +197,7 @@ def verify_segment_commit(commit: bytes, space: str, replica: str) -> SegmentSta
     statement = parse_segment_message(commit.partition(b"\n\n")[2].decode())  # may raise ValueError
     is_for_log = (statement.space, statement.replica) == (space, replica)
     if not is_for_log or get_commit_signer(commit) != replica:
-        raise ValueError("signed for another log or by another device")
+        raise ValueError("it was signed for another log or by another device")
     return statement
 
 

@@ -23,7 +23,7 @@ from waggle.base.git.repo import Repo
 from waggle.base.git.subprocess_git import MissingObjectError
 from waggle.base.utils.ids import is_replica_id
 from waggle.base.utils.model import Model
-from waggle.core.log.format.chain import Head, Refusal, make_initial_head
+from waggle.core.log.format.chain import Head, Refusal, describe_refusal, make_initial_head
 from waggle.core.log.journal.journal import Journal, Tip
 from waggle.core.log.storage.archive import ArchiveReader
 from waggle.core.log.storage.rewritten import list_detached_commits
@@ -226,14 +226,17 @@ def advance_tips_from_local_refs(
     for name, oid in logs.objects.refs.list_refs(prefix).items():
         replica = name.removeprefix(prefix)
         if not is_replica_id(replica):
-            message = f"{name} does not belong to a device"
+            message = f"The git ref {name} does not belong to a device, so waggle ignores it."
             findings.append(Finding(replica=replica, seq=0, what=message, kind="stray"))
             continue
         update = plan_tip_update(journal, logs, (space, replica), oid)
         moves.add(update)
         findings += update.findings
         if update.status == "behind":
-            message = "its ref moved backward; the local log is kept"
+            message = (
+                "The git ref of this log moved backward to an older state. waggle keeps "
+                "the newer entries that it already has, so nothing is lost."
+            )
             seq = get_claimed_last_seq(logs, oid)
             findings.append(Finding(replica=replica, seq=seq, what=message, kind="rewound"))
     moves.flush()
@@ -284,7 +287,9 @@ def _make_stopped_update(log: LogKey, refusal: Refusal | None) -> TipUpdate:
     """Return an update that moves no tip and reports `refusal`, if there is one."""
     if refusal is None:
         return TipUpdate(status="stopped")
-    finding = Finding(replica=log[1], seq=refusal.seq, what=refusal.reason, kind="refused")
+    finding = Finding(
+        replica=log[1], seq=refusal.seq, what=describe_refusal(refusal), kind="refused"
+    )
     is_final = not isinstance(refusal, MissingObjectRefusal)
     return TipUpdate(status="stopped", findings=(finding,), final=is_final)
 
@@ -294,7 +299,11 @@ def _record_fork(
 ) -> TipUpdate:
     """Give refs to the ends of a fork, and return its update with the findings of `stopped`."""
     new_tip, new_seq, _ = move.end
-    message = "it wrote two histories; both are kept, and its entries are accepted up to the fork"
+    message = (
+        "The device wrote two histories that conflict, as happens when its files are copied or "
+        "restored from a backup. waggle keeps both, but accepts its entries only up to where they "
+        "differ. To see the details, run `waggle verify`."
+    )
     finding = Finding(replica=move.log[1], seq=new_seq, what=message, kind="forked")
     findings = (*stopped.findings, finding)
     if len(other_tips) >= FORK_ENDS_MAX:

@@ -78,7 +78,7 @@ def test_invalid_body_is_not_written(fields: dict[str, object]) -> None:
     with pytest.raises(WaggleError) as caught:
         validate_body(DECODERS["vote.cast"], encode_body("vote.cast", {"name": "ann"}, fields))
     assert caught.value.code == "invalid"
-    assert "nothing was appended" in caught.value.next_step
+    assert "nothing was recorded" in caught.value.message
 
 
 def test_unknown_fields_are_ignored() -> None:

@@ -74,11 +74,11 @@ def test_valid_segment_yields_links() -> None:
 @pytest.mark.parametrize(
     ("changes", "lines", "reason"),
     [
-        ({"first": 2, "last": 4}, LINES, "follows seq 0"),
+        ({"first": 2, "last": 4}, LINES, "previous commit ends at entry 0"),
         ({"last": 2}, LINES, "different number"),
         ({"last": 4}, LINES, "different number"),
         ({"last": 0}, [], "is empty"),
-        ({"hash": "cc" * 32}, LINES, "chain hash"),
+        ({"hash": "cc" * 32}, LINES, "do not match the hash"),
         ({}, LINES[:2] + LINES[:1], "timestamp"),
         ({}, [LINES[0], LINES[2], LINES[1]], "timestamp"),
         (
