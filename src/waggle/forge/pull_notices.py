@@ -28,7 +28,7 @@ def describe_ci_change(task: str, candidate: str, paths: Collection[str]) -> Not
         f"that runs waggle. To have it pushed, run `waggle approve {name}`. To turn it down, run "
         f"`waggle reject {name} --reason TEXT`.",
         remedies=(
-            build_approve_action(candidate),
+            build_approve_action(candidate, outcome="approve the change and have it pushed"),
             build_reject_action(candidate),
             build_show_action(candidate, "See the change", "read the change first"),
         ),

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import UsageError, WaggleError
 from waggle.base.utils.clock import NAME_CHARS_MAX, SAMPLES_MAX
 from waggle.base.utils.text import format_truncated_list
 from waggle.core.state.task_entries import DEPENDS_MAX, INDEPENDENT_ATTEMPTS_MAX, TaskAdd, TaskTerms
@@ -222,8 +222,17 @@ def require_reachable_lead(lead: int, attempts: int) -> None:
         )
 
 
-def _refuse(problem: str, next_step: str) -> WaggleError:
-    return WaggleError("usage", f"{problem}. Nothing was done", next_step)
+class TermsError(UsageError):
+    """The terms of a question are invalid or contradict each other."""
+
+    problem = ""
+    """What is wrong with them, for a caller that words the consequence itself."""
+
+
+def _refuse(problem: str, next_step: str) -> TermsError:
+    error = TermsError("usage", f"{problem}. Nothing was done", next_step)
+    error.problem = problem
+    return error
 
 
 def read_terms(body: TaskAdd) -> Terms:
