@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
 from waggle.base.utils.model import Model
+from waggle.base.utils.text import end_sentence, join_sentences
 
 _PLAIN_WORD = re.compile(r"[\w@%+=:,./-]+", re.ASCII)
 
@@ -49,7 +50,7 @@ class UserAction(Model, frozen=True, kw_only=True, omit_defaults=True):
     """Each option's name without dashes, and its value. A switch has the value ""."""
     text: TextInput | None = None
     outcome: str = ""
-    """What the command does, as the rest of a sentence that starts with it: "gives it up"."""
+    """Why one would run the command, such as "give up the task". By default, its `label`."""
     is_reading: bool = False
     """Whether it only shows more, which an item's page does without it."""
 
@@ -58,7 +59,7 @@ class Reason(Struct, frozen=True):
     """Why something waits, and the actions that end that, the best one first."""
 
     cause: str
-    """It names no command."""
+    """Whole sentences, which name no command."""
     actions: tuple[UserAction, ...] = ()
     code: str = ""
     """Tells it from other reasons for the same wait, whatever times and errors `cause` quotes."""
@@ -80,30 +81,42 @@ def format_command_line(action: UserAction) -> str:
 
 
 def format_action(action: UserAction) -> str:
-    """Return `action` as a clause for a terminal, with its command in backticks."""
-    label = action.label[:1].lower() + action.label[1:]
+    """Return `action` as a sentence for a terminal, with its command in backticks."""
     if not action.command:
-        return label
-    if action.outcome:
-        return f"`{format_command_line(action)}` {action.outcome}"
-    return f"{label}: `{format_command_line(action)}`"
+        return end_sentence(action.label)
+    purpose = action.outcome or action.label[:1].lower() + action.label[1:]
+    return f"To {purpose}, run `{format_command_line(action)}`."
 
 
-def format_actions(actions: Sequence[UserAction]) -> str:
-    """Return `actions` as one text. Those that only show more come first, as one would run them."""
-    clauses: dict[str, str] = {}
+def format_action_lines(actions: Sequence[UserAction]) -> list[str]:
+    """Return a sentence for each of `actions`. Those that only show more come first."""
+    sentences: dict[str, str] = {}
     for action in sorted(actions, key=lambda action: not action.is_reading):
         # A choice of texts and a free text are two buttons, but one command line.
         key = format_command_line(action) if action.command else action.label
-        clauses.setdefault(key, format_action(action))
-    return "; ".join(clauses.values())
+        sentences.setdefault(key, format_action(action))
+    return list(sentences.values())
+
+
+def format_actions(actions: Sequence[UserAction]) -> str:
+    """Return `actions` as one paragraph, for a place that has no room for several lines."""
+    return " ".join(format_action_lines(actions))
 
 
 def format_reason(reason: Reason) -> str:
-    """Return the cause and the actions of `reason` as one text."""
+    """Return the cause and the actions of `reason` as one paragraph."""
     if not reason.actions:
         return reason.cause
-    return f"{reason.cause.rstrip('. ')}; {format_actions(reason.actions)}"
+    return join_sentences(reason.cause, *format_action_lines(reason.actions))
+
+
+def format_lines(lines: Iterable[str | UserAction]) -> Iterator[str]:
+    """Yield `lines` as a terminal shows them, where an action is a sentence with a command."""
+    for line in lines:
+        if isinstance(line, UserAction):
+            yield format_action(line)
+        else:
+            yield line
 
 
 def _format_option(name: str, value: str) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import re
+import time
 from collections.abc import Collection
 
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
@@ -25,6 +26,7 @@ _JOINER_PATTERN = (
 ELLIPSIS = "…"
 WORD_CHARS_MAX = 40
 """A longer run of characters is cut anywhere. Some scripts do not separate their words."""
+TITLE_CHARS_MAX = 80
 WITHHELD_TEXT = "(withheld: it looks like it contains a secret)"
 
 
@@ -111,6 +113,28 @@ def truncate_at_word(text: str, chars_max: int) -> str:
 def shorten_prose(text: str, chars_max: int) -> str:
     """Return untrusted `text` like `sanitize_line`, but cut it after a whole word."""
     return truncate_at_word(sanitize_line(text, len(text)), chars_max)
+
+
+def quote_title(title: str) -> str:
+    """Return a title that a user or an agent wrote, on one line, shortened and in quotes."""
+    line = " ".join(sanitize_line(title, len(title)).split())
+    return f"“{truncate_at_word(line, TITLE_CHARS_MAX)}”"
+
+
+def end_sentence(text: str) -> str:
+    """Return `text` with a final period, unless it is empty or already ends a sentence.
+
+    This is for a sentence that ends with a quotation, such as the error of another program.
+    """
+    text = text.rstrip()
+    if not text or text.endswith((".", "?", "!", ELLIPSIS)):
+        return text
+    return f"{text}."
+
+
+def join_sentences(*sentences: str) -> str:
+    """Return `sentences` as one paragraph, without the empty ones."""
+    return " ".join(end_sentence(sentence) for sentence in sentences if sentence.strip())
 
 
 def format_test_name(name: str) -> str:
@@ -286,11 +310,22 @@ def shorten_id(full_id: str) -> str:
     return full_id[:8]
 
 
-def format_local_time(epoch_ms: int) -> str:
-    """Format milliseconds since 1970 as a local time of day, such as `07:00`."""
+def format_local_time(epoch_ms: int, now_ms: int | None = None) -> str:
+    """Format milliseconds since 1970 as a local time, with its day unless that is today.
+
+    The result can follow "at", "since" or "until": `07:00`, or `07:00 on Tue 5 Jan`.
+    """
     from datetime import UTC, datetime  # imported lazily: few commands need it
 
-    return datetime.fromtimestamp(epoch_ms / 1000, UTC).astimezone().strftime("%H:%M")
+    now_s = time.time() if now_ms is None else now_ms / 1000
+    today = datetime.fromtimestamp(now_s, UTC).astimezone().date()
+    moment = datetime.fromtimestamp(epoch_ms / 1000, UTC).astimezone()
+    if moment.date() == today:
+        return f"{moment:%H:%M}"
+    text = f"{moment:%H:%M} on {moment:%a} {moment.day} {moment:%b}"
+    if moment.year != today.year:
+        text += f" {moment.year}"
+    return text
 
 
 def format_timestamp(timestamp: int) -> str:

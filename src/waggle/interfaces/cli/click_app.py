@@ -205,8 +205,13 @@ def _format_similar_commands_hint(word: str) -> str:
             name.partition(" ")[2] for name in COMMAND_NAMES if name.startswith(f"{group} ")
         ]
         return f"`waggle {group}` takes one of these subcommands: {', '.join(subcommands)}. "
-    matches = get_close_matches(word, {name.split()[-1] for name in COMMAND_NAMES}, n=1, cutoff=0.7)
-    suggestions = [f"`waggle {name}`" for name in COMMAND_NAMES if name.split()[-1] in matches]
+    matches = get_close_matches(word, {name.split()[-1] for name in COMMAND_NAMES}, cutoff=0.7)
+    suggestions = [
+        f"`waggle {name}`"
+        for match in matches
+        for name in COMMAND_NAMES
+        if name.split()[-1] == match
+    ]
     return f"Did you mean {' or '.join(suggestions)}? " if suggestions else ""
 
 
@@ -239,7 +244,10 @@ class Command(click.Command):
         }
         flag = "--help" if "--help" in args else "-h"
         if self.get_help_option(ctx) in seen and ("command" in given or (given and flag == "-h")):
-            message = f"nothing was done: put `--` before arguments that include {flag}"
+            message = (
+                f"nothing was done, because waggle cannot tell whether {flag} asks for help or "
+                "belongs to your arguments. If it belongs to them, put `--` before them"
+            )
             raise click.UsageError(message, ctx)
 
     def get_help_option(self, ctx: click.Context) -> click.Option | None:
@@ -250,7 +258,11 @@ class Command(click.Command):
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         parameters = list_parameters(self.operation) if self.operation else []
-        scripting = {parameter.name for parameter in parameters if parameter in SCRIPTING_OPTIONS}
+        groups = help_topics.OPTION_GROUPS.get(self.operation.name, ()) if self.operation else ()
+        titles = {name: group.title for group in groups for name in group.options}
+        for parameter in parameters:
+            if parameter in SCRIPTING_OPTIONS:
+                titles[parameter.name] = "Scripting options"
         sections = {
             "Arguments": [
                 (parameter.metavar or parameter.name, parameter.help or "")
@@ -258,15 +270,20 @@ class Command(click.Command):
                 if not parameter.flag
             ],
             "Options": [],
+            **{group.title: [] for group in groups},
             "Scripting options": [],
         }
         for option in self.get_params(ctx):
             if isinstance(option, click.Option) and (row := option.get_help_record(ctx)):
-                sections["Scripting options" if option.name in scripting else "Options"].append(row)
+                sections[titles.get(option.name or "", "Options")].append(row)
+        examples = {group.title: group.example for group in groups}
         for title, rows in sections.items():
-            if rows:
-                with formatter.section(title):
-                    formatter.write_dl(rows)
+            if not rows:
+                continue
+            with formatter.section(title):
+                formatter.write_dl(rows)
+                if title in examples:
+                    help_topics.write_example(formatter, examples[title])
 
 
 class CommandGroup(Command, click.Group):

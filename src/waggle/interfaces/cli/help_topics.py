@@ -11,8 +11,10 @@ from waggle.base.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
 from waggle.interfaces.commands.registry import SUMMARIES
 
 ABOUT = """\
-Run several AI coding agents on one git repository, on any number of devices, and keep the best
-change or answer."""
+Run many AI agents on any number of devices, and check their work.
+
+Agents can race on one change, work through a queue of tasks, pursue a goal over several rounds, or
+label the rows of a table. Python programs get all of this with `import waggle`."""
 MAIN_COMMANDS = {
     "Run agents": ("race", "work", "task"),
     "Review": ("status", "choose", "diff", "web"),
@@ -50,18 +52,20 @@ TOPICS = {
     ),
     "queue": Topic(
         "Task queue",
-        "Workers run agents on the queued tasks and merge passing changes into waggle/next, "
-        "which is your target branch plus one commit for each accepted candidate. A change that "
-        "needs review waits for `waggle approve`. Your branch moves only when you land it.",
+        "Workers run agents on the queued tasks. They merge each change that passes its tests "
+        "into the branch waggle/next, which is your own branch plus one commit for each change. "
+        "A change that needs your review waits until you run `waggle approve`. Your own branch "
+        "moves only when you run `waggle land`.",
         ("plan", "task", "task add", "task list", "task ready", "task show", "task edit",
          "task done", "task remove", "tasks", "import", "work", "pause", "resume", "answer",
          "next", "land", "cost"),
     ),
     "forges": Topic(
         "Issues and pull requests",
-        "With [forge] in .waggle.toml, labelled issues on GitHub, GitLab or Gitea become tasks, "
-        "and accepted candidates become pull requests. `waggle work` polls the forge and sends "
-        "failing CI and requested changes back to the agent. You merge on the forge.",
+        "If .waggle.toml has a [forge] section, waggle turns labelled issues on GitHub, GitLab "
+        "or Gitea into tasks, and opens a pull request for each accepted change. `waggle work` "
+        "keeps checking those pull requests, and has an agent fix failing CI and make the "
+        "changes that reviewers request. You merge the pull requests yourself.",
         ("forge", "forge init", "forge sync"),
     ),
     "sync": Topic(
@@ -84,7 +88,8 @@ TOPICS = {
     "effects": Topic(
         "Locks and run-once effects",
         "An effect is a command that must run at most once across all devices, such as a "
-        "release. The ledger records which effects have run and who holds each lock.",
+        "release. The ledger is a record that all devices share, of which effects have run and "
+        "who holds each lock.",
         ("once", "lock", "ask", "effects", "effects approve", "effects resolve", "ledger",
          "ledger init", "ledger move", "ledger restore"),
     ),
@@ -99,7 +104,112 @@ TOPICS = {
 """Every command is in exactly one topic."""
 ALTERNATIVE_COMMANDS = frozenset({"ruling", "tasks"})
 """The commands that only `waggle help all` lists, because another one does the same job."""
-TOPIC_NAMES = (*TOPICS, "all", "exit-codes")
+
+
+class Guide(Struct, frozen=True):
+    """A topic about a job that has no commands of its own."""
+
+    paragraphs: tuple[str, ...]
+    example: str
+    page: str
+    """The page of the manual that says more."""
+
+
+class OptionGroup(Struct, frozen=True):
+    """The options of a command that serve one job."""
+
+    title: str
+    example: str
+    options: tuple[str, ...]
+    """The names of their request fields."""
+
+
+_TABLE_EXAMPLE = (
+    'waggle race "Which team handles this ticket? {{text}}" \\\n'
+    "    --rows tickets.csv --out labels.csv \\\n"
+    "    --agent anthropic:MODEL --agent ollama:MODEL"
+)
+GUIDES = {
+    "tables": Guide(
+        (
+            (
+                "`waggle race --rows FILE` asks models the same question about each row of a CSV "
+                "or JSON Lines file. In the prompt, {{COLUMN}} stands for the row's cell in that "
+                "column. A row is decided when one answer is 2 votes ahead (`--lead 2`). "
+                "Otherwise it stays open for you to decide."
+            ),
+            (
+                "If some rows already have the right answer, name that column with --known, and "
+                "waggle measures each model on them. Run `waggle web` to review the most doubtful "
+                "rows. The same command continues an interrupted table, and pays only for new or "
+                "changed rows. `waggle help race` lists all options."
+            ),
+        ),
+        _TABLE_EXAMPLE,
+        "docs/tutorial/label-a-table.md",
+    ),
+    "goals": Guide(
+        (
+            (
+                "A goal is work that is too large for one task. `waggle plan` has an agent split "
+                "it into tasks, which you confirm, and `waggle work` runs them. With --rounds, "
+                "an agent is then asked whether the goal is met. If it is not, waggle adds tasks "
+                "for what is missing, up to that number of rounds. `waggle status` shows how far "
+                "each goal has come."
+            ),
+            (
+                "A routine is work that repeats at set times, such as a report every morning. "
+                "Add it to .waggle.toml below [schedules.NAME], and keep `waggle work` running."
+            ),
+        ),
+        'waggle plan "Sell jam in the shop" --agent claude --rounds 3',
+        "docs/how-to/goals-and-routines.md",
+    ),
+    "settings": Guide(
+        (
+            (
+                "The project's settings are in .waggle.toml, such as the commands that set it up "
+                "and test it. Commit and push that file, because races and workers use the "
+                "committed version. `waggle init --draft AGENT` has an agent draft it, and "
+                "`waggle doctor` checks it."
+            ),
+            (
+                "The settings of one device are in .git/waggle/config.toml, such as the remotes "
+                "that it syncs with. The effects that it may run are in "
+                ".git/waggle/effects.toml. Neither file is committed."
+            ),
+        ),
+        "waggle init --draft claude",
+        "docs/reference/configuration.md",
+    ),
+}
+OPTION_GROUPS = {
+    "race": (
+        OptionGroup(
+            "Options for changes to code",
+            'waggle race "fix the rounding" --agent claude -n 2 --test "pytest -q"',
+            ("test", "exam", "exam_files", "setup", "work", "protect", "results", "rule",
+             "checkpoint_every", "max_size", "land", "no_reviewer"),
+        ),
+        OptionGroup(
+            "Options for answers",
+            'waggle race --answer "What is 391 / 17?" --lead 2 --agent claude',
+            ("answer", "lead", "attempts", "check", "schema", "explain", "vote_on"),
+        ),
+        OptionGroup(
+            "Options for tables",
+            _TABLE_EXAMPLE,
+            ("rows", "out", "known", "limit", "budget", "share", "labels_from"),
+        ),
+        OptionGroup(
+            "Options for the sandbox",
+            'waggle race "fix the query" --agent claude --env PGHOST --port 5432',
+            ("writable", "readable", "env", "port", "network", "sandbox", "no_box"),
+        ),
+    ),
+}  # fmt: skip
+"""The sections of the help of each command that has too many options for one list."""
+TOPIC_NAMES = (*TOPICS, *GUIDES, "all", "exit-codes")
 FOOTER = f"More: waggle help {' | '.join(TOPIC_NAMES)}"
 
 
@@ -123,6 +233,9 @@ def write_topic(formatter: click.HelpFormatter, name: str) -> None:
     if name == "exit-codes":
         _write_exit_statuses(formatter)
         return
+    if name in GUIDES:
+        _write_guide(formatter, GUIDES[name])
+        return
     if name == "all":
         sections = {topic.title: topic.commands for topic in TOPICS.values()}
     else:
@@ -133,6 +246,21 @@ def write_topic(formatter: click.HelpFormatter, name: str) -> None:
     write_command_sections(formatter, sections)
     formatter.write_paragraph()
     formatter.write_text("Run `waggle COMMAND --help` for a command's options and an example.")
+
+
+def write_example(formatter: click.HelpFormatter, example: str) -> None:
+    """Write the command line `example` without rewrapping it, so that it can be copied."""
+    formatter.write_paragraph()
+    formatter.write_text("Example:")
+    for line in example.splitlines():
+        formatter.write(f"{' ' * formatter.current_indent}  {line}\n")
+
+
+def _write_guide(formatter: click.HelpFormatter, guide: Guide) -> None:
+    formatter.write_text("\n\n".join(guide.paragraphs))
+    write_example(formatter, guide.example)
+    formatter.write_paragraph()
+    formatter.write_text(f"The manual has more, in {guide.page}.")
 
 
 def _write_exit_statuses(formatter: click.HelpFormatter) -> None:

@@ -15,9 +15,11 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.unexpected import wrap_unexpected_error
+from waggle.base.utils.debug import is_debug_enabled
 from waggle.base.utils.signals import get_termination_signals, reset_signals_for_children
 from waggle.base.utils.sqlite import is_unwritable_error
 from waggle.base.utils.text import (
+    end_sentence,
     escape_json_controls,
     replace_control_chars,
     sanitize_line,
@@ -87,10 +89,15 @@ def run_command_line(
     except WaggleError as error:
         return report_error(error, as_json="--json" in argv)
     except KeyboardInterrupt:
-        message = "interrupted; the command may already have completed"
+        message = (
+            "the command was interrupted, and waggle cannot tell whether it had already completed"
+        )
         next_step = "Run it again."
         if takes_key:
-            next_step += " Use --key to make a write safe to repeat."
+            next_step += (
+                " If you give it the same --key each time, repeating it never records anything "
+                "twice."
+            )
         interrupted = WaggleError("interrupted", message, next_step)
         return report_error(interrupted, as_json="--json" in argv)
     except BrokenPipeError:
@@ -180,7 +187,9 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
             context.switch_to_memory_copy()
             result, token = execute_command()
             sys.stderr.write(
-                "waggle: the read succeeded, but the store is not writable. Is the disk full?\n"
+                "waggle: the command succeeded, but waggle cannot write to its files in "
+                ".git/waggle, so commands that record something will fail. Check whether the "
+                "disk is full or read-only.\n"
             )
         rows = [] if as_json else named_output.format_result(context, operation, result)
     except WaggleError as error:
@@ -196,6 +205,7 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
     if unknown_settings and not as_json:
         warning = f"waggle: config.toml: {format_unknown_settings(unknown_settings)}"
         sys.stderr.write(replace_control_chars(warning) + "\n")
+
     _print_result(operation, result, rows, token, as_json=as_json)
     return operation.status(result)
 
@@ -245,6 +255,9 @@ def _print_result(
     if as_json:
         print_line(escape_json_controls(encode_result(result, token).decode()))
         return
+    if is_debug_enabled() and rows and sys.stderr.isatty():
+        # On a terminal, both streams look alike.
+        sys.stderr.write("--- The debug log ends here. The command's output follows. ---\n")
     _print_rows(operation, map(replace_control_chars, rows))
     if token is not None and not operation.writes:
         print_line(token)
@@ -376,7 +389,7 @@ def report_error(error: WaggleError, *, as_json: bool) -> int:
         print_line(escape_json_controls(msgspec.json.encode(body).decode()))
     else:
         lines = (
-            replace_control_chars(f"waggle: {error.message}.{error.doubt}"),
+            replace_control_chars(f"waggle: {end_sentence(error.message)}{error.doubt}"),
             replace_control_chars(error.next_step),
         )
         sys.stderr.write("\n".join(lines) + "\n")

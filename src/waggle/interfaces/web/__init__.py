@@ -34,7 +34,7 @@
   race_page       race progress and transcripts
   timeline_chart  the SVG timeline of a race
   forms           runs forms as commands
-  confirmations   what a person reads after a form
+  result_lines    what a person reads after a form
   item_forms      the forms for the actions of an item
   form_body       reads a submitted form
   form_reply      answers a form that a script has submitted

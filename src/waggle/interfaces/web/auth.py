@@ -39,7 +39,10 @@ SECURITY_HEADERS = {
     "Cache-Control": "no-store",
 }
 READ_METHODS = frozenset({"GET", "HEAD"})
-CROSS_ORIGIN_MESSAGE = "Cross-origin request rejected. Nothing was done."
+CROSS_ORIGIN_MESSAGE = (
+    "Nothing was done, because this request came from another website. Use the buttons on "
+    "waggle's own pages."
+)
 
 
 def is_loopback_host(host: str) -> bool:
@@ -102,7 +105,13 @@ class AuthMiddleware:
             return 400, "The web UI is available only on 127.0.0.1."
         parts = scope["path"].split("/", 2)
         if len(parts) < 3 or not compare_digest(parts[1].encode(), self._secret):
-            return 404, "Use the full URL that `waggle web` printed at startup."
+            return (
+                404,
+                (
+                    "This address lacks the secret part of the web UI's URL. Open the full URL "
+                    "that `waggle web` printed when it started."
+                ),
+            )
         if scope["method"] in READ_METHODS:
             return None
         if not is_from_origin(headers, f"http://{host}"):

@@ -71,7 +71,10 @@ def build_chain_page(context: Context, request: PageRequest) -> PageView:
     steps = [twins[0] for twins in group_by(current, lambda item: item.body.step).values()]
     if not steps:
         raise WaggleError(
-            "not_found", "this task is not a step of a chain", "The Tasks page lists the chains."
+            "not_found",
+            "this page shows chains, which are series of questions that build on each other's "
+            "answers, and this task is not part of one",
+            "To find a chain, open the Tasks page, which lists them.",
         )
     end = max(1, request.get_query_int("to", len(steps), len(steps)))
     start = max(0, end - PAGE_STEPS)

@@ -19,17 +19,16 @@ from msgspec import Struct
 from waggle.base.errors import WaggleError
 from waggle.base.unexpected import wrap_unexpected_error
 from waggle.base.utils.parsing import prepare_type
-from waggle.base.utils.text import describe_validation_error
+from waggle.base.utils.text import describe_validation_error, end_sentence
 from waggle.core.log.journal import operator_key
 from waggle.core.votes.answer_schemas import compact_schema
 from waggle.interfaces import system
 from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.named_output import format_result
+from waggle.interfaces.commands.named_output import use_cached_names
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.table_lookup import require_table
-from waggle.interfaces.web.confirmations import SubmittedForm, describe_result
 from waggle.interfaces.web.item_forms import (
     FORM_COMMANDS,
     ITEM_COMMANDS,
@@ -38,9 +37,9 @@ from waggle.interfaces.web.item_forms import (
     require_offered_action,
     strip_typed_text,
 )
+from waggle.interfaces.web.result_lines import list_result_lines
 from waggle.interfaces.web.shown import bind_to_shown, digest_row, require_shown_row
 from waggle.interfaces.web.task_form import keep_edited_fields
-from waggle.workqueue.scheduling.status_cache import is_worker_running
 
 if TYPE_CHECKING:
     from waggle.core.events import Event
@@ -141,7 +140,11 @@ class ActionRunner:
             raise WaggleError("usage", f"the web UI has no form for {name!r}", "Nothing was done.")
         operation, key = load_command(name), (fields.get("key") or [""])[0]
         if not key:
-            raise WaggleError("usage", "the form has no key", "Reload the page; nothing was done.")
+            raise WaggleError(
+                "usage",
+                "the form was submitted without the hidden key that every page gives it",
+                "Reload the page; nothing was done.",
+            )
         passphrase = (fields.get("passphrase") or [""])[0]
         request = parse_form(operation, fields)
         table = (fields.get("table") or [""])[0]
@@ -157,10 +160,10 @@ class ActionRunner:
 
         def run_command(context: Context) -> Sequence[str]:
             context.ask_secret = self._create_passphrase_prompt(context, passphrase)
-            item = None
+
             arguments = request
             if has_item:
-                item, offered = require_offered_action(context, name, fields)
+                _, offered = require_offered_action(context, name, fields)
                 self._actions[key].label = offered.label
                 arguments = parse_form(operation, strip_typed_text(offered, fields))
             elif name == "task edit" and "shown" in fields:
@@ -170,13 +173,8 @@ class ActionRunner:
             if passphrase:
                 self._failed_attempts = 0
             self._actions[key].is_partial = operation.status(result) != 0
-            submission = SubmittedForm(
-                item=item,
-                has_note="note" in fields,
-                has_worker=is_worker_running(context.space.store_dir),
-                terminal_lines=tuple(format_result(context, operation, result)),
-            )
-            return describe_result(name, result, submission)
+            with use_cached_names(context):
+                return list_result_lines(operation, result)
 
         work = run_row_command if table and name == "approve" and not has_item else run_command
         action = self.start_action(key, name, work, writes=operation.writes)
@@ -222,7 +220,7 @@ class ActionRunner:
                 reported = (
                     error if isinstance(error, WaggleError) else wrap_unexpected_error(error, hint)
                 )
-                action.output = (f"{reported.message}.{reported.doubt}", *notices)
+                action.output = (end_sentence(reported.message) + reported.doubt, *notices)
                 action.next_step = explain_options(reported.next_step, name)
                 action.error_code = reported.code
                 action.status = "failed"
@@ -302,7 +300,10 @@ def parse_form(operation: AnyOperation, fields: Mapping[str, Sequence[str]]) -> 
             continue
         if name not in parameters:
             raise WaggleError(
-                "invalid", f"{operation.name} does not accept {name!r}", "Reload the page."
+                "invalid",
+                f"nothing was done: the form has a field {name!r}, which `waggle "
+                f"{operation.name}` does not accept",
+                "Reload the page, and submit the form again.",
             )
         parameter = parameters[name]
         try:

@@ -60,7 +60,7 @@ def list_rows(items: Iterable[AttentionItem], now_ms: int) -> list[InboxRow]:
         InboxRow(
             item=item,
             title=format_full_title(item),
-            line=truncate_at_word(" · ".join(_iter_line_parts(item)), LINE_CHARS_MAX),
+            line=" · ".join(_iter_line_parts(item)),
             age=format_age(item.since_ms, now_ms),
             has_buttons=not _approves_unseen_effect(item),
             is_selectable=_is_plain_review(item),
@@ -70,14 +70,16 @@ def list_rows(items: Iterable[AttentionItem], now_ms: int) -> list[InboxRow]:
 
 
 def _iter_line_parts(item: AttentionItem) -> Iterator[str]:
-    """Yield what a row says after its label and risk. A narrow screen cuts off the end."""
+    """Yield what a row says after its label and risk. Only an agent's words are shortened."""
     if item.blocks and item.task:
         yield f"blocks {format_count(item.blocks, 'task')}"
     if item.kind == "review" and format_line_counts(item.briefing):
         yield format_line_counts(item.briefing).replace("-", "\N{MINUS SIGN}")
     review = item.briefing.review
     if review and review.check and not item.finding.needs_person:
-        yield f"check: {review.check}"
+        yield f"check: {truncate_at_word(review.check, LINE_CHARS_MAX)}"
+    elif item.kind == "question":  # its cause is the agent's question
+        yield truncate_at_word(item.cause, LINE_CHARS_MAX)
     else:
         yield item.cause
 
@@ -116,5 +118,5 @@ def describe_progress(actors: Sequence[NextActor]) -> str:
     if others:
         parts.append(f"{format_count(others, 'task')} under way or queued")
     if idle:
-        parts.append(f"{format_count(idle, 'task')} that no worker takes")
+        parts.append(f"{format_count(idle, 'task')} that no running worker will start")
     return ", ".join(parts)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from waggle.base.actions import UserAction, format_command_line
+from waggle.base.actions import UserAction, format_action_lines
 from waggle.base.errors import WaggleError
 from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
@@ -84,15 +84,10 @@ def list_forms(item: AttentionItem) -> list[ItemForm]:
     return [form for form in map(build_form, item.actions) if form]
 
 
-def list_instructions(item: AttentionItem) -> list[tuple[str, str]]:
-    """Return the remedies of `item` that have no button: each label, with any command line."""
-    instructions = []
-    for action in item.actions:
-        if not action.command:
-            instructions.append((action.label, ""))
-        elif not action.is_reading and build_form(action) is None:
-            instructions.append((action.label, format_command_line(action)))
-    return instructions
+def list_instructions(item: AttentionItem) -> list[str]:
+    """Return a sentence for each remedy of `item` that has no button."""
+    remedies = [action for action in item.actions if not (action.is_reading and action.command)]
+    return format_action_lines([action for action in remedies if build_form(action) is None])
 
 
 def build_binding(space: LocalSpace, item: AttentionItem, action: UserAction) -> dict[str, str]:
@@ -128,7 +123,8 @@ def require_offered_action(
             return item, form.action
     raise WaggleError(
         "not_allowed",
-        "nothing was done: this item does not offer that action",
+        "nothing was done, because this inbox item does not offer the action that the form asked "
+        "for",
         "Reload the page, and use one of its buttons.",
     )
 

@@ -191,7 +191,7 @@ def _list_task_cards(context: Context, request: PageRequest) -> list[TaskCard]:
         if row.stage in {"running", "claimed"}:
             note = running.get(row.id) or label_writer(row.holder or "", context.space.replica)
         elif row.unknown:
-            note = f"its state is unknown: {row.unknown}"
+            note = f"waggle cannot tell the state of this task. {row.unknown}"
         elif row.stage in FINISHED_STAGES:
             note = ""
         else:
@@ -211,7 +211,7 @@ def _list_task_rows(context: Context, items: Sequence[AttentionItem]) -> list[Ta
 
 def _describe_idle_task(row: TaskRow, titles: Mapping[str, str]) -> str:
     if row.stage == "unjudged":
-        return "its change waits for tests or review"
+        return "Its change is waiting to be tested or reviewed."
     if row.stage == "stopped":
         return "race stopped"
     if row.waits:

@@ -46,7 +46,7 @@ def build_headline(outcome: Outcome, progress: Progress) -> Headline:
 
 def _summarize_outcome(outcome: Outcome, progress: Progress) -> Headline:
     if outcome.status == "contested":
-        return Headline("No clear winner: the decisions conflict", "warn")
+        return Headline("No clear winner: people have made conflicting decisions", "warn")
     if progress != "finished" and outcome.status != "decided":
         return _UNFINISHED[progress]
     if outcome.finding.needs_person:
@@ -70,13 +70,13 @@ def _explain_missing_winner(outcome: Outcome) -> Headline:
 def _describe_doubt(outcome: Outcome, first: BallotCandidate) -> str:
     """Return why `first` has not won although it ranks first, or "" if it has."""
     if first.is_outdated:
-        return "No winner: the task has changed"
+        return "No winner: the task was edited after these changes were made"
     # One candidate has no rank.
     lead = f"{first.name} ranks first, but"
     if len(outcome.places) == 1:
         lead = f"{first.name}'s change:"
     if is_untrusted(first):
-        return f"{lead} its device is not trusted"
+        return f"{lead} it comes from a device that is not trusted"
     if first.verdict and first.verdict.awaits_review:
         return f"{lead} needs review"
     if not first.checks.passed and not first.checks.failed:

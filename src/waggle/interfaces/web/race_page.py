@@ -168,7 +168,9 @@ def find_requested_run(context: Context, request: PageRequest) -> tuple[Task, Ru
         if str(run.slot) == request.path["slot"]:
             return task, run
     raise WaggleError(
-        "not_found", "no such agent on this device", "See the race page for its agents."
+        "not_found",
+        "that agent did not run on this device, so its output is not here",
+        "Open the race's page to see which agents ran, and where.",
     )
 
 

@@ -72,7 +72,7 @@ def _format_result(result: WebUiStopped) -> Iterator[str]:
     example="waggle web",
     show=_format_result,
     progress_style="events",
-    race_refusal="the web UI is only for the operator",
+    race_refusal="only a person may use the web UI, and not an agent",
 )
 def web(
     context: Context,
@@ -84,7 +84,12 @@ def web(
         bool, opt("create a sample project in which scripted agents vote, race and work")
     ] = False,
     public_url: Annotated[
-        str | None, opt("also serve this https address, which your proxy forwards to --port", "URL")
+        str | None,
+        opt(
+            "also serve the web UI at this https address, such as for a phone; your proxy must "
+            "forward it to --port",
+            "URL",
+        ),
     ] = None,
     sign_in: Annotated[bool, opt("print a new sign-in link for the public URL, and exit")] = False,
     sign_out_all: Annotated[
@@ -160,7 +165,8 @@ def _manage_sign_ins(
         raise WaggleError(
             "not_found",
             "nothing was done: this clone has no public URL to sign in to",
-            "Run `waggle web --port PORT --public-url URL`, which also prints a sign-in link.",
+            "To set one, run `waggle web --port PORT --public-url URL`. That also prints a "
+            "sign-in link.",
         )
     sign_ins = SignIns(store_dir, context.runtime.now_ms)
     signed_out = sign_ins.revoke_all() if sign_out or forget else None

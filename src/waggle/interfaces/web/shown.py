@@ -79,7 +79,7 @@ def require_shown_row(space: LocalSpace, task: str, fields: Mapping[str, Sequenc
     """Raise `busy` unless the row `task` is as shown, or an old page could undo a decision."""
     shown = fields.get("shown", [""])[0]
     if shown and digest_row(space, task) != shown:
-        raise build_changed_error("row", ": it was settled elsewhere, or its text was edited")
+        raise build_changed_error("row", ". It was decided elsewhere, or its text was edited")
 
 
 def list_answerable_questions(space: LocalSpace, task: str) -> list[AgentQuestion]:
@@ -159,7 +159,7 @@ def _require_unstarted_request(space: LocalSpace, request: str) -> None:
     for start, is_done in list_started_effects(space):
         if start.body.request == request:
             event = "has already run" if is_done else "was already started"
-            detail = f": its effect {event} on device {format_device(start.replica)}"
+            detail = f". The effect {event} on device {format_device(start.replica)}"
             raise build_changed_error("effects approve", detail)
 
 
@@ -168,12 +168,14 @@ def _require_undecided_request(context: Context, name: str) -> None:
     try:
         request = requests.find_open_request(context.space, name)
     except NotFoundError as error:
-        raise build_changed_error("effects approve", ": it was replaced or has ended") from error
+        raise build_changed_error(
+            "effects approve", ". The request for approval was replaced or has ended"
+        ) from error
     # A later decision overrides an earlier one, so an old page could undo a denial.
     is_approved = requests.is_approved(context.space, request.id)
     if is_approved is not None:
         decision = "approved" if is_approved else "denied"
-        raise build_changed_error("effects approve", f": it was already {decision}")
+        raise build_changed_error("effects approve", f". The request was already {decision}")
 
 
 def build_changed_error(command: str, detail: str = "") -> WaggleError:
@@ -181,6 +183,6 @@ def build_changed_error(command: str, detail: str = "") -> WaggleError:
     subject = _SUBJECTS.get(command, "this item")
     return WaggleError(
         "busy",
-        f"nothing was done: {subject} has changed since the page showed it{detail}",
+        f"nothing was done, because {subject} has changed since the page showed it{detail}",
         "Reload the page, and read what it shows now before you decide.",
     )

@@ -29,8 +29,8 @@ _REFUSALS: dict[tuple[TokenKind, TokenState], tuple[str, str]] = {
     ("cookie", "missing"): (
         "You are not signed in",
         (
-            "The sign-in is missing in this browser. If you signed in with another one, open this "
-            "page there."
+            "This browser has no sign-in for waggle. If you signed in with another browser, open "
+            "this page there."
         ),
     ),
     ("cookie", "expired"): (
@@ -47,8 +47,8 @@ _REFUSALS: dict[tuple[TokenKind, TokenState], tuple[str, str]] = {
     ("link", "used"): (
         "This sign-in link was already used",
         (
-            "A link signs in one browser. If that was not yours, first run "
-            "<code>waggle web --sign-out-all</code>."
+            "Each link signs in only one browser. If it was not you who used it, someone else "
+            "may have access, so first run <code>waggle web --sign-out-all</code>."
         ),
     ),
 }

@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import (
+    end_sentence,
     escape_invisible,
     format_count,
     format_dollars,
@@ -35,10 +36,11 @@ from waggle.core.votes import briefing_text, finding_text
 from waggle.core.votes.ballot import read_ballot
 from waggle.core.votes.evidence import format_test_summary
 from waggle.core.votes.skipped_tests import describe_skipped_tests
-from waggle.core.votes.verdicts import iter_warning_lines
+from waggle.core.votes.verdicts import Verdict, iter_warning_lines
 from waggle.interfaces import system
 from waggle.interfaces.api.space import Space
 from waggle.interfaces.commands.attention.reader import Attention, read_attention
+from waggle.interfaces.commands.attention.text import describe_next_actor
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.named_output import use_current_names
 from waggle.interfaces.commands.output import verdict_text
@@ -122,6 +124,7 @@ class Site:
         )
         templates.filters.update(
             short=shorten_id,
+            end_sentence=end_sentence,
             dollars=format_dollars,
             local_time=format_local_time,
             device=format_device,
@@ -151,7 +154,9 @@ class Site:
             test_name=format_test_name,
             verdict_evidence=verdict_text.format_evidence,
             verdict_counts=verdict_text.format_label_counts,
-            verdict_warnings=lambda verdict: iter_warning_lines(verdict, verdict_text.NAMES_SHOWN),
+            verdict_warnings=_list_verdict_warnings,
+            verdict_key=verdict_text.get_label_key,
+            describe_next_actor=describe_next_actor,
             pull_request_labels=list_state_labels,
             describe_denied_hosts=describe_denied_hosts,
             browser_warning=BROWSER_WARNING,
@@ -292,6 +297,11 @@ def count_accepted_entries(heads: Mapping[str, Head]) -> int:
 def _keep_verbatim(value: object) -> Markup:
     """Prepare a value that a form sends back. Escapes of invisible characters would be stored."""
     return escape("" if value is None else value)
+
+
+def _list_verdict_warnings(verdict: Verdict) -> list[str]:
+    explained = verdict_text.explain_caveats(verdict)
+    return list(iter_warning_lines(explained, verdict_text.NAMES_SHOWN))
 
 
 def _reveal_invisible_characters(value: object) -> object:

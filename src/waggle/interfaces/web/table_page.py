@@ -60,8 +60,16 @@ def build_table_page(context: Context, request: PageRequest) -> PageView:
     with closing(context.create_child(name)) as child, child.space.hold_snapshot():
         table = read_table(child.space)
         if table is None:
-            hint = "Repeat the command that has created it."
-            raise WaggleError("not_found", f"no run has listed the rows of {name} yet", hint)
+            hint = (
+                "Run the `waggle race --rows` command that created the table again, and then "
+                "reload this page."
+            )
+            raise WaggleError(
+                "not_found",
+                f"waggle cannot show the table {name}, because no run on this device has recorded "
+                "its list of rows yet",
+                hint,
+            )
         lists = _group_rows(table.rows)
         selected = request.get_query_param("rows")
         if selected not in lists:

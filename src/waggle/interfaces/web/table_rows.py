@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from waggle.agents.tables.answer_classes import list_allowed_values
 from waggle.agents.tables.table_result import DecidedRow, RowAnswer
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import format_count, join_sentences
 from waggle.core.votes.json_values import encode_json, format_json
 from waggle.core.votes.schemas.sets import sort_sets
 
@@ -93,20 +93,22 @@ def _describe_support(answer: RowAnswer) -> str:
 def explain_doubt(row: DecidedRow) -> str:
     """Return why `row` has its place in the order of review."""
     if row.status == "failed":
-        return f"{row.problem[:1].upper()}{row.problem[1:]}"
+        return join_sentences("waggle could not ask about this row.", row.problem)
     if row.status == "approved":
-        return "A person has chosen this answer"
+        return "A person has chosen this answer."
     votes = [len(answer.agents) for answer in row.answers if answer.agents]
     if len(votes) > 1:
-        return f"The agents disagree, {' to '.join(map(str, votes))}"
+        return f"The models disagree, with {' to '.join(map(str, votes))} votes."
     if row.votes < row.samples:
-        return f"Only {row.votes} of {format_count(row.samples, 'sample')} gave a usable answer"
+        return f"Only {row.votes} of {format_count(row.samples, 'attempt')} gave a usable answer."
     if row.status == "open":
-        return f"{format_count(row.samples, 'sample')} did not suffice to decide it"
+        return (
+            f"After {format_count(row.samples, 'attempt')}, no answer is far enough ahead to win."
+        )
     return _explain_agreement(row.answers[0].confidence)
 
 
 def _explain_agreement(confidence: int | None) -> str:
     if confidence is None:
-        return "No agent disagrees, but none has stated its confidence"
-    return f"No agent disagrees, and the stated confidence is {confidence} %"
+        return "No model disagrees, but none has said how confident it is."
+    return f"No model disagrees, and the stated confidence is {confidence} %."

@@ -49,17 +49,21 @@ def build_chart_values(timeline: RaceTimeline, *, running: bool) -> dict[str, st
 def format_legend(timeline: RaceTimeline) -> str:
     """Return a sentence that explains the height of a lane."""
     if timeline.tests is not None:
-        baseline_note = f", and empty at the baseline of {timeline.base}" if timeline.base else ""
+        baseline_note = (
+            f", and empty at the {timeline.base} that passed before any change"
+            if timeline.base
+            else ""
+        )
         return (
-            f"A lane is full when its agent reports that all {timeline.tests} tests "
-            f"pass{baseline_note}."
+            f"An agent's row in the chart is full when the agent reports that all {timeline.tests} "
+            f"tests pass{baseline_note}."
         )
     max_size = max(
         (checkpoint.size for lane in timeline.lanes for checkpoint in lane.saved), default=0
     )
     return (
-        f"A lane's height is the size of its agent's change, up to {format_size(max_size)}."
-        * bool(max_size)
+        "The height of an agent's row in the chart shows how large its change is. The full "
+        f"height stands for {format_size(max_size)}." * bool(max_size)
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from click.shell_completion import ShellComplete
@@ -13,6 +14,8 @@ from waggle.base.errors import ERROR_KINDS, OUTCOME_DESCRIPTIONS
 from waggle.interfaces.cli import click_app
 from waggle.interfaces.cli.help_topics import (
     GROUP_SUMMARIES,
+    GUIDES,
+    OPTION_GROUPS,
     TOPIC_NAMES,
     TOPICS,
     get_command_summary,
@@ -47,8 +50,8 @@ def test_root_help_shows_the_main_commands_and_the_topics(capsys: Capture) -> No
         "sync", "once", "demo", "init", "doctor",
     ]  # fmt: skip
     assert " ".join(shown.split()).endswith(
-        "More: waggle help review | queue | forges | sync | agents | effects | maintenance | all | "
-        "exit-codes"
+        "More: waggle help review | queue | forges | sync | agents | effects | maintenance | "
+        "tables | goals | settings | all | exit-codes"
     )
     assert get_output(capsys, "-h") == get_output(capsys, "help") == get_output(capsys) == shown
 
@@ -62,6 +65,36 @@ def test_every_command_is_in_exactly_one_topic() -> None:
 def test_topic_lists_one_command_for_each_job(name: str, capsys: Capture) -> None:
     expected = [command for command in TOPICS[name].commands if command not in {"ruling", "tasks"}]
     assert list_rows(get_output(capsys, "help", name)) == expected
+
+
+def parse_example(example: str):
+    return click_app.try_parse_command_line(example.replace("\\\n", ""))
+
+
+@pytest.mark.parametrize("name", GUIDES)
+def test_a_guide_has_an_example_that_parses_and_a_page_that_exists(name, capsys) -> None:
+    guide = GUIDES[name]
+    assert guide.example.splitlines()[0] in get_output(capsys, "help", name)
+    assert parse_example(guide.example)
+    assert (Path(__file__).parents[4] / guide.page).is_file()
+
+
+def test_the_options_of_race_are_grouped_by_job(capsys: Capture) -> None:
+    sections = re.split(r"\n(?=\S)", get_output(capsys, "help", "race"))
+    flags = {item.name: item.flag for item in list_parameters(load_command("race"))}
+    for group in OPTION_GROUPS["race"]:
+        (section,) = [text for text in sections if text.startswith(f"{group.title}:")]
+        listed = re.findall(r"^  (--[a-z-]+)", section, re.MULTILINE)
+        assert sorted(listed) == sorted(flags[name] for name in group.options)
+        assert group.example.splitlines()[0] in section
+        assert parse_example(group.example)
+        assert any(flag in group.example for flag in listed)
+
+
+def test_a_mistyped_command_gets_every_close_one(capsys: Capture) -> None:
+    assert run_command_line(["stauts"]) == 2
+    suggestions = re.findall("`waggle ([a-z]+)`", capsys.readouterr().err)
+    assert sorted(suggestions) == ["stats", "status"]
 
 
 def test_help_all_lists_every_command(capsys: Capture) -> None:

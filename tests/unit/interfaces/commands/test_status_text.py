@@ -1,4 +1,4 @@
-"""`status` shows a night on one screen, in the inbox's order, and hides nothing silently."""
+"""`status` shows a night in the inbox's order, cuts no explanation, and hides nothing silently."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.support.hints import list_unexplained_ids
 
 from waggle.agents.races.running import RunningAgent
 from waggle.base.actions import Reason, TextInput, UserAction, format_command_line
-from waggle.base.utils.text import count_columns, wrap_line
+from waggle.base.utils.text import count_columns
 from waggle.core import task_actions
 from waggle.core.state.effect_shapes import CoveredAnswer, EffectTask
 from waggle.core.state.task_lists import Counts
@@ -84,7 +84,7 @@ def build_effect(**fields):
         **fields,
     )
     approve = UserAction(
-        label="Approve", command="effects approve", operands=(request[:8],), outcome="lets it run"
+        label="Approve", command="effects approve", operands=(request[:8],), outcome="let it run"
     )
     return build_task_item("effect", 3, approve, effect=effect)
 
@@ -176,50 +176,47 @@ def build_night(items):
     )
 
 
-def format_one(item, lines_max=30):
-    return format_items([item], lines_max)[1:]
+def format_one(item):
+    return list(format_items([item]))[1:]
 
 
 def list_commands(lines):
     return re.findall("`(waggle [^`]*)`", "\n".join(lines))
 
 
-def test_a_night_with_seven_items_takes_at_most_thirty_lines():
-    printed = status.show(build_night(build_seven_items()))
-    lines = [row for line in printed for row in wrap_line(line, 100)]
+def test_a_night_with_seven_items_shows_them_first_and_then_what_would_land():
+    lines = list(status.show(build_night(build_seven_items())))
     text = "\n".join(lines)
-    assert len(lines) <= 30, text
-    assert lines[0] == "7 things need you (in full: `waggle status --verbose`)"
+    assert lines[0].startswith("7 things need you.")
+    assert list_commands(lines[:1]) == ["waggle status --verbose"]
     assert [line[:8].strip() for line in lines[1:] if not line.startswith(" ")] == [
         *("in doubt", "failed", "agent"),
         *("review", "input", "effect", "stopped"),
         *("4 change", "goal", "running", "queue", "routine"),
         *("answered", "answered", "answered", "last syn"),
     ]
-    assert text.count("| Check: Open orders change too.") == 2, "in review, and ready to land"
-    assert "`waggle next` lists all" in text
+    assert text.count("| Check: Open orders change too.") == 5, "in review, and 4 ready to land"
+    assert sum("Add discount" in line for line in lines) == 4
+    assert {"waggle next", "waggle land"} <= set(list_commands(lines))
     assert "replied: the gateway" in text
     assert list_unexplained_ids(text) == []
 
 
-def test_a_quiet_night_shows_every_change_and_gives_a_cause_its_own_line():
-    lines = list(status.show(build_night((build_failure(5),))))
-    assert lines[2].startswith("  the gateway")
-    assert sum("Add discount" in line for line in lines) == 4
-    assert "  4 verified; tested on this device" in lines
-
-
-@pytest.mark.parametrize("lines_max", [0, 30])
 @pytest.mark.parametrize("filler", ["word ", "請", "\n\x1b[2J"])
-def test_every_kind_takes_at_most_three_lines_and_no_command_is_cut(filler, lines_max):
-    cause = f"{filler * 15} then `waggle sync --unpushed --json` helps {filler * 40}"
-    for kind in KINDS:
+def test_every_kind_shows_its_whole_cause_and_each_action_on_a_line(filler):
+    cause = f"START {filler * 15} then more {filler * 40} THE END"
+    for kind in KINDS.keys() - {"question"}:  # its cause is an agent's text
         for base in (*build_seven_items(), build_doubt("k" * 200)):
             item = replace(base, kind=kind, title=filler * 99, cause=cause, blocks=12)
-            lines = format_one(item, lines_max)
-            assert len(lines) <= 3, lines
-            assert all(count_columns(line) <= 100 and line.isprintable() for line in lines), lines
-            assert all(line.count("`") % 2 == 0 for line in lines), lines
+            heading, shown_cause, *details = lines = format_one(item)
+            assert count_columns(heading) <= 100, "a title is quoted text, and is shortened"
+            assert shown_cause.startswith("  START"), lines
+            assert shown_cause.endswith("THE END"), lines
+            assert "…" not in shown_cause
+            assert all(line.isprintable() for line in lines), lines
+            assert all(len(list_commands([line])) <= 1 for line in details), lines
+            commands = {format_command_line(action) for action in item.actions if action.command}
+            assert commands <= set(list_commands(details)), lines
             assert list_unexplained_ids("\n".join(lines)) == [], lines
 
 
@@ -232,15 +229,29 @@ def test_the_full_form_has_every_cause_and_every_action():
 
 
 def test_many_items_of_one_kind_leave_room_for_another():
-    lines = format_items([*map(build_failure, range(10, 50)), build_question()], 30)
+    lines = list(format_items([*map(build_failure, range(10, 50)), build_question()]))
     assert lines[-4].startswith("input ")
-    assert lines[-1] == "… 35 more (35 failed): `waggle status --verbose`"
+    assert "35 more (35 failed)" in lines[-1]
+    assert list_commands(lines[-1:]) == ["waggle status --verbose"]
 
 
-def test_a_question_is_quoted_and_leads_to_its_end_if_it_is_cut():
+def test_a_long_list_shows_its_first_items_and_one_of_every_other_kind():
+    kinds = ("failed", "agent", "worker", "sync", "stopped")
+    items = [replace(build_failure(number), kind=kind) for kind in kinds for number in range(4)]
+    _, *lines, rest = format_items(items)
+    headings = [line.split()[0] for line in lines if not line.startswith(" ")]
+    assert set(headings) == set(kinds)
+    assert len(headings) < len(items)
+    assert f"{len(items) - len(headings)} more" in rest
+
+
+def test_a_question_is_quoted_and_only_the_quotation_is_shortened():
     _, quote, hint = format_one(build_question("EUR\nor USD?"))
-    assert (quote, hint) == ("  | EUR or USD?", "  reply: `waggle answer a0000002 TEXT`")
-    assert list_commands(format_one(build_question()))[0] == "waggle status --verbose"
+    assert quote == "  | EUR or USD?"
+    assert hint == "  To reply, run `waggle answer a0000002 TEXT`."
+    header, _, quote, _ = format_items([build_question()])
+    assert quote.endswith("…")
+    assert list_commands([header]) == ["waggle status --verbose"]
 
 
 @pytest.mark.parametrize(
@@ -251,12 +262,12 @@ def test_a_question_is_quoted_and_leads_to_its_end_if_it_is_cut():
     ],
 )
 def test_the_approval_of_an_effect_starts_with_what_it_covers(fields):
-    commands = list_commands(format_one(build_effect(**fields), lines_max=0))
+    commands = list_commands(format_one(build_effect(**fields)))
     assert commands == ["waggle effects", "waggle effects approve a0000065"]
 
 
 @pytest.mark.parametrize("briefing", [Briefing(), CHECK])
-def test_no_hint_takes_a_side_in_a_dispute(briefing):
+def test_the_hints_offer_both_sides_of_a_dispute(briefing):
     failure = RivalFailure(
         candidate=make_id(100),
         agent="ann",
@@ -270,11 +281,12 @@ def test_no_hint_takes_a_side_in_a_dispute(briefing):
     item = replace(item, actions=(*list_choice_actions(finding, queued=True), *item.actions[1:]))
     lines = format_one(item)
     assert "disputed" in lines[0]
-    assert list_commands(lines) == ["waggle choose a0000001"]
+    approvals = [command for command in list_commands(lines) if "approve" in command]
+    assert approvals == ["waggle approve a0000064", "waggle approve a0000067"]
     assert "1 != 2" in "\n".join(format_items_in_full([item]))
 
 
-def test_an_effect_in_doubt_gets_both_outcomes_or_neither():
-    options = [command.split()[-1] for command in list_commands(format_one(build_doubt(), 0))]
+@pytest.mark.parametrize("key", ["invoice", "k" * 200])
+def test_an_effect_in_doubt_gets_both_outcomes(key):
+    options = [command.split()[-1] for command in list_commands(format_one(build_doubt(key)))]
     assert options == ["--done", "--not-done"]
-    assert list_commands(format_one(build_doubt("k" * 200))) == ["waggle status --verbose"]

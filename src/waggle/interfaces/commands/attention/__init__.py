@@ -3,6 +3,5 @@
 reader        observes the facts, and has the rules list what needs a person
 forge_reader  observes what the forge and its pull requests need
 text          the items as `status` prints them
-hint_lines    chooses the actions that it prints below an item
 outbox        sends the notifications that are due, for `waggle work --notify`
 """

@@ -290,7 +290,10 @@ class OutboxThread:
             reason = error.message if isinstance(error, WaggleError) else str(error)
         except Exception as error:  # noqa: BLE001 - a bug must not end notifications in silence
             reason = f"waggle failed with {type(error).__name__}: {error}"
-        self._warn(f"notifications are delayed: {reason}")
+        self._warn(
+            "Notifications are delayed, and the worker will try to send them again. The error "
+            f"was: {reason}"
+        )
         return context.runtime.now_ms() + notifications.RETRY_DELAYS_MS[0]
 
 

@@ -1,4 +1,7 @@
-"""The items as `status` prints them: in at most three lines each, or in full with `--verbose`."""
+"""The items as `status` prints them, and with all their evidence for `--verbose`.
+
+An item has a heading, its whole cause, and a line for each action. Only quoted text is shortened.
+"""
 
 from __future__ import annotations
 
@@ -6,15 +9,11 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from waggle.base.actions import UserAction, format_actions
+from waggle.base.actions import UserAction, format_action, format_action_lines
 from waggle.base.utils.text import count_columns, format_count, sanitize_line, shorten_id
 from waggle.core.log.format.device_labels import label_sentence
+from waggle.core.task_actions import build_show_action
 from waggle.core.votes.briefing_text import get_lead
-from waggle.interfaces.commands.attention.hint_lines import (
-    FULL_STATUS_COMMAND,
-    format_hint_lines,
-    list_actions,
-)
 from waggle.interfaces.commands.output import verdict_text
 from waggle.interfaces.commands.output.briefing_lines import (
     format_briefing,
@@ -28,11 +27,12 @@ from waggle.interfaces.commands.states.effect_answers import format_covered_answ
 from waggle.workqueue.attention.items import AttentionItem, sort_for_inbox
 from waggle.workqueue.attention.next_actors import NextActor
 
-ITEM_LINES_MAX = 3
+ITEMS_SHOWN_MAX = 10
+"""Beyond this many items, only the first of each kind is shown, so no kind goes unnoticed."""
 ITEMS_PER_KIND_MAX = 5
 """So that many failures cannot push one question off the screen."""
 TITLE_COLUMNS_MIN = 30
-CAUSE_COLUMNS_MIN = 12
+QUOTES_SHOWN_MAX = 3
 ACTORS_SHOWN_MAX = 3
 INDENT = "  "
 _LABELS = {
@@ -45,33 +45,42 @@ _LABELS = {
 """The word that starts an item's line, where that is not its kind."""
 _COMMAND_PATTERN = r"`[^`]*`"
 _SHORT_ID_PATTERN = r"\b[0-9a-f]{8}\b"
+_READ_IN_FULL = UserAction(
+    label="Read all of it",
+    command="status",
+    options=(("verbose", ""),),
+    outcome="read everything in full",
+    is_reading=True,
+)
+_READ_EFFECT = UserAction(
+    label="Read first", command="effects", outcome="read first what it will do", is_reading=True
+)
 
 
-def format_items(items: Sequence[AttentionItem], lines_max: int) -> list[str]:
-    """Return `items` in the inbox's order. To stay within `lines_max`, shorten their causes."""
+def format_items(items: Sequence[AttentionItem]) -> Iterator[str]:
+    """Yield the first `items` in the inbox's order, and count the others."""
     if not items:
-        return []
+        return
     shown, omitted = _select_shown_items(items)
-    forms = [_format_item(item, is_compact=True) for item in shown]
-    footer = list(_format_omitted(omitted))
-    spare_lines = lines_max - 1 - sum(map(len, forms)) - len(footer)
-    lines = [f"{_format_item_count(items)} (in full: `{FULL_STATUS_COMMAND}`)"]
-    for item, form in zip(shown, forms, strict=True):
-        if spare_lines <= 0:
-            lines += form
-            continue
-        longer_form = _format_item(item, is_compact=False)
-        spare_lines -= len(longer_form) - len(form)
-        lines += longer_form
-    return lines + footer
+    yield f"{_format_item_count(items)}. {format_action(_READ_IN_FULL)}"
+    for item in shown:
+        hints = _format_hints(item)
+        yield _format_short_heading(item, hints)
+        if cause := _get_cause(item):
+            yield INDENT + label_sentence(_join_lines(cause))
+        yield from _format_short_notes(item)
+        yield from (INDENT + hint for hint in hints)
+    if omitted:
+        counts = verdict_text.format_counts(Counter(map(_get_label, omitted)))
+        yield f"… and {len(omitted)} more ({counts}). {format_action(_READ_IN_FULL)}"
 
 
 def format_items_in_full(items: Sequence[AttentionItem]) -> Iterator[str]:
-    """Yield all `items` in the inbox's order, with their evidence and all their actions."""
+    """Yield all `items` in the inbox's order, with their evidence."""
     if items:
-        yield _format_item_count(items)
+        yield f"{_format_item_count(items)}."
     for item in sort_for_inbox(items):
-        hints = _format_each_action(list_actions(item))
+        hints = _format_hints(item)
         prefix, suffix = _format_title_frame(item, hints)
         yield f"{prefix}{sanitize_line(item.title, len(item.title))}{suffix}"
         if cause := _get_cause(item):
@@ -94,17 +103,12 @@ def _select_shown_items(
     counts: Counter[str] = Counter()
     for item in sort_for_inbox(items):
         counts[item.kind] += 1
-        if counts[item.kind] <= ITEMS_PER_KIND_MAX:
+        has_room = len(shown) < ITEMS_SHOWN_MAX and counts[item.kind] <= ITEMS_PER_KIND_MAX
+        if has_room or counts[item.kind] == 1:
             shown.append(item)
         else:
             omitted.append(item)
     return shown, omitted
-
-
-def _format_omitted(items: Sequence[AttentionItem]) -> Iterator[str]:
-    if items:
-        counts = verdict_text.format_counts(Counter(map(_get_label, items)))
-        yield f"… {len(items)} more ({counts}): `{FULL_STATUS_COMMAND}`"
 
 
 def _get_label(item: AttentionItem) -> str:
@@ -116,7 +120,7 @@ def _get_label(item: AttentionItem) -> str:
 def _get_cause(item: AttentionItem) -> str:
     """Return why `item` waits, unless that is an agent's question, which is quoted."""
     if item.offered_answers:
-        return "its agent answered instead of changing files"
+        return "The agent replied with text instead of changing any files."
     if item.kind == "question":
         return ""
     return item.cause
@@ -135,48 +139,51 @@ def _join_lines(text: str) -> str:
     return " ".join(sanitize_line(text, len(text)).split())
 
 
-# --- in three lines ------------------------------------------------------------------------------
+def _format_hints(item: AttentionItem) -> list[str]:
+    """Return a sentence for each action of `item`. What to read before deciding comes first."""
+    actions = list(item.actions)
+    if item.kind == "effect" or (item.effect and (item.effect.answers or item.effect.warning)):
+        if not any(action.command == _READ_EFFECT.command for action in actions):
+            actions.insert(0, _READ_EFFECT)
+    elif item.task and _needs_reading_action(item):
+        actions.append(build_show_action(item.task, "Read the change"))
+    return [sanitize_line(line, len(line)) for line in format_action_lines(actions)]
 
 
-def _format_item(item: AttentionItem, *, is_compact: bool) -> list[str]:
-    """Return the heading, the cause, the most important note and the hints of `item`.
+def _needs_reading_action(item: AttentionItem) -> bool:
+    """Return whether `item` is about candidates, and has no action that shows them."""
+    if item.kind == "question":  # its candidate is unfinished work
+        return False
+    if any(action.is_reading for action in item.actions):
+        return False
+    return bool(item.candidate or item.finding.needs_person or item.options)
 
-    The cause follows the title if it fits there, if there is no line for it, or if `is_compact`.
-    """
-    columns = get_output_columns() - len(INDENT)
-    notes = [_join_lines(note) for note in _list_notes(item)]
-    shown_notes = [shorten_outside_commands(note, columns) for note in notes[:1]]
-    hint_lines_max = ITEM_LINES_MAX - 1 - len(shown_notes)
-    hints = format_hint_lines(item, columns, hint_lines_max, has_more_notes=shown_notes != notes)
-    details = [*shown_notes, *hints]
+
+# --- with shortened quotations -------------------------------------------------------------------
+
+
+def _format_short_heading(item: AttentionItem, hints: Sequence[str]) -> str:
     prefix, suffix = _format_title_frame(item, hints)
-    title_columns = get_output_columns() - count_columns(prefix + suffix)
-    title = _join_lines(item.title)
-    cause = label_sentence(_join_lines(_get_cause(item)))
-    joined_columns = count_columns(f"{title}: {cause}")
-    has_spare_line = not is_compact and 1 + len(details) < ITEM_LINES_MAX
-    if cause and (joined_columns <= title_columns or not has_spare_line):
-        title, cause = _share_columns(title, cause, title_columns - len(": "))
-        heading = f"{prefix}{title}{suffix}: {cause}"
-    else:
-        heading = f"{prefix}{shorten_to_columns(title, max(1, title_columns))}{suffix}"
-        if cause:
-            details.insert(0, shorten_outside_commands(cause, columns))
-    return [heading, *(INDENT + line for line in details)]
+    columns = max(TITLE_COLUMNS_MIN, get_output_columns() - count_columns(prefix + suffix))
+    return prefix + shorten_to_columns(_join_lines(item.title), columns) + suffix
 
 
-def _share_columns(title: str, cause: str, columns: int) -> tuple[str, str]:
-    """Shorten `title` and `cause` to `columns` in all. The end of the title gives way first."""
-    title_columns = max(TITLE_COLUMNS_MIN, columns - count_columns(cause))
-    title_columns = min(title_columns, columns - min(CAUSE_COLUMNS_MIN, count_columns(cause)))
-    title = shorten_to_columns(title, max(1, title_columns))
-    return title, shorten_outside_commands(cause, max(1, columns - count_columns(title)))
-
-
-def _list_notes(item: AttentionItem) -> list[str]:
-    """Return what to read before deciding on `item`. An agent's words are behind a margin."""
+def _format_short_notes(item: AttentionItem) -> Iterator[str]:
+    """Yield what to read before deciding on `item`. An agent's words are behind a margin."""
     if item.is_problem:
-        return []
+        return
+    if item.effect and item.effect.warning not in item.cause:
+        yield f"{INDENT}! {_join_lines(item.effect.warning)}"
+    columns = get_output_columns() - len(INDENT)
+    quotes = _list_quotes(item)
+    for quote in quotes[:QUOTES_SHOWN_MAX]:
+        yield INDENT + shorten_outside_commands(f"| {_join_lines(quote)}", columns)
+    if len(quotes) > QUOTES_SHOWN_MAX:
+        yield f"{INDENT}… and {len(quotes) - QUOTES_SHOWN_MAX} more"
+
+
+def _list_quotes(item: AttentionItem) -> list[str]:
+    """Return what agents have written about `item`, the most important first."""
     quotes = _list_agent_texts(item)
     label, text = get_lead(item.briefing)
     if text and label != "Author":
@@ -185,10 +192,7 @@ def _list_notes(item: AttentionItem) -> list[str]:
         quotes.insert(0, f"Decide: {item.finding.question}")
     if item.finding.own_defect:
         quotes.insert(0, f"Defect: {item.finding.own_defect}")
-    notes = [f"| {quote}" for quote in quotes]
-    if item.effect and item.effect.warning:
-        notes.insert(0, f"! {item.effect.warning}")
-    return notes
+    return quotes
 
 
 # --- the heading ---------------------------------------------------------------------------------
@@ -222,7 +226,7 @@ def _list_tags(item: AttentionItem) -> list[str]:
             tags.append(verdict_text.format_label(item.verdict))
         tags += list_finding_tags(item.finding)
     if item.blocks:
-        tags.append(f"blocks {item.blocks}")
+        tags.append(f"holds up {item.blocks} more")
     return tags
 
 
@@ -244,12 +248,6 @@ def _name_id(item: AttentionItem, name: str) -> str:
 
 
 # --- in full -------------------------------------------------------------------------------------
-
-
-def _format_each_action(actions: Sequence[UserAction]) -> list[str]:
-    ordered = sorted(actions, key=lambda action: not action.is_reading)
-    texts = (format_actions([action]) for action in ordered)
-    return list(dict.fromkeys(sanitize_line(text, len(text)) for text in texts))
 
 
 def _format_whole_cause(cause: str) -> Iterator[str]:
@@ -282,11 +280,24 @@ def format_next_actors(actors: Sequence[NextActor]) -> Iterator[str]:
     """Yield the line that says who acts next on how many tasks."""
     # Nobody would notice that work stands still, so that is never left out.
     ordered = sorted(actors, key=lambda actor: actor.who not in {"you", "nobody"})
-    parts = [
-        f"{actor.text} ({format_count(len(actor.tasks), 'task')})"
-        for actor in ordered[:ACTORS_SHOWN_MAX]
-    ]
-    if len(ordered) > ACTORS_SHOWN_MAX:
-        parts.append(f"{len(ordered) - ACTORS_SHOWN_MAX} more")
-    if parts:
-        yield f"next     {'; '.join(parts)}"
+    sentences = [describe_next_actor(actor) for actor in ordered[:ACTORS_SHOWN_MAX]]
+    if others := sum(len(actor.tasks) for actor in ordered[ACTORS_SHOWN_MAX:]):
+        sentences.append(f"{_format_task_subject(others)} waiting for others.")
+    if sentences:
+        yield f"next     {' '.join(sentences)}"
+
+
+def describe_next_actor(actor: NextActor) -> str:
+    """Return the sentence that says how many tasks are waiting for `actor`."""
+    subject = _format_task_subject(len(actor.tasks))
+    if actor.who == "unknown":
+        return f"{subject} in a state that this device cannot work out."
+    if actor.who == "nobody":
+        return f"{format_count(len(actor.tasks), 'task')} will not start, because {actor.why}."
+    return f"{subject} waiting for {actor.text}."
+
+
+def _format_task_subject(count: int) -> str:
+    if count == 1:
+        return "1 task is"
+    return f"{count} tasks are"

@@ -48,13 +48,13 @@ def list_assignments(space: LocalSpace) -> tuple[Assignment, ...]:
 
 def format_assignments(assignments: Sequence[Assignment]) -> Iterator[str]:
     for assignment in assignments[:ASSIGNMENTS_SHOWN_MAX]:
-        title = sanitize_line(assignment.title, 30)
-        heading = f"assigned task {shorten_id(assignment.task)} {title}"
+        yield f"assigned task {shorten_id(assignment.task)} {sanitize_line(assignment.title, 60)}"
         name = sanitize_line(assignment.assignee, 40)
         if assignment.blockers:
             blockers = format_count(assignment.blockers, "task")
-            yield f"{heading}: waits for {blockers}, and then for {name}"
+            yield f"  This task waits for {blockers} to finish, and then for {name} to start it."
         else:
-            yield f"{heading}: waits for an agent or effect named {name}"
+            yield f"  This task waits for an agent or effect named {name} to start it."
     if len(assignments) > ASSIGNMENTS_SHOWN_MAX:
-        yield f"… {len(assignments) - ASSIGNMENTS_SHOWN_MAX} more assigned: `waggle task list`"
+        omitted = format_count(len(assignments) - ASSIGNMENTS_SHOWN_MAX, "more assigned task")
+        yield f"… and {omitted}. To list all tasks, run `waggle task list`."

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.base.utils.text import format_count, quote_title, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import list_latest_chains
 from waggle.core.state.tasks import find_task
@@ -47,7 +47,6 @@ def list_chains(space: LocalSpace) -> tuple[ChainSummary, ...]:
 def format_chains(chains: Sequence[ChainSummary]) -> Iterator[str]:
     for chain in chains:
         position = "now at" if chain.is_open else "the last was"
-        yield (
-            f"chain    {format_count(chain.decided, 'step')} decided, {position} "
-            f"{sanitize_line(chain.title, 30)}: `waggle choose {shorten_id(chain.task)}`"
-        )
+        decided = format_count(chain.decided, "step")
+        yield f"chain    {decided} decided, {position} {quote_title(chain.title)}"
+        yield f"  To see the answers to that step, run `waggle choose {shorten_id(chain.task)}`."

@@ -18,7 +18,7 @@ from waggle.workqueue.scheduling.status_cache import CachedTask
 TASKS_SEARCHED_MAX = 100
 _TITLE_BYTES = 50
 _ANSWER_BYTES = 160
-_REASON_BYTES = 100
+_REASON_BYTES = 240
 _STATE_LABELS = {
     "review": "waits for the user's review",
     "needs_input": "its agent asks",
@@ -71,7 +71,10 @@ def _describe_offered_answer(context: Context, task: Task, offered: OfferedAnswe
     accept = context.render_command(offered.accept)
     insist = context.render_command(f"waggle answer {shorten_id(task.id)} TEXT")
     text = quote_untrusted(offered.text, _ANSWER_BYTES)
-    return f"`{accept}` accepts its agent's answer {text}; `{insist}` insists on a change"
+    return (
+        f"its agent changed no files, and answered {text}. To accept that, run `{accept}`. To "
+        f"insist on a change, run `{insist}`."
+    )
 
 
 def _describe_queue_state(cached: CachedTask) -> str:

@@ -6,7 +6,14 @@ from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
-from waggle.base.utils.text import format_count, quote_untrusted, sanitize_line, shorten_id
+from waggle.base.actions import format_command_line
+from waggle.base.utils.text import (
+    end_sentence,
+    format_count,
+    quote_untrusted,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output.offered_answers import get_waiting_label
 from waggle.interfaces.commands.status.token_budget import Section
@@ -15,7 +22,7 @@ from waggle.workqueue.attention.items import AttentionItem, format_hinted_candid
 STUCK_SECTION = "waiting without end"
 USER_SECTION = "waiting for the user"
 LINES_MAX = 8
-_TITLE_BYTES, _TERM_BYTES, _VALUE_BYTES, _CAUSE_BYTES, _ACTION_BYTES = 80, 40, 60, 120, 160
+_TITLE_BYTES, _TERM_BYTES, _VALUE_BYTES, _CAUSE_BYTES, _ACTION_BYTES = 80, 40, 60, 240, 160
 _VALUES_SHOWN_MAX = 2
 """How many values of a conflicting fact are shown."""
 
@@ -65,14 +72,23 @@ def _format_any_item(item: AttentionItem, *, is_hidden: bool) -> str:
     heading = task + quote_untrusted(item.title, _TITLE_BYTES)
     heading += format_hinted_candidate(item.candidate, item.action)
     cause = quote_untrusted(item.cause, _CAUSE_BYTES)
-    action = quote_untrusted(item.action, _ACTION_BYTES)
+    action = quote_untrusted(_format_commands(item), _ACTION_BYTES)
     return f"{_name_kind(item)}: {heading}: {cause}; for them: {action}"
+
+
+def _format_commands(item: AttentionItem) -> str:
+    """Return the commands that settle `item`. Their purposes would not fit into the budget."""
+    commands = [f"`{format_command_line(action)}`" for action in item.actions if action.command]
+    return " or ".join(dict.fromkeys(commands)) or item.action
 
 
 def _format_stuck_task(context: Context, item: AttentionItem) -> str:
     name = shorten_id(item.subject)
     command = context.render_command(f"waggle task show {name}")
-    return f"{name} {quote_untrusted(item.title, _TITLE_BYTES)}: {item.cause}; see `{command}`"
+    return (
+        f"{name} {quote_untrusted(item.title, _TITLE_BYTES)}: {end_sentence(item.cause)} See "
+        f"`{command}`."
+    )
 
 
 def _format_fact_conflict(item: AttentionItem) -> str:

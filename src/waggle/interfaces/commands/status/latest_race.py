@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from waggle.agents.records.runs import filter_worker_tasks, list_race_tasks
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
@@ -20,7 +22,7 @@ from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output.verdict_text import format_label
 
-TITLE_COLUMNS_MIN = 8
+TITLE_CHARS_MAX = 40
 
 
 class LatestRace(Model, frozen=True, kw_only=True):
@@ -68,18 +70,13 @@ def find_latest_race(context: Context) -> LatestRace | None:
     )
 
 
-def format_latest_race(race: LatestRace, stage: TaskStage | None, columns: int) -> str:
-    """Return the `stage` of `race` and its best candidate as one line that fits into `columns`."""
-    prefix = f"{shorten_id(race.task)} "
-    hint = ": `waggle choose`"
-    parts = [append_stage("", stage)]
+def format_latest_race(race: LatestRace, stage: TaskStage | None) -> Iterator[str]:
+    """Yield the `stage` of `race` with its best candidate, and how to see the ranking."""
+    title = sanitize_line(race.title, TITLE_CHARS_MAX)
+    heading = append_stage(f"{shorten_id(race.task)} {title}", stage)
     if author := race.taken or race.leads:
-        parts.append(f" {label_agent(sanitize_line(author, 20))}")
+        heading += f" {label_agent(sanitize_line(author, 20))}"
         if race.verdict is not None:
-            parts.append(f" ({format_label(race.verdict, accepted=race.approved)})")
-    width = columns - len(prefix) - len(hint)
-    # A device's name can be long. The author gives way first, and the hint leads to it.
-    while len("".join(parts)) > width - TITLE_COLUMNS_MIN and len(parts) > 1:
-        parts.pop(1)
-    details = "".join(parts)
-    return f"{prefix}{sanitize_line(race.title, width - len(details))}{details}{hint}"
+            heading += f" ({format_label(race.verdict, by_person=race.approved)})"
+    yield heading
+    yield "  To see how its candidates rank, run `waggle choose`."

@@ -1,14 +1,14 @@
-"""The `status` command, which summarizes this replica in about 30 lines of 100 characters.
+"""The `status` command, which summarizes this replica.
 
-It shows what needs the user, then what would land, and then the rest. `--verbose` shortens no item,
-and adds optional hints and where the log's entries are stored.
+It shows what needs the user, then what would land, and then the rest. `--verbose` shortens no list
+and no quotation, and adds optional hints and where the log's entries are stored.
 """
 
 from __future__ import annotations
 
 import sys
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
@@ -28,7 +28,6 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
     shorten_prose,
-    wrap_line,
 )
 from waggle.core.files.doubts import FileDoubts
 from waggle.core.log.format.device_labels import format_device
@@ -91,6 +90,7 @@ from waggle.interfaces.commands.status.latest_race import (
     find_latest_race,
     format_latest_race,
 )
+from waggle.interfaces.commands.status.task_totals import count_all_stages, format_task_totals
 from waggle.interfaces.commands.table_lookup import use_personal_tables
 from waggle.workqueue.attention.facts import AttentionFacts
 from waggle.workqueue.attention.items import AttentionItem
@@ -103,7 +103,8 @@ from waggle.workqueue.integration.worker_notes import STALL_CONSEQUENCE, find_st
 from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice, load_host_notices
 from waggle.workqueue.routines.routine_status import RoutineStatus
 
-LINES = 30
+LANDING_LINES_MAX = 24
+"""How many lines the list of changes that would land may take."""
 ITEMS_PER_SCREEN = 9
 """How many changes and pull requests, of two lines each, fit beside the other lines."""
 COLUMNS = 80
@@ -112,6 +113,8 @@ ROWS_MAX = 3
 RUNNING_MAX = 10
 HOST_LINES_MAX = 6
 TITLE_COLUMNS_MIN = 20
+TITLE_CHARS_MAX = 60
+_LIST_DEVICES = "To list the devices, run `waggle members`."
 _IDLE_ACTORS = frozenset({"nobody", "time", "unknown"})
 
 
@@ -129,6 +132,8 @@ class RemoteShape(Model, frozen=True, kw_only=True):
     """The time of the last fully successful sync."""
     trouble: str | None
     """The kind of failure in the last attempt, if any."""
+    synced_ms: int | None = None
+    """`synced`, in milliseconds since the epoch."""
 
 
 class CandidateCount(Model, frozen=True, kw_only=True):
@@ -227,27 +232,21 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """Everything that needs a person: the riskiest changes first, then what blocks the most."""
     next_actors: tuple[NextActor, ...] = ()
     """Every unfinished task, by who acts next."""
+    stage_counts: dict[str, int] = msgspec.field(default_factory=dict)
+    """How many tasks are in each state that is shown. Empty if `work` counts them."""
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
-    rest = [*_format_progress(result), *_format_counts_and_sync(result)]
-    lines_max = LINES - _count_screen_lines(rest)
     if is_debug_enabled():
-        items = list(format_items_in_full(result.attention))
-        lines_max = sys.maxsize
+        yield from format_items_in_full(result.attention)
+        landing_lines_max = sys.maxsize
     else:
-        shortest_landing = format_landing(result.work, 0) if result.work else ()
-        item_lines_max = lines_max - _count_screen_lines(shortest_landing)
-        items = format_items(result.attention, item_lines_max)
-    yield from items
+        yield from format_items(result.attention)
+        landing_lines_max = LANDING_LINES_MAX
     if result.work:
-        yield from format_landing(result.work, lines_max - len(items))
-    yield from rest
-
-
-def _count_screen_lines(lines: Iterable[str]) -> int:
-    columns = get_output_columns()
-    return sum(len(wrap_line(line, columns)) for line in lines)
+        yield from format_landing(result.work, landing_lines_max)
+    yield from _format_progress(result)
+    yield from _format_counts_and_sync(result)
 
 
 def _format_progress(result: StatusShape) -> Iterator[str]:
@@ -255,7 +254,7 @@ def _format_progress(result: StatusShape) -> Iterator[str]:
     is_brief = not is_debug_enabled()
     if result.remote_stalled_ms:
         since = format_local_time(result.remote_stalled_ms)
-        yield f"stalled  a remote has been slow or silent since {since}"
+        yield f"stalled  The worker has been waiting for a git remote since {since}."
         yield f"  {STALL_CONSEQUENCE}"
     listed = {item.task for item in result.attention if item.goal or item.effect}
     goals = [goal for goal in result.goals if goal.task not in listed]
@@ -275,10 +274,12 @@ def _format_effects(effects: Sequence[EffectTask]) -> Iterator[str]:
         yield from format_effect_tasks(effects)
         return
     for effect in effects[:ROWS_MAX]:
-        heading = f"effect   task {shorten_id(effect.task)} {shorten_prose(effect.title, 30)}"
-        yield f"{heading}: {effect.state}: {sanitize_line(effect.why, len(effect.why))}"
+        title = shorten_prose(effect.title, TITLE_CHARS_MAX)
+        yield f"effect   task {shorten_id(effect.task)} {title}: {effect.state}"
+        if effect.why:
+            yield f"  {sanitize_line(effect.why, len(effect.why))}"
     if len(effects) > ROWS_MAX:
-        yield f"… {len(effects) - ROWS_MAX} more effects: `waggle effects`"
+        yield f"… and {len(effects) - ROWS_MAX} more effects. To list them, run `waggle effects`."
 
 
 def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
@@ -294,13 +295,11 @@ def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
     yield from _format_latest_answers(result)
     yield from format_tables(result.tables)
     yield from format_chains(result.chains)
-    for line in (
-        *_format_pending_work(result),
-        *(() if is_brief else _format_logs(result)),
-        *_format_remotes(_select_remotes_to_show(result)),
-        *format_last_sync(result.last_sync),
-    ):
-        yield line if len(line) <= COLUMNS else f"{line[: COLUMNS - 1]}…"
+    yield from _format_pending_work(result)
+    if not is_brief:
+        yield from _format_logs(result)
+    yield from _format_remotes(_select_remotes_to_show(result))
+    yield from format_last_sync(result.last_sync)
 
 
 def _select_remotes_to_show(result: StatusShape) -> list[RemoteShape]:
@@ -332,16 +331,25 @@ def _format_running(running: Sequence[RunningAgent]) -> Iterator[str]:
         if item.last_action and is_debug_enabled():
             yield sanitize_line(f"  | {item.last_action}", COLUMNS)
     if len(running) > RUNNING_MAX:
-        yield f"… {len(running) - RUNNING_MAX} more running: `waggle status --json`"
+        yield (
+            f"… and {len(running) - RUNNING_MAX} more agents are running. To list them, run "
+            "`waggle status --json`."
+        )
     if running and is_debug_enabled():
         task = shorten_id(running[0].task)
-        watch = f"`waggle transcript {task}`, " if running[0].is_local else ""
-        yield f'  {watch}`waggle remark {task} "TEXT"` or `waggle stop {task}`'
+        if running[0].is_local:
+            yield f"  To see what the agent is doing, run `waggle transcript {task}`."
+        yield f'  To send the agent a message, run `waggle remark {task} "TEXT"`.'
+        yield f"  To stop the agent, run `waggle stop {task}`."
 
 
 @operation("status", example="waggle status", show=_format_status, reads=True)
 def status(context: Context) -> StatusShape:
-    """Show progress and what needs your attention."""
+    """Show progress and what needs your attention.
+
+    With --verbose, the report has every item and every quotation in full. It goes to standard
+    output, and the debug log goes to standard error. To see only the report, add `2>/dev/null`.
+    """
     use_personal_tables(context)
     sync_shared_files(context)
     space, db = context.space, context.space.refresh_view()
@@ -402,7 +410,25 @@ def status(context: Context) -> StatusShape:
         attention=attention.items,
         next_actors=attention.next_actors,
     )
-    return msgspec.structs.replace(result, stages=_read_listed_stages(space, facts, result))
+    return _add_stages(space, facts, result)
+
+
+def _add_stages(space: LocalSpace, facts: AttentionFacts, result: StatusShape) -> StatusShape:
+    stages = _read_listed_stages(space, facts, result)
+    if result.work:
+        return msgspec.structs.replace(result, stages=stages)
+    mentioned = _list_mentioned_tasks(result)
+    stage_counts = count_all_stages(space, stages, mentioned, result.tasks.done)
+    return msgspec.structs.replace(result, stages=stages, stage_counts=stage_counts)
+
+
+def _list_mentioned_tasks(result: StatusShape) -> list[str]:
+    """Return the tasks that have a line of their own in the report."""
+    tasks = [item.task for item in result.attention if item.task]
+    tasks += [effect.task for effect in result.effects]
+    tasks += [agent.task for agent in result.running]
+    tasks += [goal.task for goal in result.goals]
+    return tasks
 
 
 def _count_candidates(context: Context) -> CandidateCount:
@@ -447,6 +473,7 @@ def _list_remotes(facts: AttentionFacts, head: int) -> list[RemoteShape]:
             logs=last_sync.logs,
             synced=format_epoch_ms(last_sync.done_ms) if last_sync.done_ms else None,
             trouble=last_sync.trouble,
+            synced_ms=last_sync.done_ms or None,
         )
         for name, last_sync in facts.remotes.items()
     ]
@@ -454,7 +481,7 @@ def _list_remotes(facts: AttentionFacts, head: int) -> list[RemoteShape]:
 
 def _format_entry_locations(result: StatusShape) -> Iterator[str]:
     if len(result.spread) > ROWS_MAX:
-        yield f"  … {len(result.spread) - ROWS_MAX} older ranges: `waggle status --json`"
+        yield "  To see where the older entries are stored, run `waggle status --json`."
     for part in result.spread[-ROWS_MAX:]:
         counts = ((part.remotes, "remote"), (part.replicas, "other device"))
         copies = " and ".join(format_count(count, noun) for count, noun in counts if count)
@@ -472,27 +499,40 @@ def _format_logs(result: StatusShape) -> Iterator[str]:
     if result.has_remote or result.replicas or result.node:  # Otherwise there can be no copies.
         yield from _format_entry_locations(result)
     if result.node:
-        yield "  the sync daemon is running"
+        yield "  The sync daemon is running, so this device syncs in the background."
     elif result.remotes or result.replicas:
-        yield "  not syncing in the background; `waggle up` starts that"
+        yield "  The sync daemon is not running. To sync in the background, run `waggle up`."
     other_counts = [
         count for replica, count in result.admitted.items() if replica != result.replica
     ]
     if other_counts:
         devices = format_count(len(other_counts), "device")
         devices += f" ({result.retired} retired)" if result.retired else ""
-        yield f"others: {format_count(sum(other_counts), 'entry')} from {devices}: `waggle members`"
+        entries = format_count(sum(other_counts), "entry")
+        yield f"others: This device has {entries} from {devices}. {_LIST_DEVICES}"
 
 
 def _format_remotes(remotes: Sequence[RemoteShape]) -> Iterator[str]:
     for remote in remotes[:ROWS_MAX]:
-        state = f", synced {remote.synced}" if remote.synced else ""
-        if remote.trouble:
-            state = f"; sync failed ({remote.trouble}): `waggle sync`"
-        progress = f"{format_count(remote.own, 'entry')} pushed" if remote.takes else "fetch only"
-        yield f"remote {sanitize_line(remote.name, 24)}: {progress}{state}"
+        yield f"remote {sanitize_line(remote.name, 24)}: {_describe_remote(remote)}"
     if len(remotes) > ROWS_MAX:
-        yield f"… {len(remotes) - ROWS_MAX} more remotes: `waggle status --json`"
+        yield (
+            f"… and {len(remotes) - ROWS_MAX} more remotes. To list them, run `waggle status "
+            "--json`."
+        )
+
+
+def _describe_remote(remote: RemoteShape) -> str:
+    progress = "waggle only fetches from it."
+    if remote.takes:
+        progress = f"This device has pushed {format_count(remote.own, 'entry')} to it."
+    if remote.trouble:
+        return (
+            f"The last sync failed ({remote.trouble}). {progress} To try again, run `waggle sync`."
+        )
+    if remote.synced_ms:
+        return f"The last sync was at {format_local_time(remote.synced_ms)}. {progress}"
+    return progress
 
 
 def _format_candidates(result: StatusShape) -> Iterator[str]:
@@ -503,7 +543,7 @@ def _format_candidates(result: StatusShape) -> Iterator[str]:
     is_brief = result.work is not None and not is_debug_enabled()
     listed = {item.task for item in result.attention}
     if race is not None and not (is_brief and race.task in listed):
-        yield format_latest_race(race, result.stages.get(race.task), COLUMNS)
+        yield from format_latest_race(race, result.stages.get(race.task))
     if is_brief:
         return  # A queue needs the screen, and what needs a decision is among the items.
     newest = f" (of the newest {RECENT_CANDIDATES})" if candidates.older else ""
@@ -515,25 +555,22 @@ def _format_candidates(result: StatusShape) -> Iterator[str]:
     if candidates.open:
         summary = f"{candidates.open} for {format_count(candidates.tasks, 'open task')}{newest}"
         command = f"waggle choose {task}" if task else "waggle tasks"
-        yield f"candidates: {summary}: `{command}`"
+        yield f"candidates: {summary}. To see where they stand, run `{command}`."
     if candidates.unvoted and is_debug_enabled():
-        summary = f"{format_count(candidates.unvoted, 'candidate')} without your vote"
-        yield f"optional: {summary}: `waggle show {task or 'TASK'} --blind`"
+        unvoted = format_count(candidates.unvoted, "candidate")
+        yield (
+            f"optional: You have not voted on {unvoted}. To read candidates without seeing their "
+            f"authors or votes, run `waggle show {task or 'TASK'} --blind`."
+        )
 
 
 def _format_task_counts(result: StatusShape) -> Iterator[str]:
-    """Yield the counts of the tasks outside races, unless races account for all tasks."""
+    """Yield how many tasks are in each state, unless races account for all tasks."""
     tasks = result.tasks
     racing, raced = result.race_counts.get("claimed", 0), result.race_counts.get("done", 0)
-    open_count, started, done = tasks.open - racing, tasks.claimed - racing, tasks.done - raced
-    started = max(0, started - sum(effect.state != "running" for effect in result.effects))
-    if open_count or done or not (result.race or result.answers or result.tables):
-        # A race that has failed releases its task, which the log then counts as ready.
-        failed = min(tasks.ready, Counter(result.stages.values())["failed"])
-        details = f"{tasks.ready - failed} ready, {started} started"
-        if failed:
-            details += f", {failed} failed"
-        yield f"tasks: {open_count} open ({details}), {done} done: `waggle task list`"
+    has_other_tasks = tasks.open != racing or tasks.done != raced
+    if has_other_tasks or not (result.race or result.answers or result.tables):
+        yield format_task_totals(result.stage_counts)
 
 
 def _format_pending_work(result: StatusShape) -> Iterator[str]:
@@ -543,10 +580,16 @@ def _format_pending_work(result: StatusShape) -> Iterator[str]:
     yield from _format_candidates(result)
     if result.agents and (result.work is None or is_debug_enabled()):
         counts = ", ".join(f"{count} {state}" for state, count in result.agents.items())
-        yield f"agents: {counts}: `waggle members`"
+        yield f"agents: {counts}. To see when each was last heard from, run `waggle members`."
     if result.held_back:
         unaccepted = sum(result.held_back.values())
-        logs = format_count(len(result.held_back), "log")
-        yield f"not accepted: {format_count(unaccepted, 'entry')} in {logs}: `waggle members`"
+        devices = format_count(len(result.held_back), "device")
+        yield (
+            f"not accepted: waggle is ignoring {format_count(unaccepted, 'entry')} that it has "
+            f"received from {devices}. To see why, run `waggle members`."
+        )
     if result.has_remote and result.spread and not result.spread[-1].remotes:
-        yield "the latest records are not on your remote yet: `waggle sync`"
+        yield (
+            "What this device has recorded lately is not on your remote yet. To send it there, so "
+            "that other devices can get it, run `waggle sync`."
+        )
