@@ -196,7 +196,7 @@ def _is_emptied_dir(path: str) -> bool:
 
 def format_spelling_clash(stored_path: str) -> str:
     """Return why a path cannot be used on a disk that treats it as `stored_path`."""
-    return f"this disk cannot tell its name from {stored_path}; rename one of them"
+    return f"this disk treats its name as the same as {stored_path}, so rename one of the two files"
 
 
 def supports_atomic_exchange(directory: str) -> bool:

@@ -10,7 +10,10 @@ from waggle.base.utils.text import (
     sanitize_line,
 )
 
-KEPT_LINES_STEP = "To delete it, read the file again, and keep its last line."
+KEPT_LINES_STEP = (
+    "If you do want to delete that text, open the file again and delete it, but leave the file's "
+    "last line (`<!-- waggle … -->`) in place."
+)
 _LINE_BYTES = 60
 _NUMBERS_SHOWN_MAX = 6
 
@@ -52,23 +55,29 @@ def describe_removal(removal: RemovedLines) -> str:
     """Return what a save removed, without the file's name."""
     count = format_count(removal.count, "line")
     if removal.reason == "most":
-        return f"a save removed most of the file ({count})"
+        return f"An edit removed most of this shared file ({count}), perhaps by accident."
     example = quote_untrusted(removal.lines[0], _LINE_BYTES)
     if removal.count > 1:
         example = f"{example}, …"
-    return f"a save removed {count} that its writer may not have seen: {example}"
+    return (
+        f"An edit removed {count} from this shared file that its writer may not have seen: "
+        f"{example}."
+    )
 
 
 def format_restore_step(removal: RemovedLines) -> str:
-    return f"if that was not meant, run `{sanitize_line(removal.restore, len(removal.restore))}`"
+    return (
+        "If that was a mistake, put the lines back with "
+        f"`{sanitize_line(removal.restore, len(removal.restore))}`."
+    )
 
 
 def describe_kept_lines(kept: KeptLines) -> str:
     """Return which lines are in conflict and why, without the file's name."""
     numbers = format_truncated_list([str(number) for number in kept.lines], _NUMBERS_SHOWN_MAX)
     return (
-        f"conflict in line {numbers}: a write lacked this text, but its writer may not have seen "
-        "it, so it was kept"
+        f"There is a conflict in line {numbers}. Someone saved this shared file without that text, "
+        "but may not have seen it, so waggle kept the text."
     )
 
 

@@ -44,7 +44,7 @@ def list_changed_lines(space: LocalSpace, save: ReplayableSave) -> tuple[list[st
 def find_save_index(path: str, history: Sequence[ReplayableSave], prefix: str) -> int:
     """Return the index of the save in `history` whose id starts with `prefix`."""
     ids = [item.id for item in history]
-    hint = f"See `waggle files log {sanitize_line(path)}`."
+    hint = f"To list the saved versions, run `waggle files log {sanitize_line(path)}`."
     prefix = normalize_id_prefix(prefix)
     matches = [item for item in ids if item.startswith(prefix)]
     return ids.index(require_unique_match(prefix, matches, "save", hint))

@@ -12,8 +12,8 @@ def format_change_notice(change: TextChange, current_text: Text) -> str:
     if change.kept:
         count = format_count(len(change.kept), "line")
         return (
-            f"{count} kept that a writer may not have seen. If you meant to delete or replace "
-            "them, delete them again."
+            f"waggle kept {count} that a write to this file lacked, because the writer may not "
+            "have seen them. If you meant to delete or replace them, delete them again."
         )
     if change.should_publish:
         return ""
@@ -23,14 +23,14 @@ def format_change_notice(change: TextChange, current_text: Text) -> str:
         count = format_count(len(restored), "line")
         cause = "an outdated copy" if change.kind == "stale" else "a truncated copy"
         return (
-            f"{count} restored after {cause} was written. If you meant to delete them, delete "
-            "them again."
+            f"Someone wrote {cause} of this file, so waggle restored {count} that it lacked. If "
+            "you meant to delete them, delete them again."
         )
     if change.kind == "stale" and (deleted := written_lines - current_lines):
         count = format_count(len(deleted), "deleted line")
         return (
-            f"{count} left out after an outdated copy was written. If you meant to add them, "
-            "read the file and add them again."
+            f"Someone wrote an outdated copy of this file, which still had {count}. waggle left "
+            "those out again. If you meant to add them, read the file and add them again."
         )
     return ""
 

@@ -20,8 +20,9 @@ def resolve_shared_path(root: str, cwd: str, path: str) -> str:
     if relative.startswith("..") or relative == "." or not is_shareable(f"{relative}/a.md"):
         raise WaggleError(
             "invalid",
-            f"{path} cannot be shared: it is hidden or outside {root}",
-            "Specify files or directories inside the repository.",
+            f"{path} cannot be shared, because it is hidden, or is not a file or directory inside "
+            f"{root}",
+            "Name files or directories inside the repository whose names do not start with a dot.",
         )
     return relative
 
@@ -37,24 +38,33 @@ def require_shareable(repository: Repository, path: str, environ: Mapping[str, s
             "Nothing was shared. Copy that spelling into the command, or rename the file.",
         )
     if os.path.islink(full_path):
-        raise WaggleError("invalid", f"{path} is a symbolic link", "Share its target instead.")
+        raise WaggleError(
+            "invalid",
+            f"{path} cannot be shared, because it is a symbolic link",
+            "Share its target instead.",
+        )
     if not os.path.isdir(full_path):
         if not is_shareable(path) and os.path.exists(full_path):
             raise WaggleError(
                 "invalid",
-                f"{path} is not a .md or .txt file, and line-based merging could corrupt it",
+                f"{path} cannot be shared, because it is not a .md or .txt file, and merging it "
+                "line by line could corrupt it",
                 "Share only notes and lists.",
             )
         try:
             read_text_file(full_path)
         except UnshareableFileError as error:
-            hint = "Share only notes and lists. Use `waggle import` for files that waggle renders."
+            hint = (
+                "Share only plain text notes and lists. For a file that `waggle render` wrote, "
+                "use `waggle import` instead."
+            )
             raise WaggleError("invalid", f"{path} cannot be shared: {error}", hint) from error
     git = Git(repository.git_dir, repository.work_tree, environ)
     if git.run("ls-files", "-z", "--", f":(literal){path}"):
         raise WaggleError(
             "invalid",
-            f"git tracks {path}, so switching branches would look like an edit; `git rm -r "
-            f"--cached {path}` untracks it and keeps the files",
-            "Untrack it, commit that, and try again.",
+            f"{path} cannot be shared, because git tracks it, so switching branches would look "
+            "like an edit",
+            f"Run `git rm -r --cached {path}`, which untracks it but keeps it on disk. Commit "
+            "that, and try again.",
         )

@@ -52,7 +52,10 @@ MASS_DELETION_MIN = 3
 """If this many files, and half of all, disappear together, it is treated as an accident."""
 REPLACED_FILE_RETENTION_S = 600.0
 """How long a process that had a file open may still write to it after it was swapped out."""
-SECRETS_NOTICE = "lines that look like secrets stay on this device; the rest is shared"
+SECRETS_NOTICE = (
+    "Some lines of this file look like secrets, so they stay on this device. The rest of the file "
+    "is shared."
+)
 _AUTHOR = Agent(name="files")
 
 
@@ -160,7 +163,11 @@ class FileSynchronizer:
             for path in missing:
                 self._discard_readings(path)
                 self.store.add_notice(
-                    path, now, "disappeared together with many other files and was restored"
+                    path,
+                    now,
+                    "This file disappeared together with many others. That looked like an "
+                    "accident, so waggle restored it. To really delete the files, delete two at "
+                    "a time, with a pause in between.",
                 )
         return ()
 

@@ -32,7 +32,7 @@ def require_main_worktree(repository: Repository) -> None:
         raise WaggleError(
             "invalid",
             "files can only be shared from the main working tree",
-            "Run the command there. `git worktree list` names it first.",
+            "Run the command there. It is the first one that `git worktree list` prints.",
         )
 
 
@@ -79,7 +79,10 @@ def start_watcher(
                 # It may be temporary, such as a full disk.
                 if str(error) != last_error:
                     last_error = str(error)
-                    report(f"shared files are not syncing: {last_error}")
+                    report(
+                        "Shared files are not syncing for now, and waggle will keep trying. The "
+                        f"error was: {last_error}"
+                    )
                 stopped.wait(IDLE_POLL_S)
 
     database = local_files.FILE_VERSIONS.get_path(store_dir)

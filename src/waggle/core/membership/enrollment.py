@@ -85,8 +85,8 @@ def require_in_logs(space: LocalSpace, invitation: Invitation, *, is_synced: boo
     else:
         raise WaggleError(
             "not_allowed",
-            f"the invitation to pool {statement.pool} is for another repository, or has not been "
-            "pushed to this one",
+            f"the invitation to pool {statement.pool} was made for another repository, or has not "
+            "been pushed to this repository yet",
             "Nothing was started. Check this clone's remote, and run `waggle sync` on the "
             f"inviting device, {shorten_id(statement.replica)}.",
         )
@@ -103,7 +103,8 @@ def require_no_own_tasks(space: LocalSpace) -> None:
     ):
         raise WaggleError(
             "not_allowed",
-            "this clone has added tasks of its own, so it cannot become an invited worker",
+            "this clone cannot join as an invited worker, because it has added tasks of its own, "
+            "which an invited worker may not do",
             f"Nothing was started. Use a fresh clone, or unset {SECRET_VARIABLE}.",
         )
 
@@ -139,8 +140,9 @@ def raise_if_revoked(space: LocalSpace) -> None:
     elif decision.limit != trust.UNLIMITED_SEQ:
         raise WaggleError(
             "not_allowed",
-            f"the operator has distrusted this worker: {sanitize_line(decision.reason)}",
-            "Its work no longer counts, so it runs no agents. Ask the operator.",
+            "this worker will run no agents, because it was distrusted with `waggle members "
+            f"distrust`. The reason given was: {sanitize_line(decision.reason)}",
+            "Its new work would be ignored. Ask the person who invited it.",
         )
 
 
@@ -156,7 +158,7 @@ def _require_not_revoked(space: LocalSpace, key: str) -> None:
             raise WaggleError(
                 "not_allowed",
                 message,
-                f"No agents run with it any more. {_advise_new_invitation(stored.pool)}",
+                f"This worker will run no agents with it. {_advise_new_invitation(stored.pool)}",
             )
 
 
@@ -178,4 +180,7 @@ def _make_expired_error(invitation: Invitation) -> WaggleError:
 
 
 def _advise_new_invitation(pool: str) -> str:
-    return f"Ask the operator for a new one: `waggle members invite --pool {pool}`."
+    return (
+        "Ask the person who invited you to create a new invitation with `waggle members invite "
+        f"--pool {pool}`."
+    )

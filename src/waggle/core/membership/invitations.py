@@ -63,7 +63,7 @@ def revoke_pool(
         raise WaggleError(
             "not_found",
             f"there is no pool named {pool}",
-            "Nothing was revoked. `waggle members` lists the pools.",
+            "Nothing was revoked. To list the pools, run `waggle members`.",
         )
     open_keys = {stored.key for stored in invitations if stored.revoked_ms is None}
     if not open_keys:

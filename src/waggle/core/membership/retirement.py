@@ -46,14 +46,17 @@ def select_devices_to_retire(
 
 def _require_retirable(replica: str, log: Replica | None) -> None:
     if log is not None and log.own:
-        problem = "is this device"
+        problem = "is this device, which cannot retire itself"
         hint = "Retire it from another device."
     elif log is None or not log.entries:
-        problem = "has no log here"
-        hint = "Run `waggle sync`, and see `waggle members`."
+        problem = "has sent nothing that has arrived on this device"
+        hint = "Run `waggle sync`, and check the id with `waggle members`."
     elif log.forked == "open":
-        problem = "has a forked log"
-        hint = "Resolve the fork first; see `waggle verify`."
+        problem = "has a forked log, with two conflicting histories"
+        hint = (
+            "Run `waggle verify` to see the fork, choose one history with `waggle members admit`, "
+            "and try again."
+        )
     else:
         return
     raise WaggleError("invalid", f"nothing was retired: {format_device(replica)} {problem}", hint)

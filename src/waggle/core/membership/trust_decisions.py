@@ -31,10 +31,10 @@ def resolve_replica_id(space: LocalSpace, text: str) -> str:
         member.replica for member in list_replicas(space) if member.replica.startswith(prefix)
     ]
     hint = (
-        "See `waggle members`. A device that has not written anything is not listed: run `waggle "
-        "members` on it, and use its full id."
+        "To list the devices, run `waggle members`. A device that has recorded nothing yet is not "
+        "listed: run `waggle members` on that device, and use its full id."
     )
-    return require_unique_match(prefix, matches, "replica", hint)
+    return require_unique_match(prefix, matches, "device", hint)
 
 
 def _resolve_entry_id(space: LocalSpace, replica: str, text: str) -> str:
@@ -46,7 +46,10 @@ def _resolve_entry_id(space: LocalSpace, replica: str, text: str) -> str:
         for link in history
         if link.id.startswith(prefix)
     }
-    hint = "See `waggle log`; `waggle verify` shows both entries of a fork."
+    hint = (
+        "To list entries, run `waggle log`. If the log has forked, `waggle verify` shows the "
+        "entry that starts each history."
+    )
     return require_unique_match(prefix, matches, "entry in that log", hint)
 
 
@@ -124,9 +127,9 @@ def list_consequences(
     # A decision about this device itself has its own note.
     if space.replica in distrusted and all(item.replica != space.replica for item in decisions):
         notes.append(
-            "this device is distrusted itself, so sync does not send this decision: repeat it on a "
-            "trusted device. If none is left, also run "
-            f"`waggle members trust {space.replica} --reason TEXT` here"
+            "Other devices will not get this decision, because this device is itself distrusted. "
+            "Repeat the command on a trusted device. If no trusted device is left, also run "
+            f"`waggle members trust {space.replica} --reason TEXT` here."
         )
     return notes
 
@@ -135,19 +138,30 @@ def _iter_consequences(
     body: TrustDecision, member: Replica, distrusted: frozenset[str]
 ) -> Iterator[str]:
     if isinstance(body, Admit) and member.held_back in {"unlisted", "distrusted"}:
-        yield f"the log is {member.held_back}, so this changes nothing until you trust it"
+        yield (
+            "This has no effect yet, because the device is not trusted. To accept its entries, "
+            "also run `waggle members trust` for it."
+        )
     if isinstance(body, Trust) and member.forked == "open":
-        yield "the log is forked: use `waggle members admit` on an entry of the history to keep"
+        yield (
+            "The device's log has forked into two conflicting histories, so waggle accepts only "
+            "the entries before the fork. Run `waggle verify` to see them, and then `waggle "
+            "members admit` with an entry of the history to keep."
+        )
     if isinstance(body, Distrust) and body.last > member.entries:
         yield (
-            f"entry {body.last} has not arrived and could still be written, so none of its entries "
-            "stays trusted; to keep what it has decided, trust it again and repeat this with "
-            f"--after {member.entries}"
+            f"None of the device's entries stays trusted, because entry {body.last} has not "
+            "arrived, and whoever has the device could still write it. To keep the decisions "
+            "that it has made so far, trust it again, and then repeat this command with --after "
+            f"{member.entries}."
         )
     if member.own and member.replica in distrusted:
         yield (
-            "other devices no longer fetch this store's log: make further trust decisions in "
-            "another clone"
+            "You have distrusted this clone itself, so other devices will no longer fetch its "
+            "log. Make further trust decisions in another clone."
         )
     if member.decision is not None and member.decision.made_ms > body.made:
-        yield "a later trust decision about this device takes precedence"
+        yield (
+            "This decision has no effect, because a later trust decision about the same device "
+            "takes precedence."
+        )

@@ -230,7 +230,8 @@ def split_query(query: str) -> list[str]:
     """Return the words of `query`. Raises `invalid` if it is empty or too long."""
     if len(query) > QUERY_CHARS_MAX:
         raise _make_query_error(
-            f"the search has {len(query)} characters; the limit is {QUERY_CHARS_MAX}"
+            f"the search is too long: it has {len(query)} characters, and the limit is "
+            f"{QUERY_CHARS_MAX}"
         )
     # A NUL would end an FTS5 expression.
     terms = [word for word in query.replace("\0", " ").split() if any(map(str.isalnum, word))]
@@ -238,7 +239,7 @@ def split_query(query: str) -> list[str]:
         raise _make_query_error(f"the search {query!r} contains no letters or digits")
     if len(terms) > QUERY_TERMS_MAX:
         raise _make_query_error(
-            f"the search has {len(terms)} words; the limit is {QUERY_TERMS_MAX}"
+            f"the search is too long: it has {len(terms)} words, and the limit is {QUERY_TERMS_MAX}"
         )
     return terms
 

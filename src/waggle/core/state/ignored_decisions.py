@@ -44,7 +44,9 @@ def describe_ignored_decisions(
     operators = _group_by_operator(space, _list_ignored_decisions(space, subjects))
     sentences = [format_reason(item.reason) for item in operators[:OPERATORS_SHOWN_MAX]]
     if omitted := len(operators) - len(sentences):
-        sentences.append(f"the decisions of {format_count(omitted, 'more operator')} are ignored")
+        sentences.append(
+            f"This device also ignores the decisions of {format_count(omitted, 'more operator')}."
+        )
     return tuple(sentences)
 
 
@@ -66,12 +68,20 @@ def list_trust_actions(device: str) -> tuple[UserAction, UserAction]:
         command="members trust",
         operands=(name,),
         options=(("operator", ""), ("reason", "mine")),
+        outcome=(
+            f"trust {name} fully, including its approvals and other decisions, if it is your own "
+            "device"
+        ),
     )
     colleague = UserAction(
         label=f"If {name} is a colleague's, trust only its tasks, changes and test results",
         command="members trust",
         operands=(name,),
         options=(("reason", "colleague"),),
+        outcome=(
+            f"trust only the tasks, changes and test results of {name}, if it is a colleague's "
+            "device"
+        ),
     )
     return own, colleague
 
@@ -117,8 +127,9 @@ def _describe_operator(space: LocalSpace, decisions: Sequence[IgnoredDecision]) 
     if omitted := len(decisions[DECISIONS_SHOWN_MAX:]):
         summaries += f" and made {format_count(omitted, 'other decision')}"
     cause = (
-        f"an operator on device {format_device(latest.replica)} {summaries}, which is ignored "
-        "because this device has not trusted that operator"
+        f"This device ignores the decisions of a person on device {format_device(latest.replica)}, "
+        "because it does not trust that person as an operator (someone who may approve and reject "
+        f"work). That person {summaries}."
     )
     reason = Reason(cause, (_build_trust_action(space, latest),))
     return IgnoredOperator(latest.replica, reason, latest.made)
@@ -137,4 +148,5 @@ def _build_trust_action(space: LocalSpace, decision: IgnoredDecision) -> UserAct
         command="members trust",
         operands=(decision.replica,),
         options=tuple(options),
+        outcome="make those decisions count, if that person is you",
     )

@@ -4,10 +4,16 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from waggle.base.actions import Reason, UserAction, format_reason
+from waggle.base.actions import Reason, UserAction, format_actions, format_reason
 from waggle.base.errors import ErrorCode, WaggleError
 from waggle.base.utils.clock import DRIFT_MS_MAX, timestamp_to_millis
-from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
+from waggle.base.utils.text import (
+    end_sentence,
+    format_local_time,
+    join_sentences,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.pools import is_enrolled
@@ -43,8 +49,10 @@ def find_start_block(space: LocalSpace) -> StartBlock | None:
     pause = find_active_pause(space.refresh_view())
     if pause is None:
         return None
-    cause = f"work is paused: {sanitize_line(pause.reason) or 'no reason given'}"
-    resume = UserAction(label="Resume", command="resume", outcome="ends the pause")
+    cause = "Work is paused, so waggle starts no agents and no effects."
+    if given := sanitize_line(pause.reason):
+        cause += end_sentence(f" The reason given was: {given}")
+    resume = UserAction(label="Resume", command="resume", outcome="end the pause")
     return StartBlock(cause, (resume,), is_pause=True, since_ms=pause.made, by=pause.by)
 
 
@@ -66,8 +74,9 @@ def _find_unknown_entries(space: LocalSpace) -> StartBlock | None:
     for replica, kind in read_critical_kinds(space.refresh_view()).items():
         if has_authority(space, replica):
             cause = (
-                f"device {format_device(replica)} wrote an entry of the kind {kind}, which must be "
-                "understood. This version of waggle cannot read it, so nothing starts or lands"
+                "Nothing starts or lands on this device, because its version of waggle is too "
+                f"old. Device {format_device(replica)} has recorded something that this version "
+                f"cannot read and must not ignore (a log entry of the kind {kind})."
             )
             return StartBlock(cause, (UserAction(label="Upgrade waggle on this device"),))
     return None
@@ -79,9 +88,16 @@ def require_usable_log(space: LocalSpace, refusal: str, code: ErrorCode = "not_a
     Waiting ends neither condition. `refusal` says what did not happen.
     """
     if block := _find_unknown_entries(space):
-        raise WaggleError(code, f"{refusal}: {block.reason}", "Then repeat the command.")
+        raise build_block_error(block, refusal, code)
     if error := space.find_write_refusal():
         raise WaggleError(code, f"{refusal}: {error.message}", error.next_step)
+
+
+def build_block_error(block: StartBlock, refusal: str, code: ErrorCode) -> WaggleError:
+    """Return the error for a command that `block` stops. `refusal` says what did not happen."""
+    message = f"{refusal}. {block.cause}".removesuffix(".")
+    next_step = join_sentences(format_actions(block.actions), "Then try again.")
+    return WaggleError(code, message, next_step)
 
 
 def has_authority(space: LocalSpace, replica: str) -> bool:
@@ -102,9 +118,17 @@ def list_fork_actions(device: str, last_entry: str) -> tuple[UserAction, ...]:
         command="members admit",
         operands=(shorten_id(device), shorten_id(last_entry)),
         options=(("reason", "fork"),),
-        outcome=f"keeps the longest history, which ends with entry {shorten_id(last_entry)}",
+        outcome=(
+            "accept the longest version of that device's log, which ends with entry "
+            f"{shorten_id(last_entry)}"
+        ),
     )
-    show = UserAction(label="Verify", command="verify", outcome="shows the fork", is_reading=True)
+    show = UserAction(
+        label="Verify",
+        command="verify",
+        outcome="see where the versions of the log differ",
+        is_reading=True,
+    )
     return keep, show
 
 
@@ -114,22 +138,26 @@ def _explain_held_log(replica: Replica) -> StartBlock | None:
     if replica.held_back == "distrusted":
         return None
     if replica.future:
-        due = format_epoch_ms(timestamp_to_millis(replica.at) - DRIFT_MS_MAX)
+        # Workers store this text, so the time has its date even if that is today.
+        due = format_local_time(timestamp_to_millis(replica.at) - DRIFT_MS_MAX, now_ms=0)
         cause = (
-            f"entries of device {label} are ahead of this device's clock and are not applied "
-            f"before {due}, so nothing starts or lands"
+            f"Nothing starts or lands on this device, because the log of device {label} has "
+            "entries that are dated in the future. One of the two devices has a wrong clock. The "
+            "entries could include a pause or a rejection, and waggle does not apply them before "
+            f"{due}."
         )
         admit = UserAction(
             label="Apply them now",
             command="members admit",
             operands=(shorten_id(replica.replica), shorten_id(replica.last)),
             options=(("reason", "clock"),),
-            outcome="applies them now",
+            outcome="apply those entries now",
         )
         return StartBlock(cause, (admit, UserAction(label="Correct the clock that is wrong")))
     if replica.forked == "open":
         cause = (
-            f"device {label} wrote two histories and neither is applied, so nothing starts or lands"
+            f"Nothing starts or lands on this device, because device {label} has written two "
+            "conflicting versions of its log. waggle applies neither version until you choose one."
         )
         return StartBlock(cause, list_fork_actions(replica.replica, replica.last))
     return None

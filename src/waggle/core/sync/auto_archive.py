@@ -24,10 +24,16 @@ ARCHIVE_RETRY_MS = 3_600_000
 
 def describe_archiving(outcome: RemoteArchived) -> str:
     name = sanitize_line(outcome.remote, 80)
-    summary = f"{name}: archived {format_count(outcome.archived, 'log')} of retired devices"
+    summary = (
+        f"{name}: Moved {format_count(outcome.archived, 'log')} of retired devices into the "
+        "archive."
+    )
     if outcome.trouble is None:
         return summary
-    return f"{summary}; the rest keep their refs: {sanitize_line(outcome.trouble.text)}"
+    return (
+        f"{summary} waggle could not archive the others, so they keep their own git refs, and "
+        f"nothing is lost. The error was: {sanitize_line(outcome.trouble.text)}"
+    )
 
 
 def archive_and_clean_up(

@@ -12,7 +12,7 @@ from waggle.base import errors
 from waggle.base.errors import WaggleError
 from waggle.base.git.remote import Remote
 from waggle.base.git.transport import Transport
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import end_sentence, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.start_gate import has_authority
 from waggle.core.sync.first_push import announce_first_push
@@ -38,8 +38,8 @@ def _open_transport(space: LocalSpace, limit_s: float) -> Iterator[Transport]:
     try:
         yield transport
     except errors.InterruptedError as error:
-        message = f"the remotes did not finish within {limit_s:g} s"
-        raise WaggleError("not_run", message, "`waggle sync` shows why.") from error
+        message = f"the sync with the remotes did not finish within {limit_s:g} s"
+        raise WaggleError("not_run", message, "To find out why, run `waggle sync`.") from error
     finally:
         deadline.cancel()
 
@@ -54,7 +54,7 @@ def fetch_logs(space: LocalSpace, limit_s: float) -> str:
         with _open_transport(space, limit_s) as transport:
             report = GitSync(space, transport, hidden=hidden).receive(remotes)
     except WaggleError as error:
-        return error.message
+        return f"waggle could not fetch the logs of other devices: {error.message}."
     return explain_incomplete_fetch(space, report.remotes)
 
 
@@ -69,8 +69,11 @@ def send_log(space: LocalSpace, limit_s: float, announce: Callable[[str], None])
     on_first_push = partial(announce_first_push, announce)
     with _open_transport(space, limit_s) as transport:
         report = GitSync(space, transport, hidden=hidden, on_first_push=on_first_push).send(remotes)
-    failed = (f"{item.remote}: {item.trouble.text}" for item in report.remotes if item.trouble)
-    return next(failed, "")
+    for item in report.remotes:
+        if item.trouble:
+            reason = end_sentence(item.trouble.text)
+            return f"waggle could not send this device's log to {item.remote}: {reason}"
+    return ""
 
 
 def explain_incomplete_fetch(space: LocalSpace, exchanges: Sequence[Exchanged]) -> str:
@@ -79,10 +82,11 @@ def explain_incomplete_fetch(space: LocalSpace, exchanges: Sequence[Exchanged]) 
         # Each remote counts, because another device may have reached only the one that failed here.
         if exchange.trouble and not exchange.fetched:
             reason = (
-                f"the log could not be fetched from {exchange.remote} ({exchange.trouble.kind})"
+                f"The logs of other devices could not be fetched from {exchange.remote} "
+                f"({exchange.trouble.kind})."
             )
             if exchange.trouble.kind == "denied":  # waiting does not help, so say what does
-                reason += f". {exchange.trouble.next_step.removesuffix('.')}"
+                reason += f" {exchange.trouble.next_step}"
             return reason
     return explain_rejected_log(space, exchanges)
 
@@ -92,5 +96,8 @@ def explain_rejected_log(space: LocalSpace, exchanges: Sequence[Exchanged]) -> s
     for exchange in exchanges:
         for replica in exchange.untaken:
             if has_authority(space, replica):
-                return f"the log of device {shorten_id(replica)} on {exchange.remote} was rejected"
+                return (
+                    f"waggle rejected the log of device {shorten_id(replica)} on "
+                    f"{exchange.remote}, so that device's latest decisions may be missing."
+                )
     return ""

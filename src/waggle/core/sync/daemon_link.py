@@ -95,7 +95,8 @@ def require_served_space(store_dir: str, space: str) -> None:
     if scope is not None and space not in scope.spaces:
         raise WaggleError(
             "busy",
-            f"process {scope.pid} is running the sync daemon, but not for the space {space}",
+            f"process {scope.pid} already runs this clone's sync daemon (`waggle up`), but does "
+            f"not sync the space {space}",
             f"Stop that process and try again, or restart it with `waggle up --space {space}`.",
         )
 

@@ -38,9 +38,18 @@ def describe_first_push(push: FirstPush) -> tuple[str, ...]:
     """Return the lines that announce `push`, what it makes visible, and how to prevent that."""
     size = f"{format_count(push.entries, 'entry')}, {format_size(push.bytes)}"
     return (
-        f"sending this device's log to {sanitize_line(push.remote, 80)} for the first time: {size}",
-        "its readers will see your prompts, candidates (also of earlier races) and checkpoints",
-        "to keep everything local, set `local_only = true` in .git/waggle/config.toml",
+        (
+            f"waggle is sending this device's log to {sanitize_line(push.remote, 80)} for the "
+            f"first time ({size})."
+        ),
+        (
+            "Anyone who can read that remote will see your prompts and the agents' finished and "
+            "unfinished work, including that of earlier races."
+        ),
+        (
+            "To keep everything on this device from now on, set `local_only = true` in "
+            ".git/waggle/config.toml."
+        ),
     )
 
 

@@ -205,7 +205,8 @@ class GitSync:
                 raise
             raise WaggleError(
                 error.code,
-                f"{error.message}; none of the remotes that were contacted has it",
+                f"{error.message}. None of the remotes that waggle contacted has the missing part "
+                "of the log",
                 "Run `waggle sync PATH` with the path of another device's clone that has it. If "
                 "there is none, clone the project again and run `waggle init` there.",
             ) from error

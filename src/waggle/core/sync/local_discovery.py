@@ -101,7 +101,8 @@ def _ensure_private_dir(directory: str) -> None:
 def _make_unusable_dir_error(directory: str, reason: str) -> WaggleError:
     return WaggleError(
         "environment",
-        f"cannot use {directory} to discover other sync daemons: {reason}",
+        f"waggle cannot use the directory {directory} to find other clones on this machine for "
+        f"live sync, because {reason}",
         "Configure a different directory that only you can access (mode 700).",
     )
 

@@ -146,7 +146,7 @@ class SyncDaemon:
                 runner.wake()
                 exchanges.start_requested_exchanges(datagrams)
 
-            self._emit_event("open", f"replica {replica[:12]}, project {self.config.project}")
+            self._emit_event("open", f"device {replica[:12]}, project {self.config.project}")
             scheduler = GitSyncScheduler(
                 self.config, self.sessions, self.peer, executors, runner.wake, self.report
             )
@@ -161,7 +161,9 @@ class SyncDaemon:
                 executors.start_task(coroutine)
             yield self
         self._emit_event(
-            "closed", "nothing is lost; all commands keep working without the sync daemon"
+            "closed",
+            "The sync daemon has stopped. Nothing is lost, and all commands keep working without "
+            "it.",
         )
 
     @asynccontextmanager
@@ -201,7 +203,9 @@ class SyncDaemon:
             return
         if self.config.live.is_networked:
             raise error
-        self._emit_event("warning", f"{error.message}; entries are exchanged only through git")
+        self._emit_event(
+            "warning", f"This device will sync only through git, which is slower: {error.message}."
+        )
         self._emit_event("warning", error.next_step)
 
     def _emit_event(self, kind: DaemonEventKind, text: str) -> None:
@@ -277,7 +281,9 @@ def load_live_settings(config: Config, environ: Mapping[str, str]) -> LiveSettin
         settings = convert_settings_to_struct(table, LiveSettings)
     except ValueError as error:
         message = f"config.toml, [live]: {error}"
-        raise WaggleError("invalid", message, "Correct that setting.") from error
+        raise WaggleError(
+            "invalid", message, "Correct that setting in .git/waggle/config.toml."
+        ) from error
     if settings.meeting is not None:
         return settings
     return msgspec.structs.replace(settings, meeting=get_discovery_dir(environ))

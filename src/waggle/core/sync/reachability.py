@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.remote import Remote
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import end_sentence, format_count
 from waggle.core.sync.git_sync import Report
 
 
@@ -37,7 +37,8 @@ def _build_unreachable_error(report: Report) -> WaggleError:
     )
     return WaggleError(
         "unreachable",
-        f"{exchanged.remote}: {error.text}; the log ({format_count(report.head, 'entry')}) is "
-        "stored safely, but only on this device",
+        f"waggle could not sync with {exchanged.remote}: {end_sentence(error.text)} This device's "
+        f"log ({format_count(report.head, 'entry')}) is stored safely, but what has not been sent "
+        "yet is only on this device",
         error.next_step,
     )

@@ -22,6 +22,7 @@ from waggle.base.git.removed_commits import record_removed_commits
 from waggle.base.git.subprocess_git import ZERO_OID, GitFailedError, MissingObjectError
 from waggle.base.utils.ids import is_replica_id
 from waggle.base.utils.sqlite import hold_lock
+from waggle.base.utils.text import end_sentence, format_count
 from waggle.core.log.journal.journal import Tip
 from waggle.core.log.storage.archive import ArchiveReader, get_local_archive_dir
 from waggle.core.log.storage.commit import format_log_ref, refresh_allowed_signers
@@ -59,8 +60,14 @@ ATTACHED_FILES_MAX = 3
 KINDS = get_args(FindingKind)
 CUT_MARKER = "parts were cut out of this log there; they stay out"
 """Stored with a refusal and compared later, so it must not change. Users see `CUT_EXPLANATION`."""
-CUT_EXPLANATION = "parts of this log were removed from the remote, so it is not pushed there again"
-_SIGNED_AGAIN = "history was rewritten, so this log was signed again without its old commits"
+CUT_EXPLANATION = (
+    "Parts of this log were removed from the remote, for example to erase a secret. So that they "
+    "stay removed, waggle will not push this log there again."
+)
+_SIGNED_AGAIN = (
+    "The git history was rewritten, so waggle signed this log again without the old commits. You "
+    "do not need to do anything."
+)
 Disposition = Literal["kept", "replaced", "cut"]
 """What to do with a remote's copy of a log. An unverifiable one is `kept` for inspection."""
 
@@ -123,8 +130,8 @@ def verify_and_accept_logs(
                     verifier.verify_log(name, acceptable_tip, previous_oid)
             else:
                 message = (
-                    f"{remote.name}: {remote.prefix}/{space.name}/{name[:80]} is not named after "
-                    "a device"
+                    f"waggle ignored the ref {remote.prefix}/{space.name}/{name[:80]} on "
+                    f"{remote.name}, because it is not named after a device, and so is not a log."
                 )
                 verifier.findings.append(
                     Finding(replica=name[:80], seq=0, what=message, kind="stray")
@@ -280,8 +287,9 @@ class _MirrorVerifier:
 
     def _make_size_failure(self) -> RemoteProblem:
         reason = (
-            f"an entry has more than {get_attachment_size_limit(self.space)} bytes of attached "
-            "content; the limit is three times `content_bytes_max` in config.toml"
+            f"one of its entries has more than {get_attachment_size_limit(self.space)} bytes of "
+            "attached files, and the limit is three times `content_bytes_max` in "
+            ".git/waggle/config.toml"
         )
         return make_remote_failure("large", reason)
 
@@ -350,8 +358,8 @@ class _MirrorVerifier:
         if disposition == "replaced":
             self.invalid_refs[name] = oid
             message = (
-                f"{self.remote.name} had something else in place of this log; the log will be "
-                "pushed again"
+                f"{self.remote.name} had something else in place of this log. waggle will push the "
+                "log again to repair that."
             )
         else:
             self.diverged.add(name)
@@ -466,18 +474,19 @@ def _count_segments_within_limit(
 
 
 def _make_rejected_finding(remote: Remote, name: str, failure: RemoteProblem) -> Finding:
-    summary = "git rejected the log"
-    if failure.kind == "large":
-        summary = "the log was rejected"
-    return Finding(
-        replica=name[:80], seq=0, what=f"{remote.name}: {summary}: {failure.text}", kind="refused"
+    rejecter = "waggle" if failure.kind == "large" else "git"
+    message = (
+        f"{rejecter} rejected the copy of this log on {remote.name}, so some of its entries are "
+        f"missing here: {end_sentence(failure.text)}"
     )
+    return Finding(replica=name[:80], seq=0, what=message, kind="refused")
 
 
 def _make_deferred_finding(remote: Remote, count: int) -> Finding:
     message = (
-        f"{remote.name}: {count} more logs from unknown devices were deferred; each sync checks "
-        f"{UNKNOWN_REFS_MAX} of them, plus all known logs"
+        f"{remote.name} has {format_count(count, 'more log')} from unknown devices, which waggle "
+        f"has not checked yet. Each sync checks {UNKNOWN_REFS_MAX} such logs, and all logs of "
+        "known devices, so later syncs will fetch the rest."
     )
     return Finding(replica="", seq=0, what=message, kind="stray")
 
@@ -496,7 +505,9 @@ def _detect_rollback(
     if space.objects.is_ancestor(previous_oid, current_oid):
         return []
     message = (
-        f"{remote.name} was rolled back to an older commit of this log; the local copy is kept"
+        f"{remote.name} has an older version of this log than it had before, perhaps because it "
+        "was restored from a backup. waggle keeps the newer copy on this device, so nothing is "
+        "lost here."
     )
     seq = _get_verified_seq(space, replica)
     return [Finding(replica=replica, seq=seq, what=message, kind="rewound")]
@@ -535,6 +546,9 @@ def _truncate_findings(remote: Remote, findings: list[Finding]) -> tuple[Finding
         of_kind = [finding for finding in findings if finding.kind == kind]
         shown += of_kind[:FINDINGS_MAX]
         if (omitted := len(of_kind) - FINDINGS_MAX) > 0:
-            message = f"{remote.name}: {omitted} more findings of kind '{kind}'"
+            message = (
+                f"This report leaves out {format_count(omitted, 'more problem')} of this kind "
+                f"that waggle found on {remote.name}."
+            )
             shown.append(Finding(replica="", seq=0, what=message, kind=kind))
     return tuple(shown)

@@ -129,12 +129,17 @@ class _Prober:
         """Return the `parts` that the remote refuses. Raise an error if there are none."""
         failure = self._push_parts(())
         if failure:
-            problem = f"refuses even an empty log ({failure.text})"
+            problem = (
+                f"refuses even an empty log, so leaving out parts would not help ({failure.text})"
+            )
         else:
             refused = bisect_refused(parts, lambda some: bool(self._push_parts(some)))
             if refused:
                 return refused
-            problem = "refuses this log, but none of its entries or candidates on its own"
+            problem = (
+                "refuses this device's log as a whole, but accepts each entry and candidate on "
+                "its own, so there is no part to leave out"
+            )
         raise WaggleError(
             "not_allowed",
             f"{_UNCHANGED}: {self._remote.name} {problem}",
@@ -148,8 +153,8 @@ class _Prober:
         if self._probe_count > PROBES_MAX:
             raise WaggleError(
                 "limit",
-                f"{_UNCHANGED}: {PROBES_MAX} trial pushes did not find all that {remote.name} "
-                "refuses",
+                f"{_UNCHANGED}: after {PROBES_MAX} trial pushes, waggle still has not found all "
+                f"the parts of the log that {remote.name} refuses",
                 get_refusal_next_step("denied", "protected"),
             )
         ref = f"{remote.prefix}/probe-{self._space.runtime.entropy(8).hex()}"
@@ -190,7 +195,9 @@ def _read_unsent_entries(space: LocalSpace, name: str, sent_seq: int) -> list[Un
         for segment in logs.walk_forward(tip, *log):
             if isinstance(segment, Refusal):
                 message = f"{_UNCHANGED}: this device's log fails verification"
-                raise WaggleError("damaged", message, "Run `waggle verify`.")
+                raise WaggleError(
+                    "damaged", message, "To see what is wrong with it, run `waggle verify`."
+                )
             oid, links = segment
             unsent += [
                 UnsentEntry(link, build_pending_line(space.objects, logs, oid, link))

@@ -146,9 +146,10 @@ class RemoteSync:
     def warn_about_other_prefix(self, prefix: str) -> None:
         if prefix:
             problem = (
-                f"{self.remote.name} has logs under {prefix}, which this device does not fetch"
+                f"{self.remote.name} has waggle logs under the git refs {prefix}, but this device "
+                "looks elsewhere, so it does not get that work."
             )
-            remedy = f'set `prefix = "{prefix}"` in .git/waggle/config.toml'
+            remedy = f'To use those logs, set `prefix = "{prefix}"` in .git/waggle/config.toml.'
             self.findings["", prefix] = Finding(
-                replica="", seq=0, what=f"{problem}: {remedy}", kind="stray"
+                replica="", seq=0, what=f"{problem} {remedy}", kind="stray"
             )

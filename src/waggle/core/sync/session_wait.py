@@ -69,21 +69,23 @@ def find_missing_entries(
         if entry_id is None or entry_id[:ID_PREFIX_CHARS] != id_prefix:
             raise WaggleError(
                 "behind",
-                f"entry {seq} of device {format_device(replica, 12)} differs from the one in the "
-                "token",
-                "Its log has two histories. See `waggle members` and `waggle verify`.",
+                f"this device cannot catch up with the token, because its entry {seq} in the log "
+                f"of device {format_device(replica, 12)} differs from the one that the token names",
+                "That log has two conflicting histories. For details, run `waggle members` and "
+                "`waggle verify`.",
             )
     return missing
 
 
 def _make_behind_error(missing: Mapping[str, tuple[int, str]], seconds: float) -> WaggleError:
     description = ", ".join(
-        f"entries up to {seq} of {format_device(replica, 12)}"
+        f"the first {seq} entries in the log of device {format_device(replica, 12)}"
         for replica, (seq, _) in sorted(missing.items())
     )
     return WaggleError(
         "behind",
-        f"not received within {seconds:g} s: {description}",
+        f"this device has not received everything that the token names, after waiting {seconds:g} "
+        f"s. It needs {description}",
         "Run `waggle sync` on the other device and then here, or `waggle up` on both. Then try "
         "again.",
     )

@@ -13,7 +13,7 @@ from waggle.base.git.remote import Remote
 from waggle.base.git.subprocess_git import EMPTY_TREE, Git
 from waggle.base.git.transport import Transport
 from waggle.base.utils import local_files
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import end_sentence, shorten_id
 from waggle.core.log.journal.unpushed import read_refusal
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
@@ -40,7 +40,7 @@ def try_push(git: Git, store_dir: str, remotes: Sequence[Remote], commit: str) -
         if failure is None:
             transport.delete_probe_ref(remote, ref)
         elif failure.refusal and "workflow" in failure.text.lower():
-            refusal = f"{remote.name} refuses it: {failure.text}"
+            refusal = f"{remote.name} refuses them: {failure.text}"
         elif index == 0 and not failure.refusal:
             return None
     local_files.TRIAL_PUSH.save(store_dir, refusal, commit)
@@ -57,8 +57,8 @@ def passes_trial_push(
     if refusal and space.on_notice:
         [candidate, *_] = candidates.list_ids_by_commits(space.refresh_view(), [commit])
         space.on_notice(
-            f"the files of candidate {shorten_id(candidate)} stay on this device, because "
-            f"{refusal}. This does not block the log. To send them, give git a token that may "
-            "change workflows and run `waggle sync`."
+            f"The files of candidate {shorten_id(candidate)} stay on this device, because "
+            f"{end_sentence(refusal)} Everything else still syncs. To send the files, give git a "
+            "token that may change CI workflows, and run `waggle sync`."
         )
     return refusal == ""

@@ -111,7 +111,8 @@ def validate_settings(settings: LiveSettings) -> None:
             )
     if bool(settings.certificate) != bool(settings.key) or (settings.key and not settings.ca):
         raise _make_settings_error(
-            "`certificate` and `key` need each other and `ca`", "Set all three."
+            "`certificate` and `key` work only if both are set, together with `ca`",
+            "Set all three.",
         )
     if settings.listen and settings.ca and not settings.certificate:
         raise _make_settings_error(
@@ -119,16 +120,18 @@ def validate_settings(settings: LiveSettings) -> None:
         )
     if settings.mode == "router" and not settings.listen:
         raise _make_settings_error(
-            "a router needs an endpoint to listen on",
-            "Set `listen` to an endpoint that its clients can reach.",
+            "`mode` is router, but `listen` gives no address to listen on",
+            "Set `listen` to an address that other devices can reach, such as tls/HOST:PORT.",
         )
     if settings.mode == "client" and not settings.connect:
         raise _make_settings_error(
-            "a client needs a router", "Set `connect` to the router's endpoint."
+            "`mode` is client, but `connect` names no router to connect to",
+            "Set `connect` to the address of a device whose `mode` is router.",
         )
     if settings.mode == "client" and (settings.listen or settings.discover):
         raise _make_settings_error(
-            "a client cannot use `listen` or `discover`", "Set `mode` to peer or router."
+            "`mode` is client, which cannot be combined with `listen` or `discover`",
+            "Set `mode` to peer or router.",
         )
     _require_access_control(settings)
 
@@ -140,8 +143,8 @@ def _require_access_control(settings: LiveSettings) -> None:
     endpoints = (*settings.listen, *settings.connect)
     if settings.discover or not all(map(_is_loopback, endpoints)):
         raise _make_settings_error(
-            "without certificates, anyone who can reach this daemon can write entries and votes "
-            "that are accepted here",
+            "no certificates are set, so anyone who can reach this sync daemon over the network "
+            "could record work and votes that this device accepts",
             "Set `ca`, `certificate` and `key`, or set `open = true` if you trust everyone on "
             "that network.",
         )
@@ -249,7 +252,8 @@ def find_unavailability() -> WaggleError | None:
     if not IS_INSTALLED:
         return WaggleError(
             "environment",
-            "live sync is unavailable, because the package eclipse-zenoh is not installed",
+            "live sync between devices is unavailable, because the package eclipse-zenoh is not "
+            "installed",
             f"Install it with `{_build_install_command()}`. On Alpine and other platforms without "
             "its wheel, that needs a Rust compiler. `waggle sync` works without it.",
         )
@@ -336,7 +340,8 @@ class ZenohSession:
             raise WaggleError(
                 "environment",
                 f"cannot start live sync: {_format_zenoh_error(error)}",
-                "Correct its endpoints or certificates. `waggle sync` works without live sync.",
+                "Correct the addresses or certificates under [live] in .git/waggle/config.toml. "
+                "`waggle sync` works without live sync.",
             ) from error
 
     def join_space(self, space: str, replica: str) -> None:

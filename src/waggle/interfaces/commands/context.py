@@ -6,6 +6,7 @@ import copy
 import functools
 import math
 import os
+import sqlite3
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property
@@ -66,12 +67,15 @@ def _wrap_error_after_write(error: WaggleError, last_write: Written) -> WaggleEr
     """Return the error to report when a local failure follows a successful write."""
     if error.code not in {"environment", "busy"}:
         return error
+    reason = error.message
+    if isinstance(error.__cause__, sqlite3.Error):
+        reason = str(error.__cause__)  # its message says that nothing was recorded
     return WaggleError(
         "unfinished",
-        f"the change was recorded as {last_write.id}, but the command did not finish: "
-        f"{error.message.partition(';')[0]}",
-        "Do not repeat the command: `waggle log` shows the entry. Run `waggle doctor` and free "
-        "some disk space.",
+        f"the change was recorded as {last_write.id}, but the command did not finish. A later "
+        f"step failed: {reason}",
+        "Do not repeat the command: `waggle log` shows that the change is recorded. Run `waggle "
+        "doctor`, and free some disk space if the disk is full.",
     )
 
 

@@ -32,7 +32,10 @@ def read_file_argument(
         if "\n" in path or not _SUFFIX.search(path):
             return text
         if not _is_meant_as_path(path, exists):
-            warn(f"there is no file {path!r}, so the text itself is used")
+            warn(
+                f"There is no file {path!r}, so waggle uses the argument itself as the text. If "
+                "you meant a file, correct its name and run the command again."
+            )
             return text
     try:
         return read_file(path).decode()

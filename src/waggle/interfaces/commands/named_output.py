@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
+from waggle.base.actions import format_lines
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.device_labels import show_device_names
 
@@ -52,4 +53,4 @@ def use_cached_names(context: Context) -> AbstractContextManager[None]:
 def format_result(context: Context, operation: AnyOperation, result: Struct) -> list[str]:
     """Return the lines that show `result`. Call it before `context` is closed."""
     with use_cached_names(context):
-        return list(operation.show(result))
+        return list(format_lines(operation.show(result)))

@@ -41,6 +41,7 @@ from waggle.base.unexpected import explain_failed_imports
 from waggle.interfaces.commands.registry import OPERATIONS
 
 if TYPE_CHECKING:
+    from waggle.base.actions import UserAction
     from waggle.interfaces.commands.context import Context, ProgressStyle, RaceAccess
 
 P = ParamSpec("P")
@@ -143,7 +144,13 @@ TaskWithCandidatesArg = Annotated[
 RequiredTaskArg = Annotated[str, arg("TASK", "the task id or a unique prefix")]
 CandidateArg = Annotated[str, arg("CANDIDATE", "an agent name, or a candidate id or unique prefix")]
 LimitOpt = Annotated[int, opt("the maximum number to show (0 for all)", "N", minimum=0)]
-ReasonOpt = Annotated[str, opt("the reason, which other members can read", "TEXT")]
+ReasonOpt = Annotated[
+    str,
+    opt(
+        "your reason, which is recorded in the log, where other people and agents can read it",
+        "TEXT",
+    ),
+]
 
 
 AnyOperation: TypeAlias = "Operation[Any, Any]"
@@ -154,7 +161,7 @@ class Declaration(Struct, Generic[R], eq=False):
 
     name: str
     example: str
-    show: Callable[[R], Iterable[str]]
+    show: Callable[[R], Iterable[str | UserAction]]
     """Formats a result as lines of text."""
     writes: bool = False
     """Whether it writes, and therefore takes `--key`, `--as`, `--model` and `--vendor`."""

@@ -51,13 +51,18 @@ class Parameter(Struct, frozen=True, kw_only=True):
         return (self.flag, *self.aliases) if self.flag else ()
 
 
-VERBOSE_HELP = "log git commands, sandbox command lines and scheduling decisions to stderr"
+VERBOSE_HELP = (
+    "also write a debug log to standard error, with git commands, sandbox command lines and "
+    "scheduling decisions; the command's result still goes to standard output"
+)
 COMMON_OPTIONS = (
     Parameter(
         name="acting",
         flag="--as",
         metavar="NAME",
-        help="act as this agent (default: WAGGLE_AGENT, or you)",
+        help=(
+            "the agent name under which the command acts (default: WAGGLE_AGENT, or your user name)"
+        ),
     ),
     Parameter(
         name="as_json",
@@ -77,7 +82,10 @@ COMMON_OPTIONS = (
         name="space",
         flag="--space",
         metavar="NAME",
-        help="the space to use (default: WAGGLE_SPACE, or main)",
+        help=(
+            "the space to use, which is a separate set of tasks and facts in this repository "
+            "(default: WAGGLE_SPACE, or main)"
+        ),
     ),
 )
 READ_OPTIONS = (
@@ -87,7 +95,10 @@ READ_OPTIONS = (
         multiple=True,
         metavar="TOKEN",
         default=(),
-        help="wait until this device has the entries named by the token of an earlier call",
+        help=(
+            "first wait until this device has everything that an earlier command wrote or read; "
+            "TOKEN is the token that the earlier command printed"
+        ),
     ),
     Parameter(
         name="wait",
@@ -95,28 +106,34 @@ READ_OPTIONS = (
         value_type=float,
         default=10.0,
         metavar="S",
-        help="seconds to wait for --after; 0 checks without waiting",
+        help="how many seconds --after may wait before the command fails; 0 checks without waiting",
     ),
     Parameter(
         name="wants_token",
         flag="--token",
         value_type=bool,
         default=False,
-        help="print a token for the state that was read",
+        help=(
+            "also print a token for what this command read; a later command that gets it with "
+            "--after sees at least as much, even on another device"
+        ),
     ),
 )
 WRITE_OPTIONS = (
     Parameter(
         name="key", flag="--key", metavar="KEY",
-        help="idempotency key: repeating the call returns its first result",
+        help=(
+"a name for this call that makes it safe to retry: the same call with the same key "
+        "records nothing new, and returns the first result"
+),
     ),
     Parameter(
         name="model", flag="--model", metavar="NAME",
-        help="the agent's model (default: WAGGLE_MODEL)",
+        help="record this as the acting agent's model (default: WAGGLE_MODEL)",
     ),
     Parameter(
         name="vendor", flag="--vendor", metavar="NAME",
-        help="the model's vendor (default: WAGGLE_VENDOR)",
+        help="record this as the vendor of the acting agent's model (default: WAGGLE_VENDOR)",
     ),
 )  # fmt: skip
 SCRIPTING_OPTIONS = (

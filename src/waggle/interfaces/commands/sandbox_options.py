@@ -8,8 +8,8 @@ from waggle.base.shared_types import SECONDS_MAX, SandboxChoice
 from waggle.interfaces.commands.operation import opt
 
 AGENT_HELP = (
-    "a client, [NAME=]CLIENT:MODEL [OPTIONS], anthropic:MODEL, google:MODEL, ollama:MODEL, "
-    "openai:MODEL, openrouter:MODEL, a command line or acp:COMMAND"
+    "a coding client such as claude or codex, [NAME=]CLIENT:MODEL [OPTIONS], anthropic:MODEL, "
+    "google:MODEL, ollama:MODEL, openai:MODEL, openrouter:MODEL, a command line or acp:COMMAND"
 )
 TimeoutOpt = Annotated[
     float | None,
@@ -24,8 +24,9 @@ TimeoutOpt = Annotated[
 SilenceTimeoutOpt = Annotated[
     float,
     opt(
-        "pause a client whose model gives no response, or only errors, for this many seconds; "
-        "the default does not apply to endpoints",
+        "pause a coding client such as claude if its model gives no response, or only errors, "
+        "for this many seconds; for a model that waggle calls directly, such as openai:MODEL, "
+        "this applies only if you set it",
         "S",
         minimum=0.001,
         maximum=SECONDS_MAX,
@@ -45,13 +46,17 @@ PortOpt = Annotated[
 NetworkOpt = Annotated[
     tuple[str, ...],
     opt(
-        "limit agents to their model, package registries and this host (`defaults`: no host)",
+        "block the agents' network access, except to their model, package registries and this "
+        "host; `--network defaults` allows no further host",
         "HOST",
     ),
 ]
 SandboxOpt = Annotated[
     SandboxChoice | None,
-    opt("the sandbox backend; container relies on the container around waggle (default: auto)"),
+    opt(
+        "the kind of sandbox to use; choose container if waggle itself runs in a container that "
+        "should serve as the sandbox (default: auto)"
+    ),
 ]
 NoSandboxOpt = Annotated[
     bool, opt("disable the sandbox (agents and tests get your full permissions)")

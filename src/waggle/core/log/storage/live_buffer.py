@@ -376,7 +376,7 @@ class LiveBufferWriter(LiveBuffer):
     def trim_through(self, db: sqlite3.Connection, replica: str, seq: int) -> tuple[int, int, int]:
         """Drop a log's rows up to `seq`. Return the remaining line count, bytes and head count."""
         for table in ("line", "ahead"):
-            db.execute(f"DELETE FROM {table} WHERE replica=? AND seq<=?", (replica, seq))  # noqa: S608 - constant table names
+            db.execute((f"DELETE FROM {table} WHERE replica=? AND seq<=?"), (replica, seq))  # noqa: S608 - constant table names
         query = "SELECT count(*), coalesce(sum(length(line)), 0) FROM line WHERE replica=?"
         count, size = db.execute(query, (replica,)).fetchone()
         query = "SELECT count(*) FROM ahead WHERE replica=?"

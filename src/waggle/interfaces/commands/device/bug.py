@@ -39,8 +39,11 @@ class BugReport(Model, frozen=True, kw_only=True):
 
 
 def _format_bug_report(result: BugReport) -> Iterator[str]:
-    yield f"wrote {result.path}: add what you did and what happened, and review it before sharing"
-    yield "the report names no files, people or remotes, and nothing was sent anywhere"
+    yield (
+        f"Wrote a bug report to {result.path}. Add what you did and what happened, and review it "
+        "before you share it."
+    )
+    yield "The report names no files, people or remotes, and nothing was sent anywhere."
 
 
 @operation("bug", example="waggle bug", show=_format_bug_report)

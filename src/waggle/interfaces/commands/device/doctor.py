@@ -50,7 +50,8 @@ DEFAULT_TIMEOUT_S = 120
 _TimeoutOpt = Annotated[
     float,
     opt(
-        "time limit in seconds for each test command; the default value selects a worker's",
+        "the time limit in seconds for each test command; if you omit this or give the default "
+        "value, the limit that a worker would use applies",
         "S",
         minimum=0.001,
         maximum=SECONDS_MAX,
@@ -73,9 +74,9 @@ Examined = DoctorReport  # the released name
 def _format_diagnoses(result: DoctorReport) -> Iterator[str]:
     yield from format_diagnoses(result.diagnoses)
     if not result.healthy:
-        yield "problems found; see the errors above"
+        yield "waggle found problems. The errors above say how to fix them."
     elif any(finding.severity == "warning" for finding in result.diagnoses):
-        yield "no errors; see the warnings above"
+        yield "waggle found no errors, but see the warnings above."
     else:
         yield "no problems found"
 
@@ -92,19 +93,23 @@ def doctor(  # noqa: PLR0913 - one for each option
     *,
     remote: Annotated[
         tuple[str, ...],
-        opt("also probe which refs this remote accepts (repeatable)", "NAME"),
+        opt(
+            "check this remote instead of the tests, including which git refs it lets waggle "
+            "push (repeatable)",
+            "NAME",
+        ),
     ] = (),
     minutes: Annotated[
         float,
         opt(
-            "test the remote with concurrent writes for N minutes, to see if it can host the "
-            "ledger",
+            "push to the remote concurrently for N minutes, to find out whether it can host the "
+            "ledger, which makes sure that a command such as a deployment runs at most once",
             "N",
             minimum=0,
         ),
     ] = 0,
     quick: Annotated[
-        bool, opt("skip the checks that run tests and clients in the sandbox")
+        bool, opt("skip the checks that run your tests and coding clients in the sandbox")
     ] = False,
     test: Annotated[
         tuple[str, ...], opt("the test command (default: the project's own)", "CMD")
@@ -122,8 +127,9 @@ def doctor(  # noqa: PLR0913 - one for each option
     """Check for problems and suggest fixes.
 
     This verifies the .waggle.toml in your working tree: it runs each test command on your last
-    commit as a worker would, lists the steps of CI, and fails if the settings cannot judge a
-    change. With [forge], it checks the token. --remote and --minutes check the remote instead.
+    commit as a worker would, and lists which steps of your CI those commands cover. It fails if the
+    settings cannot tell a good change from a bad one. If the file has a [forge] table, it also
+    checks the token for GitHub, GitLab or Gitea. --remote and --minutes check the remote instead.
     """
     runs_tests = not (quick or remote or minutes)
     if runs_tests and not has_store(context):

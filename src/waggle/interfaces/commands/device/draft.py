@@ -77,8 +77,10 @@ class SettingsDrafter:
         if not sandbox.capabilities.runs_unattended:
             raise WaggleError(
                 "environment",
-                "nothing was started: a draft runs only in a sandbox, and none is in use",
-                "`waggle doctor --quick` says how to get one. Or use `waggle init --write`.",
+                "nothing was started, because --draft runs its agent only in a sandbox, and none "
+                "is in use",
+                "To find out how to get a sandbox, run `waggle doctor --quick`. To write "
+                "waggle's own proposal without an agent, run `waggle init --write`.",
             )
         announce_allow_list(context.checkout, sandbox)
         parent, prefix = os.path.split(
@@ -99,7 +101,9 @@ class SettingsDrafter:
                 content = best.content
                 is_written = self.file.write(content)
             except (KeyboardInterrupt, asyncio.CancelledError) as error:
-                raise self._build_error("interrupted", "interrupted", "Run it again.") from error
+                raise self._build_error(
+                    "interrupted", "the command was interrupted", "Run it again."
+                ) from error
             except WaggleError as error:
                 raise self._build_error(error.code, error.message, error.next_step) from error
             # A running worker's agents may be using the setup that it has.
@@ -141,22 +145,31 @@ class SettingsDrafter:
         options = self.config.options
         rounds: list[DraftRound] = []
         limit = format_count(self.rounds_max, "time")
-        self.checkout.report("planning", f"the agent runs at most {limit}; --rounds N sets that")
+        self.checkout.report(
+            "planning",
+            f"The agent will run at most {limit} to draft the settings. To lower that limit, use "
+            "--rounds N.",
+        )
         while draft_rounds.wants_another_round(rounds, self.rounds_max):
             label = f"draft {len(rounds) + 1}"
-            self.checkout.report("planning", f"{label}: asking the agent; see {self.log_path}")
+            self.checkout.report(
+                "planning", f"Asking the agent for {label}. Its output goes to {self.log_path}."
+            )
             try:
                 answer = self._request_draft(prompt, rounds)
             except FailedError as error:
                 if draft_rounds.find_best_round(rounds) is None:
                     raise
                 # The user has paid for a usable draft, and this does not make it worse.
-                self.checkout.warn(f"{label} was not made: {error.message}")
+                self.checkout.warn(
+                    f"The agent could not write {label}, so waggle uses the best earlier draft. "
+                    f"The error was: {error.message}"
+                )
                 break
             draft = drafts.extract_draft(answer)
             notes = answer.final_message if answer.is_from_file or draft is None else ""
             if draft is None:
-                self.checkout.report("planning", f"{label}: the agent left the file as it was")
+                self.checkout.report("planning", f"The agent left the file unchanged in {label}.")
                 draft = self._get_current_draft(rounds)
             checked = drafts.check_draft(self.checkout, self.file.content, draft, options, trial)
             rounds.append(replace(checked, notes=notes))
@@ -181,12 +194,15 @@ class SettingsDrafter:
             current = draft_rounds.find_current_round(rounds) or rounds[-1]
             raise WaggleError(
                 "failed",
-                f"none of {count} passed verification: {drafts.describe_outcome(current)}",
+                f"the agent wrote {count}, but none passed waggle's verification. "
+                f"{drafts.describe_outcome(current).removesuffix('.')}",
                 f"Read and correct the draft, save it as {POLICY_FILE} and run `waggle doctor`.",
             )
         if best is not rounds[-1]:
             number = rounds.index(best) + 1
-            self.checkout.warn(f"waggle uses draft {number}, because the later ones did worse")
+            self.checkout.warn(
+                f"waggle uses draft {number}, because the later drafts did worse when it ran them."
+            )
         return best
 
     def _request_draft(self, prompt: str, rounds: list[DraftRound]) -> ClientAnswer:
@@ -197,7 +213,10 @@ class SettingsDrafter:
             try:
                 return self._query_agent(prompt, rounds, draft_env)
             except ServiceError as error:  # that is what the agent has to repair
-                self.checkout.warn(f"the agent runs without its services: {error.message}")
+                self.checkout.warn(
+                    "The agent will write its next draft without the services that its last "
+                    f"draft declares, because they did not start: {error.message}"
+                )
         return self._query_agent(prompt, rounds, None)
 
     def _copy_logs(self, logs: tuple[str, ...]) -> dict[str, str]:

@@ -31,11 +31,15 @@ if TYPE_CHECKING:
     from waggle.isolation.onboarding.installer import EditPlan
 
 _PUSH_NOTES = (
-    "`work`, `land`, `sync` and `up` push your prompts, candidates and checkpoints to the remote",
-    "to keep them here, set `local_only = true` in .git/waggle/config.toml",
+    (
+        "`waggle work`, `land`, `sync` and `up` push your prompts and the agents' finished and "
+        "unfinished work to the remote, where its readers can see them."
+    ),
+    "To keep them on this device, set `local_only = true` in .git/waggle/config.toml.",
 )
 _HOLD_RISK_PROPOSAL = (
-    'with `hold_risk = "high"` in .waggle.toml, high-risk and ungraded changes wait for you'
+    'To approve risky changes yourself, set `hold_risk = "high"` in .waggle.toml. A change then '
+    "waits for you if the reviewer rates it as high risk or has not rated it."
 )
 
 
@@ -44,7 +48,7 @@ def _describe_agent_option() -> str:
         return "set up a coding client (repeatable)"
     from waggle.isolation.clients import ALL_PRESETS
 
-    return f"set up one of {', '.join(ALL_PRESETS)} (repeatable)"
+    return f"configure a coding client to use waggle: one of {', '.join(ALL_PRESETS)} (repeatable)"
 
 
 class InitRequest(Struct, frozen=True, kw_only=True):
@@ -57,10 +61,13 @@ class InitRequest(Struct, frozen=True, kw_only=True):
         str | None, opt('name this device for all members ("" removes the name)', "NAME")
     ] = None
     agent: Annotated[tuple[str, ...], opt(_describe_agent_option(), "NAME")] = ()
-    remove: Annotated[bool, opt("with --agent: remove only what that setup added")] = False
+    remove: Annotated[
+        bool, opt("with --agent: undo that client's setup, and remove only what waggle added")
+    ] = False
     write: Annotated[bool, opt("add the proposed settings to .waggle.toml")] = False
     draft: Annotated[
-        str | None, opt("have a client or a command line draft .waggle.toml", "AGENT")
+        str | None,
+        opt("have this agent, such as claude or a command line, draft .waggle.toml", "AGENT"),
     ] = None
     rounds: Annotated[
         int | None,
@@ -96,10 +103,11 @@ def init(context: Context, request: InitRequest) -> Initialised:
     services for .waggle.toml, from the CI workflow, compose files and package scripts, but runs
     none of them. --write adds them to the file and keeps what it already has.
 
-    With --draft, an agent writes the settings in a sandbox. waggle runs them there, returns the
-    result to the agent until three rounds made no progress, and writes the best draft that passed.
-    If none did, it writes one with only a few failing tests, if any, and names them. Review and
-    commit it yourself. The sandbox options apply only to --draft.
+    With --draft, an agent writes the settings in a sandbox. waggle runs each draft there, and shows
+    the agent the result so that it can improve the draft. waggle stops after three rounds without
+    progress, and writes the best draft that passed. If none passed but one has only a few failing
+    tests, waggle writes that one and names the tests. Review and commit the file yourself. The
+    sandbox options apply only to --draft.
     """
     _require_valid_request(context, request)
     if request.edits_settings:
@@ -128,7 +136,8 @@ def _require_valid_request(context: Context, request: InitRequest) -> None:
     if request.remove and (request.remote or request.edits_settings or not request.agent):
         raise WaggleError(
             "usage",
-            "--remove requires --agent and cannot be combined with --remote, --write or --draft",
+            "nothing was changed, because --remove requires --agent and cannot be combined with "
+            "--remote, --write or --draft",
             "Use `waggle init --agent NAME --remove`.",
         )
     access = (request.writable, request.readable, request.env, request.port, request.sandbox)
@@ -148,7 +157,7 @@ def _require_valid_request(context: Context, request: InitRequest) -> None:
         raise WaggleError(
             "not_allowed",
             "nothing was changed: only the user can run --write and --draft",
-            "Ask the user.",
+            "Ask the user to run this command.",
         )
 
 

@@ -78,10 +78,13 @@ def format_init(result: Initialised) -> Iterator[str]:
     if result.written:
         yield "wrote: .waggle.toml"
     elif result.written is not None:
-        yield "nothing to add, so .waggle.toml was not written"
+        yield "There was nothing to add, so .waggle.toml was not changed."
     yield from (f"optional: {setting}" for setting in result.optional_settings)
     if result.name is None and result.written is None:
-        yield "optional: `waggle init --name laptop` gives this device a name that members see"
+        yield (
+            "optional: To give this device a name that other devices see, run `waggle init --name "
+            "laptop`."
+        )
     yield from _format_next_steps(result)
 
 
@@ -90,20 +93,26 @@ def _format_proposal(
 ) -> Iterator[str]:
     from waggle.isolation.onboarding.draft_prompt import REFERENCE_PATH
 
-    label = "added" if written else "not run yet"
+    label = "added" if written else "not in your settings yet"
     yield from (f"{label}: {check}" for check in tests.added)
     toml = tests.toml + services.toml
     if toml:
         yield "proposed for .waggle.toml, but not verified:"
         yield from (f"    {line}".rstrip() for line in toml.splitlines())
-    yield from (f"not run: {check}" for check in tests.untranslated)
+    yield from (f"not run by waggle: {check}" for check in tests.untranslated)
     yield from (f"note: {note}" for note in services.notes)
     if toml and written is None:
-        yield "to use the proposal, run `waggle init --write`, then verify it with `waggle doctor`"
+        yield (
+            "To use the proposal, run `waggle init --write`, and then verify it with `waggle "
+            "doctor`."
+        )
     elif tests.untranslated:
-        yield "`waggle doctor` verifies the settings, and says how to run or skip each step"
+        yield (
+            "To verify the settings, run `waggle doctor`. It also says how to add or skip each "
+            "step that waggle does not run."
+        )
     if toml or tests.untranslated or written is not None:
-        yield "to have an agent complete the settings, run `waggle init --draft claude`"
+        yield "To have an agent complete the settings, run `waggle init --draft claude`."
         yield f"settings reference: {REFERENCE_PATH}"
 
 
@@ -112,33 +121,51 @@ def _format_draft(draft: DraftedSettings) -> Iterator[str]:
     yield "the agent's settings:"
     yield from (f"  {line}" for line in draft.settings)
     for name in draft.known_failures:
-        yield f"allowed to fail, so it protects nothing: {name}"
+        yield (
+            "This test is listed in `known_failures`, so a change is accepted even if it fails: "
+            f"{name}"
+        )
     for line in draft.removed:
-        yield f"removed from your file: {line}"
+        yield f"The draft removed this from your file: {line}"
     if draft.failing_tests:
-        yield "no draft passed, so this one is only a fallback. These tests fail with it:"
+        yield (
+            "No draft passed all tests, so waggle kept this one as a fallback. These tests fail "
+            "with it:"
+        )
         yield from (f"  {name}" for name in draft.failing_tests)
 
 
 def _format_next_steps(result: Initialised) -> Iterator[str]:
     if result.trust_command:
-        yield "if you have other devices, run this on them (it accepts several ids):"
+        yield (
+            "If you have other devices, run this on each of them, so that they trust this "
+            "device's work and decisions (you can list several ids):"
+        )
         yield f"  {result.trust_command}"  # four spaces would mark it as a proposed setting
     if result.remotes:
         yield f"syncs with: {', '.join(result.remotes)}"
     if result.draft and result.draft.failing_tests:
-        yield "next: review .waggle.toml, and correct it or the failing tests; run `waggle doctor`"
+        yield (
+            "next: Review .waggle.toml, and correct it or the failing tests. Then run `waggle "
+            "doctor`."
+        )
     elif result.draft:
-        yield "next: review .waggle.toml, because an agent can pass by dropping checks; commit it"
+        yield (
+            "next: Review .waggle.toml, because an agent can make its draft pass by leaving out "
+            "checks. Then commit it."
+        )
     elif result.written:
-        yield "next: review .waggle.toml, verify it with `waggle doctor`, and commit it"
+        yield "next: Review .waggle.toml, verify it with `waggle doctor`, and commit it."
     elif result.remotes:
         yield "next: waggle sync"
     elif any(not os.path.isabs(file.path) for file in result.files):
-        yield "next: review and commit these files, so that every worktree has them"
+        yield "next: Review and commit these files, so that every worktree has them."
     elif result.files:
-        yield "next: start a new conversation, and ask the agent to call waggle's `prime` tool"
+        yield (
+            "next: Start a new conversation with your agent, and ask it to call waggle's `prime` "
+            "tool."
+        )
     else:
         yield 'next: waggle race "make the tests pass" --agent claude'
-        yield 'or queue tasks with `waggle task add "TITLE"` and run `waggle work --agent claude`'
-        yield "if you start an agent yourself, have it run `waggle prime` for instructions"
+        yield 'Or queue tasks with `waggle task add "TITLE"`, and run `waggle work --agent claude`.'
+        yield "If you start an agent yourself, have it run `waggle prime` for instructions."

@@ -51,9 +51,15 @@ def start_routines(
                         service.poll()
                         interval_s = POLL_INTERVAL_S
                 except WaggleError as error:
-                    warn(f"routines are delayed: {error.message}. {error.next_step}")
+                    warn(
+                        "Routines cannot start for now, and waggle will keep trying. The error "
+                        f"was: {error.message}. {error.next_step}"
+                    )
                 except (OSError, sqlite3.Error) as error:  # may be temporary, such as a full disk
-                    warn(f"routines are delayed: {error}")
+                    warn(
+                        "Routines cannot start for now, and waggle will keep trying. The error "
+                        f"was: {error}"
+                    )
 
     thread = start_daemon_thread(run)
 

@@ -49,11 +49,18 @@ class ServiceList(Model, frozen=True, kw_only=True):
 
 def _format_service_list(result: ServiceList) -> Iterator[str]:
     if not result.services:
-        yield "No services are declared. `waggle init` proposes them for .waggle.toml."
+        yield (
+            "The project declares no services, such as a database for its tests. To have waggle "
+            "propose some for .waggle.toml, run `waggle init`."
+        )
     for service in result.services:
         yield from _format_service(service)
     if result.allow_command:
-        yield "The lines after | come from the repository, and would run with your permissions."
+        yield (
+            "Some services run outside the sandbox, and need your permission before waggle starts "
+            "them. The lines after | above come from the repository, and would run with your "
+            "permissions."
+        )
         yield f"If you trust them, run: {result.allow_command}"
     yield from (f"warning: {warning}" for warning in result.warnings)
 
@@ -70,7 +77,7 @@ def _format_service(service: DeclaredService) -> Iterator[str]:
         yield f"  {label}:"
         yield from (f"    | {line}" for line in escape_invisible(text).rstrip("\n").split("\n"))
     if service.refusal:
-        yield f"  It cannot be allowed: {service.refusal}"
+        yield f"  This service cannot be allowed. {service.refusal}"
 
 
 @operation(
@@ -84,7 +91,11 @@ def services(
     context: Context,
     *,
     allow: Annotated[
-        bool, opt("allow the `start` and `stop` commands to run on this device")
+        bool,
+        opt(
+            "allow the services' `start` and `stop` commands to run on this device, outside the "
+            "sandbox and with your permissions"
+        ),
     ] = False,
     commit: Annotated[
         str | None, opt("read the services from this commit (default: HEAD)", "REV")
@@ -92,8 +103,9 @@ def services(
 ) -> ServiceList:
     """List services, and allow those outside the sandbox.
 
-    Shows every command and file that would run outside the sandbox. Consent ends when one of them
-    changes.
+    A service is a program that your tests need, such as a database, as declared in .waggle.toml.
+    This shows every command and file that would run outside the sandbox. If one of them changes,
+    you have to allow it again.
 
     Also stops such services if an earlier run left them running.
     """

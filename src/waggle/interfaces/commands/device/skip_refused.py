@@ -45,7 +45,11 @@ def skip_refused_content(
     refused, candidates = dict[str, refused_log.RefusedLog](), list[str]()
     for name, seqs in sent_seqs.items():
         if seqs:
-            context.emit("remote", f"{name}: finding out what {', '.join(seqs)} refuses")
+            context.emit(
+                "remote",
+                f"{name}: Making trial pushes to find out which parts of the log "
+                f"{', '.join(seqs)} refuses.",
+            )
             refusing = [remote for remote in remotes if remote.name in seqs]
             with context.open_space(name) as space:
                 refused[name] = refused_log.find_refused_parts(
@@ -67,15 +71,24 @@ def format_skipped(skipped: Skipped) -> Iterator[str]:
     if skipped.entries:
         names = [f"{kind} {shorten_id(entry)}" for entry, kind in skipped.entries.items()]
         count = format_count(len(names), "entry")
-        yield f"kept on this device: {count} ({format_truncated_list(names, 5)})"
+        yield (
+            f"The remote refuses {count} of the log, which waggle kept on this device and left out "
+            f"of the sync: {format_truncated_list(names, 5)}."
+        )
     for candidate in map(shorten_id, skipped.candidates):
-        yield f"kept on this device: the files of candidate {candidate}"
-        yield f"  To keep it out of the merge queue too, run `waggle reject {candidate}`."
+        yield (
+            f"The remote refuses the files of candidate {candidate}, so waggle kept them on this "
+            "device, and other devices will not get them."
+        )
+        yield (
+            f"  To keep that candidate out of the merge queue too, run `waggle reject {candidate}`."
+        )
     yield (
-        f"this store continues as device {shorten_id(skipped.replica)} (was "
-        f"{shorten_id(skipped.was)}); nothing was lost locally"
+        "To send the rest, waggle started a new log, so this clone is now device "
+        f"{shorten_id(skipped.replica)} instead of {shorten_id(skipped.was)}. Nothing was deleted "
+        "from this clone."
     )
     yield (
-        "  On devices that trusted it without --operator, run "
-        f"`waggle members trust {shorten_id(skipped.replica)}`."
+        "  On each device that trusted the old id without --operator, run `waggle members trust "
+        f"{shorten_id(skipped.replica)} --reason TEXT`."
     )

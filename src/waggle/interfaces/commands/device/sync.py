@@ -44,13 +44,17 @@ from waggle.interfaces.commands.operation import Tool, arg, operation, opt
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
 
 if TYPE_CHECKING:
+    from waggle.base.git.remote_errors import RemoteProblem
+    from waggle.core.log.storage.tips import Finding
     from waggle.workqueue.scheduling.snapshot import Snapshot
 
 UNPUSHED_HINT = (
-    "To publish those commits, run `git push` or `waggle sync --unpushed`. This is the user's "
-    "decision."
+    "Sending them would publish those commits, which only the user may decide. To publish them, "
+    "run `git push` or `waggle sync --unpushed`."
 )
 TIMEOUT_S = 120
+FINDING_CHARS_MAX = 2000
+"""Longer than any explanation of waggle's, so that only what a finding quotes can be cut."""
 RemotesArg = Annotated[
     tuple[str, ...],
     arg("[REMOTE]...", "git remotes or URLs (default: the configured remotes, or origin)"),
@@ -117,16 +121,25 @@ def sync(
     *,
     timeout: TimeoutOpt = TIMEOUT_S,
     unpushed: Annotated[
-        bool, opt("also publish your unpushed commits if candidates are based on them")
+        bool,
+        opt(
+            "if candidates are based on commits that you have not pushed, send those commits "
+            "too, so that readers of the remote can see them"
+        ),
     ] = False,
     skip_refused: Annotated[
-        bool, opt("keep what a host refuses on this device, and send the rest")
+        bool,
+        opt(
+            "if the remote refuses part of the log, such as a file with a secret, keep that part "
+            "on this device and send the rest; this device then gets a new id"
+        ),
     ] = False,
     send: Annotated[bool, opt("only send this device's log; do not receive")] = False,
 ) -> Synced:
     """Exchange logs with git remotes.
 
-    Sends this device's log, fetches the others, and forwards what the remotes lack.
+    Each device records its tasks, candidates and decisions in a log. This command sends this
+    device's log, fetches those of other devices, and forwards any that a remote lacks.
 
     It is safe to repeat.
     """
@@ -207,8 +220,8 @@ def _confirm_unpushed_commits(context: Context, space: LocalSpace, refs: Sequenc
     """Ask the user whether commits that were never pushed may be published."""
     withheld = summarize_withheld(space.objects, refs) if context.interactive else None
     return withheld is not None and context.confirm(
-        f"{format_withheld_candidates(withheld)}.\nLog entries are sent either way. Publish these "
-        "commits under refs/waggle too?"
+        f"{format_withheld_candidates(withheld)}\nThe rest of the log is sent either way. Publish "
+        "these commits under refs/waggle too, where readers of the remote can see them?"
     )
 
 
@@ -286,23 +299,28 @@ def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:
     report = result.report
     if report.was is not None:
         yield (
-            "this store's log was changed or truncated elsewhere, so it continues as device "
-            f"{shorten_id(report.replica)} (was {shorten_id(report.was)}); nothing was lost "
-            "locally"
+            f"This clone is now device {shorten_id(report.replica)} instead of "
+            f"{shorten_id(report.was)}, because its log was changed or shortened elsewhere, and "
+            "waggle had to start a new one. Nothing was deleted from this clone."
         )
     yield (
-        f"committed {format_count(report.sealed, 'new entry')}; {report.head} in this device's log"
+        f"Committed {format_count(report.sealed, 'new entry')} to this device's log, which now "
+        f"has {format_count(report.head, 'entry')}."
     )
     yield from (line for push in result.begun for line in describe_first_push(push))
     for exchanged in report.remotes:
         yield from _format_remote_sync_report(exchanged, report)
     for replica, count in result.held_back.items():
         yield (
-            f"not accepted: {format_count(count, 'entry')} from {format_device(replica)}; see "
-            "`waggle members`"
+            f"waggle has not accepted {format_count(count, 'entry')} from device "
+            f"{format_device(replica)}, so that work is ignored here. To see why, and how to "
+            "accept it, run `waggle members`."
         )
     if result.waiting is not None:
-        yield f"not sent: {format_withheld_candidates(result.waiting)}"
+        yield (
+            "The files of some candidates were not sent. "
+            f"{format_withheld_candidates(result.waiting)}"
+        )
         yield f"  {UNPUSHED_HINT}"
     if result.doubles:
         from waggle.workqueue.integration.duplicate_tasks import describe_removed_duplicates
@@ -311,50 +329,77 @@ def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:
     for task, conflict in result.conflicts.items():
         yield f"task {shorten_id(task)}: {conflict}"
     if result.large is not None:
-        yield f"not sent: the Git LFS content of {format_truncated_list(result.large.files, 3)}"
+        yield f"The Git LFS content of {format_truncated_list(result.large.files, 3)} was not sent."
         yield f"  {result.large.reason}"
-        yield f"  Other devices need it to apply the candidates. Run `{result.large.command}`"
+        yield (
+            "  Other devices need that content to apply the candidates. To send it, run "
+            f"`{result.large.command}`."
+        )
 
 
 def _format_remote_sync_report(exchanged: Exchanged, report: Report) -> Iterator[str]:
     name = sanitize_line(exchanged.remote, 80)
-    if exchanged.fetched:
-        received = sum(exchanged.received.values())
-        relayed_count = len([replica for replica in exchanged.pushed if replica != report.replica])
-        relayed = (
-            f", and {format_count(relayed_count, 'other log')} relayed" if relayed_count else ""
-        )
-        push_summary = (
-            f"it has {exchanged.own} of {format_count(report.head, 'local entry')}{relayed}"
-        )
-        if not exchanged.takes:
-            push_summary = "fetch only: waggle pushes to git's push URL"
-        devices = format_count(len(exchanged.received), "device")
-        fetch_summary = f"{format_count(received, 'new entry')} from {devices}"
-        yield f"{name}: {fetch_summary if received else 'no new entries'}; {push_summary}"
-    elif exchanged.checked:
-        yield f"{name}: it has {exchanged.own} of {format_count(report.head, 'local entry')}"
+    if exchanged.fetched or exchanged.checked:
+        yield f"{name}: {describe_exchange(exchanged, report)}"
     if exchanged.trouble is not None:
-        reason = sanitize_line(exchanged.trouble.text, REFUSAL_CHARS_MAX)
-        yield f"{name}: {exchanged.trouble.kind}: {reason}"
+        yield f"{name}: {describe_sync_failure(exchanged.trouble)}"
         yield f"  {exchanged.trouble.next_step}"
     for replica in exchanged.untaken:
         yield (
-            f"{name}: its copy of the log of {format_device(replica)} failed verification and was "
-            "ignored"
+            f"{name}: waggle ignored this remote's copy of the log of device "
+            f"{format_device(replica)}, because it failed verification. That device's newest work "
+            "may be missing here."
         )
         yield (
-            "  To repair it, sync on the device that writes it. If you do not know that device, "
-            f"exclude it with `waggle members distrust {shorten_id(replica)}`."
+            "  To repair the copy, run `waggle sync` on that device. If you do not know the "
+            f"device, exclude it with `waggle members distrust {shorten_id(replica)} --reason "
+            "TEXT`."
         )
     for replica, reason in exchanged.beats.refused.items():
-        yield f"heartbeats rejected: {sanitize_line(replica, 12)}: {sanitize_line(reason)}"
+        yield (
+            f"waggle ignored the heartbeats of device {sanitize_line(replica, 12)}, so its agents "
+            "may look inactive in `waggle members`. The log is not affected. Reason: "
+            f"{sanitize_line(reason)}"
+        )
     if exchanged.beats.trouble is not None:
         yield (
-            f"{name}: heartbeats: {exchanged.beats.trouble.kind}: "
+            f"{name}: waggle could not exchange heartbeats, so active agents may look inactive in "
+            f"`waggle members`. The error was ({exchanged.beats.trouble.kind}): "
             f"{sanitize_line(exchanged.beats.trouble.text)}"
         )
-    for finding in exchanged.findings:
-        device = format_device(finding.replica, 12)
-        location = f"{device} seq {finding.seq}: " if finding.replica else ""
-        yield f"{finding.kind}: {location}{sanitize_line(finding.what)}"
+    yield from map(format_log_finding, exchanged.findings)
+
+
+def describe_exchange(exchanged: Exchanged, report: Report) -> str:
+    """Return what was received from a remote, and how much of this device's log it has."""
+    sentences = []
+    if received := sum(exchanged.received.values()):
+        devices = format_count(len(exchanged.received), "device")
+        sentences.append(f"Received {format_count(received, 'new entry')} from {devices}.")
+    elif exchanged.fetched:
+        sentences.append("Received no new entries.")
+    if not exchanged.takes:
+        sentences.append("waggle only fetches from here, and pushes to git's push URL instead.")
+    else:
+        entries = format_count(report.head, "entry")
+        sentences.append(f"The remote has {exchanged.own} of this device's {entries}.")
+    if relayed := [replica for replica in exchanged.pushed if replica != report.replica]:
+        sentences.append(f"Forwarded the logs of {format_count(len(relayed), 'other device')}.")
+    return " ".join(sentences)
+
+
+def describe_sync_failure(problem: RemoteProblem) -> str:
+    """Return that a sync with a remote has failed, with the remote's or git's explanation."""
+    reason = sanitize_line(problem.text, REFUSAL_CHARS_MAX)
+    return f"The sync with this remote did not finish ({problem.kind}): {reason}"
+
+
+def format_log_finding(finding: Finding) -> str:
+    """Return a problem with a log on one line, after the log and the entry that it concerns."""
+    labels: list[str] = [finding.kind]
+    if finding.replica:
+        place = f"the log of device {sanitize_line(format_device(finding.replica, 12))}"
+        if finding.seq:
+            place += f", at entry {finding.seq}"
+        labels.append(place)
+    return ": ".join([*labels, sanitize_line(finding.what, FINDING_CHARS_MAX)])

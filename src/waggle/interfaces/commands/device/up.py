@@ -13,14 +13,21 @@ from typing import Annotated
 from msgspec import Struct
 
 from waggle.base.utils.signals import get_termination_signals, schedule_on_signal
-from waggle.base.utils.text import format_count, sanitize_line
-from waggle.core.log.format.device_labels import format_device
+from waggle.base.utils.text import format_count, join_sentences, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.sync.node import create_daemon
 from waggle.core.sync.space_session import DaemonEvent
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
 from waggle.interfaces.commands.device.routine_thread import start_routines
-from waggle.interfaces.commands.device.sync import TIMEOUT_S, RemotesArg, TimeoutOpt
+from waggle.interfaces.commands.device.sync import (
+    FINDING_CHARS_MAX,
+    TIMEOUT_S,
+    RemotesArg,
+    TimeoutOpt,
+    describe_exchange,
+    describe_sync_failure,
+    format_log_finding,
+)
 from waggle.interfaces.commands.operation import operation, opt
 from waggle.interfaces.registry import is_package_present
 
@@ -35,7 +42,10 @@ class DaemonStopped(Struct, frozen=True, kw_only=True):
 
 def _format_stopped(result: DaemonStopped) -> Iterator[str]:
     entries = format_count(result.entries, "entry")
-    yield f"stopped with {entries}. All commands keep working without the sync daemon."
+    yield (
+        f"The sync daemon has stopped, with {entries} in the logs. All commands keep working "
+        "without it, and `waggle sync` syncs by hand."
+    )
 
 
 @operation(
@@ -49,7 +59,13 @@ def up(
     context: Context,
     remotes: RemotesArg = (),
     *,
-    offline: Annotated[bool, opt("sync only over direct connections, without git remotes")] = False,
+    offline: Annotated[
+        bool,
+        opt(
+            "sync only directly with other devices that run `waggle up`, and not through git "
+            "remotes"
+        ),
+    ] = False,
     timeout: TimeoutOpt = TIMEOUT_S,
 ) -> DaemonStopped:
     """Run the sync daemon in the foreground.
@@ -57,8 +73,9 @@ def up(
     New entries are sent to and received from other devices immediately. Git remotes are synced in
     the background.
 
-    A device that offers effects runs them for requests and tasks. The routines in .waggle.toml get
-    their tasks, which workers then do.
+    If this device is configured to run effects, such as a deployment, the daemon runs them when an
+    agent or a task asks for one. It also adds the tasks of the routines in .waggle.toml when they
+    are due. It does not do those tasks itself: that needs `waggle work`.
     """
     return asyncio.run(_run_daemon(context, remotes, offline=offline, timeout_s=timeout))
 
@@ -84,7 +101,7 @@ async def _run_daemon(
     )
 
     def report_effect(message: str) -> None:
-        context.emit("effect", sanitize_line(message, 400))
+        context.emit("effect", sanitize_line(message, FINDING_CHARS_MAX))
 
     signals = (signal.SIGINT, *get_termination_signals())
     with _stop_when_thread_dies(stop), schedule_on_signal(signals, stop.set):
@@ -163,19 +180,12 @@ def _start_file_watcher(context: Context, report: Callable[[str], None]) -> Call
 
 def _format_daemon_event(event: DaemonEvent) -> str:
     if event.report is None:
-        return sanitize_line(event.text, 400)
+        return sanitize_line(event.text, FINDING_CHARS_MAX)
     parts = []
     for exchanged in event.report.remotes:
         if exchanged.trouble is not None:
-            parts.append(f"{exchanged.remote}: {exchanged.trouble.kind}: {exchanged.trouble.text}")
+            parts.append(f"{exchanged.remote}: {describe_sync_failure(exchanged.trouble)}")
         elif exchanged.fetched:
-            received = sum(exchanged.received.values())
-            parts.append(
-                f"{exchanged.remote}: {received} received; it has {exchanged.own} of "
-                f"{event.report.head} local entries"
-            )
-        parts += [
-            f"{finding.kind}: {format_device(finding.replica, 12)}: {finding.what}"
-            for finding in exchanged.findings
-        ]
-    return sanitize_line("; ".join(parts), 400)
+            parts.append(f"{exchanged.remote}: {describe_exchange(exchanged, event.report)}")
+        parts += map(format_log_finding, exchanged.findings)
+    return sanitize_line(join_sentences(*parts), FINDING_CHARS_MAX)

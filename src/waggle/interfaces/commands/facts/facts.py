@@ -93,7 +93,10 @@ def _format_similar_keys(keys: Iterable[FactKey]) -> Iterator[str]:
     for key in keys:
         names = filter(None, (key.entity, key.attribute))
         quoted = shlex.join(sanitize_line(name, TERM_CHARS_MAX) for name in names)
-        yield f"a key that differs only in case or spacing has a value: {quoted}"
+        yield (
+            f"A fact with nearly the same name also has a value: {quoted}. Its name differs only "
+            "in case or spacing, but waggle treats it as a separate fact."
+        )
 
 
 def build_fact_model(fact: Fact) -> FactShape:
@@ -124,17 +127,26 @@ def build_register_model(register: Register[Fact]) -> RegisterShape:
 
 def format_conflict_help(register: RegisterShape) -> Iterator[str]:
     """Describe a register whose heads differ, with the command that resolves the conflict."""
-    yield f"conflict: {len(register.heads)} concurrent facts; the newest is shown"
+    yield (
+        f"This fact is in conflict: {len(register.heads)} values were recorded, and none has "
+        "replaced the others. waggle shows the newest."
+    )
     arguments = [register.entity, register.attribute]
     arguments += [] if register.value is None else [register.value]
     verb = "retract" if register.value is None else "add"
     dashes = "-- " if any(argument.startswith("-") for argument in arguments) else ""
     if all(map(_is_safe_to_shell_quote, arguments)):
         quoted = " ".join(map(shlex.quote, arguments))
-        yield "check which value is correct, then resolve it (change the value if necessary):"
+        yield (
+            "Check which value is correct. To resolve the conflict, run this command, with "
+            "another value if necessary:"
+        )
         yield f"  waggle fact {verb} --supersedes {register.seen} {dashes}{quoted}"
     else:
-        yield f"resolve it with `waggle fact {verb}` and --supersedes {register.seen}"
+        yield (
+            f"Check which value is correct. To resolve the conflict, run `waggle fact {verb}` with "
+            f"the fact's names, the right value if it has one, and `--supersedes {register.seen}`."
+        )
 
 
 def _is_safe_to_shell_quote(text: str) -> bool:
@@ -185,8 +197,10 @@ def parse_timestamp(text: str) -> int:
     return make_timestamp(max(0, elapsed // timedelta(milliseconds=1)), 0xFFFF)
 
 
-EntityArg = Annotated[str, arg("ENTITY", "the subject of the fact (one line)")]
-AttributeArg = Annotated[str, arg("ATTRIBUTE", "the property of the entity (one line)")]
+EntityArg = Annotated[str, arg("ENTITY", "what the fact is about, such as 'staging db' (one line)")]
+AttributeArg = Annotated[
+    str, arg("ATTRIBUTE", "which property of the entity it gives, such as host (one line)")
+]
 SomeAttributeArg = Annotated[
     str | None, arg("[ATTRIBUTE]", "the property of the entity (default: all)")
 ]
@@ -195,7 +209,11 @@ SourceOpt = Annotated[
 ]
 SupersedesOpt = Annotated[
     tuple[str, ...],
-    opt("the facts to replace: ids, the `seen` value from `fact get`, or 'all'", "IDS"),
+    opt(
+        "also replace values that other agents recorded, which otherwise stay as a conflict; "
+        "give their ids, the `seen` value from `fact get`, or 'all'",
+        "IDS",
+    ),
 ]
 
 
@@ -225,8 +243,8 @@ def _build_not_found_error(context: Context, entity: str, attribute: str | None)
     similar = _format_similar_keys(_find_similar_keys(context, entity, attribute))
     return WaggleError(
         "not_found",
-        "; ".join([f"there are no facts about {subject}", *similar]),
-        "Names must match exactly. Search with `waggle fact search WORDS`.",
+        f"there are no facts about {subject}",
+        " ".join([*similar, "Names must match exactly. Search with `waggle fact search WORDS`."]),
     )
 
 
@@ -256,11 +274,11 @@ def _write_fact(context: Context, body: FactBody) -> FactWritten:
 
 def _format_written_fact(result: FactWritten) -> Iterator[str]:
     fact = result.fact
-    outcome = "retracted" if fact.value is None else f"= {sanitize_line(fact.value)}"
-    yield (
-        f"fact {shorten_id(fact.id)}: {sanitize_line(fact.entity)} "
-        f"{sanitize_line(fact.attribute)} {outcome}"
-    )
+    name = f"{sanitize_line(fact.entity)}: {sanitize_line(fact.attribute)}"
+    if fact.value is None:
+        yield f"Retracted {name} (fact {shorten_id(fact.id)})."
+    else:
+        yield f"Recorded that {name} is {sanitize_line(fact.value)} (fact {shorten_id(fact.id)})."
     yield from result.notes
     yield from _format_similar_keys(result.similar_keys)
 
@@ -294,8 +312,9 @@ def fact_add(
 ) -> FactWritten:
     """Record a fact.
 
-    It replaces your own previous value. Other agents' values are replaced only if you name them
-    with --supersedes.
+    A fact is a note that all agents and devices can look up, such as the host of a database. This
+    command replaces your own previous value. Other agents' values are replaced only if you name
+    them with --supersedes.
     """
     body = FactAssert(
         entity=entity,
@@ -373,7 +392,12 @@ def fact_get(
     attribute: SomeAttributeArg = None,
     *,
     as_of: Annotated[
-        str | None, opt("show the facts as of this time (UTC or a fact's stamp)", "TIME")
+        str | None,
+        opt(
+            "show the facts as they were at this time, given in UTC or as a fact's `stamp` from "
+            "--json",
+            "TIME",
+        ),
     ] = None,
 ) -> FactsKnown:
     """Show the facts about an entity.
@@ -479,12 +503,15 @@ class FactConflicts(Model, frozen=True, kw_only=True):
 
 def _format_conflicts(result: FactConflicts) -> Iterator[str]:
     if not result.registers:
-        yield "no conflicts"
+        yield "No facts are in conflict."
     for register in result.registers:
         yield sanitize_line(register.entity)
         yield from format_register(register)
     if result.total > len(result.registers):
-        yield f"and {result.total - len(result.registers)} more; show all with --limit 0"
+        yield (
+            f"There are {result.total - len(result.registers)} more. To list them all, add --limit "
+            "0."
+        )
 
 
 @operation(

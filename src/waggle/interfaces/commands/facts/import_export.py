@@ -33,7 +33,7 @@ class FactsImported(Model, frozen=True, kw_only=True):
 
 
 def _format_imported(result: FactsImported) -> Iterator[str]:
-    invalid = format_count(len(result.bad), "invalid line")
+    invalid = f"{format_count(len(result.bad), 'invalid line')} skipped"
     yield f"{format_count(result.added, 'fact')} added, {result.known} already present, {invalid}"
     for bad_line in result.bad:
         yield f"line {bad_line.line}: {bad_line.reason}"

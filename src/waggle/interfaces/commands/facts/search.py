@@ -35,16 +35,19 @@ def _format_search_hits(result: FactHits) -> Iterator[str]:
     yield from map(_format_fact_hit, result.hits)
     yield from map(_format_file_hit, result.file_hits)
     if result.more:
-        yield "there are more matches; add a word or raise --limit"
+        yield (
+            "There are more matches. To see them, raise --limit, or add a word to narrow the "
+            "search."
+        )
     has_full_match = bool(result.hits or result.file_hits)
     if not result.partial_hits:
         if not has_full_match:
-            yield "no matches; try other words or a prefix"
+            yield "No fact or shared file matches. Try other words, or only the start of a word."
         return
     if has_full_match:
-        yield "partial matches, best first:"
+        yield "These match only some of the words, best first:"
     else:
-        yield "nothing has all the words; partial matches, best first:"
+        yield "Nothing matches all the words. These match some of them, best first:"
     for partial in result.partial_hits:
         if partial.hit:
             yield f"  {_format_fact_hit(partial.hit)}"
@@ -114,7 +117,10 @@ def _load_lines(context: Context) -> list[FileLine]:
     try:
         return load_shared_lines(context.space)
     except (WaggleError, OSError, sqlite3.Error) as error:
-        context.emit("warning", f"shared files were not searched: {error}")
+        context.emit(
+            "warning",
+            f"waggle searched only the facts, because it could not read the shared files: {error}",
+        )
         return []
 
 

@@ -129,17 +129,18 @@ class SealResult(Model, frozen=True, kw_only=True):
 
 def _format_commit_result(result: SealResult) -> Iterator[str]:
     yield (
-        f"committed {format_count(result.entries, 'entry')} in "
-        f"{format_count(len(result.frames), 'commit')}"
+        f"Committed {format_count(result.entries, 'log entry')} to git, in "
+        f"{format_count(len(result.frames), 'commit')}."
     )
-    yield f"view them with: git log --first-parent -p {result.ref}"
+    yield f"To view this device's log in git, run `git log --first-parent -p {result.ref}`."
 
 
 @operation("seal", example="waggle seal", show=_format_commit_result)
 def seal(context: Context) -> SealResult:
     """Commit pending log entries to git.
 
-    Entries that are only in the journal are written to git in signed commits.
+    waggle first saves new entries in a local database. This command writes them to git in signed
+    commits, and sends nothing. You rarely need it, because `waggle sync` does the same.
     """
     space = context.space
     segments = space.commit_journal()
@@ -163,21 +164,38 @@ class Verified(Model, frozen=True, kw_only=True):
 def _format_verification(result: Verified) -> Iterator[str]:
     report = result.report
     yield (
-        f"{format_count(report.entries, 'entry')} in {format_count(report.frames, 'commit')}"
-        f" of {format_count(report.logs, 'log')}"
-        f" ({report.bytes} bytes), {report.unsealed} not committed yet"
+        f"Verified {format_count(report.entries, 'entry')} in "
+        f"{format_count(report.frames, 'commit')} of {format_count(report.logs, 'log')} "
+        f"({report.bytes} bytes). Entries that are not committed to git yet: {report.unsealed}."
     )
     for problem in report.problems:
-        yield (
-            f"{problem.harm}: {format_device(problem.replica, 12)} seq {problem.seq}: "
-            f"{sanitize_line(problem.reason)}"
-        )
+        place = f"the log of device {format_device(problem.replica, 12)}"
+        if problem.seq:
+            place += f", at entry {problem.seq}"
+        yield f"{problem.harm}: {place}: {sanitize_line(problem.reason, len(problem.reason))}"
     for fork in report.forks:
         ids = " and ".join(fork.ids)
-        suffix = "; resolved by the operator" if fork.replica in result.settled else ""
         device = format_device(fork.replica, 12)
-        yield f"fork: {device} wrote two entries with seq {fork.seq}: {ids}{suffix}"
-    yield "verification passed" if result.verified else "verification FAILED"
+        yield (
+            f"fork: The log of device {device} has two conflicting histories, because that device "
+            f"wrote two different entries as number {fork.seq}: {ids}."
+        )
+        if fork.replica in result.settled:
+            yield "  This is resolved: one history was chosen with `waggle members admit`."
+        else:
+            yield (
+                "  To choose the history to keep, run `waggle members admit "
+                f"{shorten_id(fork.replica)} ENTRY --reason TEXT` with one of these ids."
+            )
+    if result.verified:
+        yield "verification passed"
+    elif report.whole:
+        yield "verification FAILED, because a fork is not resolved."
+    else:
+        yield (
+            "verification FAILED, because part of a log is missing, damaged or forged. To find "
+            "out what you can do, run `waggle doctor`."
+        )
 
 
 @operation(
@@ -212,14 +230,18 @@ class Rebuilt(Model, frozen=True, kw_only=True):
 
 
 def _format_rebuilt(result: Rebuilt) -> Iterator[str]:
-    yield f"rebuilt the view from {format_count(result.entries, 'entry')}; digest {result.digest}"
+    yield (
+        f"Rebuilt this device's cache of the logs from {format_count(result.entries, 'entry')}. "
+        f"Its digest is {result.digest}"
+    )
 
 
 @operation("rebuild", example="waggle rebuild", show=_format_rebuilt)
 def rebuild(context: Context) -> Rebuilt:
     """Rebuild the view from the logs.
 
-    The view is a cache of the logs and the journal, so nothing is lost.
+    The view is the local database from which commands read tasks, candidates and facts. It is only
+    a cache of the logs, so nothing is lost. Use this if the view is damaged.
     """
     entries = context.space.rebuild_view()
     return Rebuilt(entries=entries, digest=context.space.compute_digest()[2])
@@ -243,8 +265,9 @@ def _format_state_hash(result: Digest) -> Iterator[str]:
 def digest(context: Context) -> Digest:
     """Print a digest of this device's state.
 
-    Also prints the accepted position in each log. Devices with the same positions and trust
-    have the same digest.
+    Compare the digests of two devices to check that they agree. This also prints how many entries
+    of each device's log are accepted. Devices that accept the same entries and trust the same
+    devices have the same digest.
     """
     version, admitted, digest = context.space.compute_digest()
     return Digest(
@@ -272,15 +295,25 @@ class HeldList(Model, frozen=True, kw_only=True):
 
 def _format_quarantined(result: HeldList) -> Iterator[str]:
     if not result.held:
-        yield "no entries are quarantined"
+        yield "No entries are quarantined as possible secrets."
     for entry in result.held:
         yield entry.id[:12]
         yield from (f"  {finding}" for finding in entry.findings)
+    if result.held:
+        yield (
+            "These entries are not in the log and are not synced, because they may contain a "
+            "secret. If one contains no secret, add it to the log with `waggle release ENTRY`."
+        )
 
 
 @operation("held", example="waggle held", show=_format_quarantined)
 def held(context: Context) -> HeldList:
-    """List entries quarantined as possible secrets."""
+    """List entries quarantined as possible secrets.
+
+    If something that you or an agent records looks like it contains a secret, waggle keeps it out
+    of the log, so that it is never synced. This shows where each suspected secret is, but not its
+    value. If it is a false alarm, `waggle release` adds the entry to the log.
+    """
     quarantined = list_quarantined(context.space.objects, context.space.name)
     entries = [
         HeldShape(
@@ -305,7 +338,10 @@ LetGo = ReleasedEntry  # the released name
 
 
 def _format_released(result: ReleasedEntry) -> Iterator[str]:
-    yield f"released as entry {shorten_id(result.entry)}"
+    yield (
+        f"Released the entry. It is now in the log as {shorten_id(result.entry)}, and other "
+        "devices get it when they sync."
+    )
 
 
 @operation("release", example="waggle release 0a1b2c3d4e5f", show=_format_released, writes=True)
@@ -314,8 +350,9 @@ def release(
 ) -> ReleasedEntry:
     """Add a quarantined entry to the log.
 
-    Use this after checking that it contains no secret. Only the operator can do this. To release
-    your claim on a task, use `waggle task release` instead.
+    `waggle held` lists such entries. Check first that the entry contains no secret, because the log
+    is permanent and is synced. This needs your operator key, so agents in a sandbox cannot do it.
+    To release your claim on a task, use `waggle task release` instead.
     """
     operator_key.load_private_key(context.environ, context.ask_secret)
     written, key = context.earlier_write_with_same_key, context.get_stored_idempotency_key()

@@ -55,14 +55,14 @@ _FAILURES = (
     _Failure(
         "results that lost what they stood on",
         "the branch is laid anew",
-        "candidates that lost a dependency",
-        "the integration branch is rebuilt",
+        "candidates that lost a change they built on",
+        "waggle rebuilds the merge queue",
     ),
     _Failure(
         "effects in doubt",
         "the ledger: none runs again by itself",
         "effects in doubt",
-        "the ledger prevents automatic retries",
+        "waggle cannot tell whether they ran, and does not retry them by itself",
     ),
 )
 
@@ -80,7 +80,8 @@ def _format_stats(result: Stats) -> Iterator[str]:
 def stats(context: Context) -> Stats:
     """Show how often coordination failures occurred.
 
-    Counts them in the log, and names the mechanism that handles each.
+    These happen when agents or devices work at the same time, such as two agents claiming the same
+    task. This command counts them in the log, and says how waggle handles each kind.
     """
     counts = count_failures(context.space)  # in the order of _FAILURES
     return Stats(

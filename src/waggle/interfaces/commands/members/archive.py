@@ -47,8 +47,9 @@ def members_archive(
 ) -> Archived:
     """Archive the logs of retired devices.
 
-    Syncs, and then replaces their refs on each remote with one archive ref. Nothing is lost, and it
-    is safe to interrupt. Syncing also does this by itself, in batches.
+    Each device's log has a git ref of its own on the remote, so many short-lived workers leave many
+    refs. This command syncs, and then replaces the refs of retired devices with one archive ref.
+    Nothing is lost, and it is safe to interrupt. Syncing also does this by itself, in batches.
     """
     transport = Transport(context.repository.common_dir, context.environ, _TIMEOUT_S)
     context.register_stop(transport.cancel)

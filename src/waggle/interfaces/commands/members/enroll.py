@@ -28,7 +28,11 @@ def enroll_or_ensure_store(context: Context) -> None:
         _adopt_operator(context, invitation)
         if enrollment.enroll(context.space, invitation, context.agent):
             device = shorten_id(context.space.replica)
-            context.emit("remote", f"joined pool {invitation.statement.pool} as device {device}")
+            context.emit(
+                "remote",
+                "This worker has used its invitation to join the pool "
+                f"“{invitation.statement.pool}”, as device {device}.",
+            )
     enrollment.raise_if_revoked(context.space)
 
 

@@ -20,6 +20,7 @@ from waggle.core.log.journal.heartbeats import HeartbeatStore, RenewalResult
 from waggle.core.state.members import Join, Leave, Membership, find_membership
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import Arg, ReasonOpt, Tool, operation, opt
+from waggle.interfaces.commands.output.local_time import localize_time
 
 
 class Joined(Model, frozen=True, kw_only=True):
@@ -83,10 +84,10 @@ def _append_join(context: Context, body: Join) -> tuple[str, Join, RenewalResult
 
 def _format_joined(result: Joined) -> Iterator[str]:
     yield (
-        f"join {shorten_id(result.join)}: {sanitize_line(result.agent)} is a member until "
-        f"{result.until}"
+        f"{sanitize_line(result.agent)} has joined (entry {shorten_id(result.join)}), and is a "
+        f"member until {localize_time(result.until)}. Other agents can see it in `waggle members`."
     )
-    yield "send a heartbeat with `waggle beat` to renew it"
+    yield "To stay a member for longer, run `waggle beat` before then."
 
 
 @operation(
@@ -109,7 +110,7 @@ def join(
     lease: Annotated[
         int,
         opt(
-            "seconds until the membership expires unless renewed",
+            "how many seconds the membership lasts, unless `waggle beat` renews it",
             "S",
             minimum=LEASE_S_MIN,
             maximum=LEASE_S_MAX,
@@ -118,7 +119,8 @@ def join(
 ) -> Joined:
     """Join as a member that other agents can see.
 
-    The membership lasts until its lease expires. `waggle beat` renews it.
+    Members appear in `waggle members`, which tells other agents who is still working. The
+    membership lasts for --lease seconds, and each `waggle beat` starts that time again.
     """
     entry, body, renewed = _append_join(context, Join(roles=role, lease=lease))
     return Joined(
@@ -131,13 +133,17 @@ def join(
 
 
 def _format_heartbeat(result: HeartbeatRecorded) -> Iterator[str]:
+    name = sanitize_line(result.agent)
     if result.joined is not None:
+        yield f"{name} was not a member, so it has joined (entry {shorten_id(result.joined)})."
+    until = localize_time(result.until)
+    if result.back:
         yield (
-            f"join {shorten_id(result.joined)}: {sanitize_line(result.agent)} was not a member, "
-            "and has joined"
+            f"Recorded a heartbeat. The membership of {name} had expired, and now lasts until "
+            f"{until}."
         )
-    again = "again " if result.back else ""
-    yield f"heartbeat: {sanitize_line(result.agent)} is {again}a member until {result.until}"
+    else:
+        yield f"Recorded a heartbeat. {name} is a member until {until}."
 
 
 @operation(
@@ -163,7 +169,8 @@ def heartbeat(
 ) -> HeartbeatRecorded:
     """Send a heartbeat to renew your membership.
 
-    Heartbeats leave no history.
+    This tells other agents that you are still working, and joins if you are not a member. Only the
+    latest heartbeat is kept, so heartbeats do not make the log grow.
     """
     note = None if note is None else _validate_note(context, note)
     doing = context.resolve_task(doing).id if doing else doing
@@ -206,7 +213,8 @@ def _validate_note(context: Context, text: str) -> str:
     if len(text) > NOTE_CHARS_MAX:
         raise WaggleError(
             "limit",
-            f"the note has {len(text)} characters; the limit is {NOTE_CHARS_MAX}",
+            f"the heartbeat was not sent, because its note has {len(text)} characters, and the "
+            f"limit is {NOTE_CHARS_MAX}",
             "Shorten it. Put anything worth keeping in a task or a fact.",
         )
     try:
@@ -218,14 +226,18 @@ def _validate_note(context: Context, text: str) -> str:
     if findings := context.space.scan_for_secrets(text, place="note"):
         raise WaggleError(
             "held",
-            f"the note may contain a secret ({findings[0].rule}), so it was not sent",
-            "Send the heartbeat again without it.",
+            "the heartbeat was not sent, because its note may contain a secret "
+            f"({findings[0].rule})",
+            "Remove the secret from the note, and send the heartbeat again.",
         )
     return text
 
 
 def _format_left(result: Left) -> Iterator[str]:
-    yield f"leave {shorten_id(result.leave)}: {sanitize_line(result.agent)} is no longer a member"
+    yield (
+        f"{sanitize_line(result.agent)} has left (entry {shorten_id(result.leave)}), and is no "
+        "longer a member."
+    )
 
 
 @operation(
@@ -246,7 +258,7 @@ def leave(context: Context, *, reason: ReasonOpt = "") -> Left:
     if member is None or (member.has_left and context.key is None):
         raise WaggleError(
             "not_found",
-            f"{name} is not a member on this device",
+            f"{name} cannot leave, because it is not a member on this device",
             "Run `waggle members` to list the members, or `waggle join` to join.",
         )
     written, _ = context.append(Leave(reason=reason))

@@ -8,7 +8,7 @@ from typing import Annotated
 
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, format_epoch_ms
+from waggle.base.utils.text import format_count, format_epoch_ms, format_local_time
 from waggle.core.log.format.invitations import (
     POOL_PATTERN,
     encode_secret,
@@ -54,14 +54,21 @@ def _format_invited(result: Invited) -> Iterator[str]:
 def members_invite(
     context: Context,
     *,
-    pool: Annotated[str, opt("the name under which the workers are listed and revoked", "NAME")],
+    pool: Annotated[
+        str,
+        opt(
+            "a name for this group of workers, under which they are listed and can be revoked "
+            "together",
+            "NAME",
+        ),
+    ],
     expires: Annotated[str, opt("how long workers can join, such as 12h or 30d", "TIME")] = "30d",
 ) -> Invited:
     """Print a secret that lets workers join.
 
-    `waggle work` in any clone with the secret in WAGGLE_INVITE, or in the file that
-    WAGGLE_INVITE_FILE names, is trusted to claim, publish, vote and test. It cannot add tasks,
-    approve, trust or invite.
+    On another machine, put the secret in WAGGLE_INVITE, or in the file that WAGGLE_INVITE_FILE
+    names, and run `waggle work` in a clone. waggle then trusts that worker to claim tasks, publish
+    candidates, vote and run tests. The worker cannot add tasks, approve, trust or invite.
 
     The secret is shown only once. This command also syncs.
     """
@@ -78,9 +85,16 @@ def members_invite(
         expires=format_epoch_ms(invitation.statement.expires),
         synced=_sync(context),
     )
-    notes = f"Workers with this secret in WAGGLE_INVITE can join {pool} until {result.expires}.\n"
+    until = format_local_time(invitation.statement.expires, context.runtime.now_ms())
+    notes = (
+        f"Workers with this secret in WAGGLE_INVITE can join the pool “{pool}” until {until}. Save "
+        "it now, because it cannot be shown again.\n"
+    )
     if not result.synced:
-        notes += "The invitation is not on a remote yet. Run `waggle sync` before they start.\n"
+        notes += (
+            "The invitation has not reached a remote, so workers cannot join yet. Run `waggle "
+            "sync` before you start them.\n"
+        )
     context.on_output(_STDERR, notes.encode())
     return result
 
@@ -133,13 +147,18 @@ class Revoked(Model, frozen=True, kw_only=True):
 def _format_revoked(result: Revoked) -> Iterator[str]:
     if result.invitations:
         yield (
-            f"revoked pool {result.pool}: {format_count(result.invitations, 'invitation')} and "
-            f"{format_count(result.workers, 'worker')}; what they did until now stays accepted"
+            f"Revoked the pool “{result.pool}”, with "
+            f"{format_count(result.invitations, 'invitation')} and "
+            f"{format_count(result.workers, 'worker')}. The work that its workers have synced "
+            "until now stays accepted, but nothing later will be."
         )
     else:
-        yield f"pool {result.pool} is already revoked"
+        yield f"The pool “{result.pool}” was already revoked."
     if not result.synced:
-        yield "not synced: the revocation applies only on this device until `waggle sync` succeeds"
+        yield (
+            "waggle could not sync, so the revocation applies only on this device. The workers "
+            "can continue until `waggle sync` succeeds here."
+        )
 
 
 @operation(
@@ -153,12 +172,19 @@ def members_revoke(
     context: Context,
     pool: Annotated[str, arg("POOL", "the name of the pool")],
     *,
-    reason: Annotated[str, opt("the reason, which other members can read", "TEXT")] = "",
+    reason: Annotated[
+        str,
+        opt(
+            "your reason, which is recorded in the log, where other people and agents can read it",
+            "TEXT",
+        ),
+    ] = "",
 ) -> Revoked:
     """Revoke a pool's invitations and stop its workers.
 
-    This syncs first, and keeps what the workers have written until then. Nothing later is accepted.
-    A new invitation to the same pool works again.
+    A pool is the group of workers that joined with `waggle members invite --pool NAME`. This
+    command syncs first, and keeps the work that they have sent until then. Nothing later is
+    accepted. You can create a new invitation to the same pool afterwards.
     """
     _validate_pool_name(pool)
     key, space = context.load_operator_key(), context.space

@@ -22,11 +22,12 @@ class Retired(Model, frozen=True, kw_only=True):
 
 def _format_retired(result: Retired) -> Iterator[str]:
     if not result.devices:
-        yield "No device needed retiring."
+        yield "Nothing was retired, because no matching device is still active."
         return
     yield (
-        f"Retired {format_count(len(result.devices), 'device')}. Any that writes again becomes "
-        "active again. `waggle sync` sends this to the other devices."
+        f"Retired {format_count(len(result.devices), 'device')}. A retired device is hidden from "
+        "`waggle members`, but its work stays accepted, and it becomes active again if it "
+        "records anything new. To tell your other devices, run `waggle sync`."
     )
 
 
@@ -44,14 +45,17 @@ def members_retire(
     idle: Annotated[
         float | None,
         opt(
-            "retire all invited workers that have written nothing for this long", "HOURS", minimum=0
+            "retire all invited workers that have recorded nothing for this many hours",
+            "HOURS",
+            minimum=0,
         ),
     ] = None,
 ) -> Retired:
     """Retire devices that will not return.
 
     An invited worker retires itself when it finishes; use this for those that were killed. A
-    retired device is hidden and its log can be archived. Its entries count, and so do new ones.
+    retired device is hidden from `waggle members`, and its log can be archived. This does not end
+    your trust in it: its work stays accepted, and so is anything that it records later.
     """
     if not devices and idle is None:
         raise WaggleError(

@@ -8,6 +8,7 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
+from waggle.base.actions import TextInput, UserAction
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
@@ -16,7 +17,7 @@ from waggle.base.utils.text import (
     format_epoch_ms,
     format_timestamp,
     format_truncated_list,
-    quote_untrusted,
+    quote_title,
     sanitize_line,
     shorten_id,
 )
@@ -48,6 +49,7 @@ from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
 from waggle.interfaces.commands.output.agent_text import format_agent
 from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
+from waggle.interfaces.commands.output.local_time import localize_time
 
 RECENT_ENTRIES = 50
 """How many of a device's newest entries are searched for agent activity."""
@@ -180,9 +182,9 @@ def _list_pools(context: Context, replicas: Sequence[Replica]) -> Iterator[PoolS
 
 def _format_pool(pool: PoolShape) -> str:
     states = {
-        "open": f"open until {pool.expires}",
-        "expired": f"expired at {pool.expires}",
-        "revoked": f"revoked at {pool.revoked}",
+        "open": f"open to new workers until {localize_time(pool.expires)}",
+        "expired": f"closed since its invitation expired at {localize_time(pool.expires)}",
+        "revoked": f"revoked at {localize_time(pool.revoked)}",
     }
     reason = f": {sanitize_line(pool.reason)}" if pool.reason else ""
     return f"pool {pool.name}: {format_count(pool.workers, 'worker')}, {states[pool.state]}{reason}"
@@ -198,17 +200,31 @@ def describe_name(member: MemberShape, listed: Sequence[MemberShape]) -> str:
         for other in listed
         if other.id != member.id and (other.name or "").lower() == name
     ]
+    device = shorten_id(member.id)
     if member.claimed_name is None:
         if not namesakes:
             return ""
-        return f"has the same name as {format_truncated_list(namesakes, 3)}; go by the id"
-    claim = f'not trusted, and calls itself "{member.claimed_name}"'
+        return (
+            f"Device {device} has the same name as {format_truncated_list(namesakes, 3)}, so tell "
+            "them apart by their ids."
+        )
+    claim = f'Device {device} is not trusted. It calls itself "{member.claimed_name}"'
     if namesakes:
         claim += f", but is a different device from {format_truncated_list(namesakes, 3)}"
-    return f"{claim}; check its id before you trust it"
+    return f"{claim}. Any device can claim any name, so check its id before you trust it."
+
+
+def _localize_times(agent: AgentShape) -> AgentShape:
+    return replace(
+        agent,
+        since=localize_time(agent.since),
+        seen=localize_time(agent.seen),
+        until=localize_time(agent.until),
+    )
 
 
 def _format_members(result: MemberList) -> Iterator[str]:
+    agents = [_localize_times(agent) for agent in result.agents]
     labels = {member.id: format_device(member.id) for member in result.members}
     label_width = max(map(len, labels.values()), default=0)
     for member in result.members:
@@ -219,23 +235,26 @@ def _format_members(result: MemberList) -> Iterator[str]:
             [*map(escape_confusables, member.agents)], MAX_AGENTS_SHOWN, 20
         )
         own_marker = "  (this device)" if member.own else "  (retired)" * member.retired
+        last = localize_time(member.last) or "nothing yet"
         yield (
-            f"{labels[member.id]:<{label_width}}  {count:<28} {member.last or 'nothing yet':<20}  "
-            f"{agent_names}{own_marker}"
+            f"{labels[member.id]:<{label_width}}  {count:<28} {last:<20}  {agent_names}{own_marker}"
         )
         if name_note := describe_name(member, result.members):
             yield f"          {name_note}"
         yield from (f"          {note}" for note in _format_member_notes(member))
-        for agent in result.agents:
+        for agent in agents:
             if agent.replica == member.id:
                 yield f"          {format_agent(agent, member.id)}"
     member_ids = {member.id for member in result.members}
-    for agent in result.agents:
+    for agent in agents:
         if agent.replica not in member_ids:
             yield f"{format_device(agent.replica)}  no log here yet: {format_agent(agent)}"
     yield from map(_format_pool, result.pools)
     if result.hidden:
-        yield f"{format_count(result.hidden, 'retired device')} not shown: `waggle members --all`"
+        yield (
+            f"This list leaves out {format_count(result.hidden, 'retired device')}. To list all, "
+            "run `waggle members --all`."
+        )
     yield from (f"! {sentence}" for sentence in result.ignored_decisions)
     yield from format_last_sync(result.last_sync)
 
@@ -246,7 +265,8 @@ def members(
 ) -> MemberList:
     """List known devices and their trust status.
 
-    Shows how much of each device's log is accepted, and why, and the pools of invited workers.
+    Each device records its work in a log. This shows how many entries of each log this device
+    accepts, and why it ignores any others. It also lists the pools of invited workers.
     """
     replicas = sorted(list_replicas(context.space), key=lambda item: (not item.own, item.replica))
     retired = get_retired_replicas(context.space.view.db)
@@ -283,35 +303,59 @@ def _update_last_seen(context: Context, agent: AgentShape) -> AgentShape:
 
 def _format_member_notes(member: MemberShape) -> Iterator[str]:
     """Yield notes on a log's trust state, forks and future timestamps."""
+    device = shorten_id(member.id)
     if member.own and not member.entries:
         yield (
-            "other devices see this one after its first write; to trust it earlier, use its id: "
-            f"{member.id}"
+            "Other devices will list this one only after it has recorded something and synced. "
+            f"To trust it before that, give them its full id: {member.id}"
         )
     if member.pool is not None:
         yield f"invited to pool {member.pool}{', revoked' if member.revoked else ''}"
     if member.held_back == "unlisted":
-        yield "not trusted; accept its entries with `waggle members trust`"
+        yield (
+            f"waggle ignores the work of device {device}, because that device is not trusted. If "
+            f"you know it, run `waggle members trust {device} --reason TEXT`."
+        )
     if member.decree is not None:
-        text = "trusted" if member.decree.trusted else "distrusted"
-        if member.decree.last:
-            text += f" after entry {member.decree.last}"
-        yield f"{text} since {member.decree.made}: {sanitize_line(member.decree.reason)}"
-    if member.forked == "open":
-        yield "forked: it wrote two histories and is accepted up to the fork; see `waggle verify`"
-    if member.forked == "settled":
-        yield "forked: it wrote two histories, and the operator accepted one of them"
-    if member.forked == "heard":
-        yield (
-            "forked: it signed two histories, and the one received through git is accepted; see "
-            "`waggle verify`"
-        )
+        yield _format_current_decision(member.decree)
+    if member.forked in _FORK_NOTES:
+        yield _FORK_NOTES[member.forked].format(device=device)
     if member.future is not None:
-        text = f"`waggle members admit {shorten_id(member.id)} {shorten_id(member.last_id or '')}`"
+        last_entry = shorten_id(member.last_id or "")
         yield (
-            f"entries dated {member.future} or later are deferred until then; to accept them now: "
-            f"{text}"
+            f"Some entries of device {device} are dated in the future, starting at "
+            f"{localize_time(member.future)}, so its clock may be wrong. waggle ignores them "
+            f"until that time. To accept them now, run `waggle members admit {device} "
+            f"{last_entry} --reason TEXT`."
         )
+
+
+_FORK_NOTES = {
+    "open": (
+        "The log of device {device} has forked, which means that it has two conflicting "
+        "histories. waggle accepts only the entries before the fork. To see both histories, run "
+        "`waggle verify`, and then choose one with `waggle members admit`."
+    ),
+    "settled": (
+        "The log of device {device} has forked into two conflicting histories, and one of them "
+        "was chosen with `waggle members admit`. You do not need to do anything."
+    ),
+    "heard": (
+        "The log of device {device} has forked, which means that the device signed two "
+        "conflicting histories. waggle accepts the one that arrived through git. For details, run "
+        "`waggle verify`."
+    ),
+}
+
+
+def _format_current_decision(decision: TrustDecisionShape) -> str:
+    text = "trusted" if decision.trusted else "distrusted"
+    if decision.last:
+        text += f" after entry {decision.last}"
+    text += f" since {localize_time(decision.made)}"
+    if decision.reason:
+        text += f": {sanitize_line(decision.reason)}"
+    return text
 
 
 class TrustDecisionRecorded(Model, frozen=True, kw_only=True):
@@ -374,8 +418,9 @@ def _record_trust_decision(
     notes = list_consequences(space, decisions, known)
     for device in sorted(connected - _list_connected_devices(context) - set(replicas)):
         notes.append(
-            f"device {format_device(device)} was connected through it, so its rulings no longer "
-            f"count here. If it is yours, run `{format_trust_command(device, space.name)}` now"
+            f"Device {format_device(device)} was trusted to decide only through a device that you "
+            "named, so its approvals and rejections no longer apply here. If it is yours, run "
+            f"`{format_trust_command(device, space.name)}` now."
         )
     is_pending = include_operator and not are_operators_known(space, replicas)
     if is_pending:
@@ -394,44 +439,65 @@ def _record_trust_decision(
 
 
 _NO_OPERATOR_ENTRIES_NOTE = (
-    "nothing signed by its operator has been synced yet; it will be accepted when it arrives"
+    "No decision that was signed on that device has been synced yet. Its approvals and rejections "
+    "will be accepted when they arrive."
 )
-_DECISION_LABELS = {
-    Trust.KIND: "trusted",
-    Distrust.KIND: "distrusted",
-    Admit.KIND: "admitted",
-    AdoptOperator.KIND: "its operator is trusted",
+_DECISION_SENTENCES = {
+    Trust.KIND: "Recorded that you trust device {}.",
+    Distrust.KIND: "Recorded that you distrust device {}.",
+    Admit.KIND: "Recorded that you accept the log of device {} up to the entry that you chose.",
+    AdoptOperator.KIND: "Recorded that you trust the decisions that are signed on device {}.",
 }
 """The text that is printed for each kind of trust decision."""
 
 
-def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str]:
-    label = _DECISION_LABELS.get(result.kind, result.kind)
+_REJECT_AGAIN = UserAction(
+    label="Reject again",
+    command="reject",
+    operands=("CANDIDATE",),
+    text=TextInput(caption="Reason", option="reason"),
+    outcome="reject a candidate again if you still do not want it",
+)
+
+
+def _format_trust_decision(result: TrustDecisionRecorded) -> Iterator[str | UserAction]:
+    sentence = _DECISION_SENTENCES.get(result.kind, "Recorded your decision on device {}.")
     for member in (result.member, *result.others):
-        device = format_device(member.id)
+        decision = sentence.format(format_device(member.id))
         if member.entries:
-            entries = format_count(member.entries, "entry")
-            yield f"{label}: {member.admitted} of {entries} from {device} now accepted"
+            entries = format_count(member.entries, "log entry")
+            yield f"{decision} waggle now accepts {member.admitted} of that device's {entries}."
         else:
-            yield f"{label}: {device}, from which nothing has arrived yet"
-    yield from (f"note: {note}" for note in result.notes)
+            yield f"{decision} Nothing has arrived from it yet."
+    yield from result.notes
     if result.reopened:
-        count = format_count(len(result.reopened), "decided task")
-        yield f"this reopens or changes {count}; check what was done with the earlier results:"
+        count = format_count(len(result.reopened), "task")
+        yield (
+            f"This change of trust reopens, removes or changes the result of {count} that had been "
+            "decided. Check whether anything was already done with the earlier results:"
+        )
         yield from _format_tasks(result.reopened)
     if result.lapsed_rejections:
-        count = format_count(len(result.lapsed_rejections), "task")
-        yield f"this ends rejections on {count}; if the same result wins again, reject it again:"
+        task_count = len(result.lapsed_rejections)
+        tasks = "this task" if task_count == 1 else f"these {task_count} tasks"
+        yield (
+            f"Because of this change of trust, rejections on {tasks} no longer apply, so the "
+            "rejected candidates can win again:"
+        )
         yield from _format_tasks(result.lapsed_rejections)
-    if result.trust_command:
+        yield _REJECT_AGAIN
+    if result.trust_command:  # not an action, because no button here acts on that device
         place = "on each of them" if result.others else "on that device"
-        yield f"to be trusted in return, run this {place}, unless you already have:"
+        yield (
+            f"Trust goes one way. To have this device trusted in return, run this command {place}, "
+            "unless you have already run it:"
+        )
         yield f"  {result.trust_command}"
 
 
 def _format_tasks(tasks: Sequence[ReopenedTask]) -> Iterator[str]:
     for item in tasks[:REOPENED_SHOWN_MAX]:
-        yield f"  {shorten_id(item.task)} {quote_untrusted(item.title, 80)}"
+        yield f"  {quote_title(item.title)} ({shorten_id(item.task)})"
     if len(tasks) > REOPENED_SHOWN_MAX:
         yield f"  and {len(tasks) - REOPENED_SHOWN_MAX} more"
 
@@ -452,17 +518,24 @@ def members_trust(
     *,
     reason: ReasonOpt = "",
     operator_: Annotated[
-        bool, opt("also accept what its operator signs (for your own other devices)")
+        bool,
+        opt(
+            "also accept the approvals, rejections and trust decisions that are signed on that "
+            "device; use this for your own other devices"
+        ),
     ] = False,
 ) -> TrustDecisionRecorded:
     """Trust devices and accept their logs.
 
-    This applies here and on every device that has you as its operator. `waggle init` prints a
-    device's full id, which works before anything has been synced.
+    waggle then uses the work that those devices record. This applies here, and on every device
+    that accepts your decisions, for example because it trusts this one with --operator.
+    `waggle init` prints a device's full id, which works before anything has been synced.
     """
     if not (reason or operator_):
         raise WaggleError(
-            "usage", "a reason is required", "Add --reason TEXT. Other members can read it."
+            "usage",
+            "nothing was recorded, because trusting a device requires a reason",
+            "Add --reason TEXT. Other members can read it.",
         )
     return _record_trust_decision(
         context, Trust, [replica, *others], reason, include_operator=operator_
@@ -481,13 +554,22 @@ def members_distrust(
     *,
     reason: ReasonOpt,
     after: Annotated[
-        int, opt("the last entry to keep accepting (0 for none)", "SEQ", minimum=0)
+        int,
+        opt(
+            "keep accepting the first SEQ entries of the device's log (0 for none); `waggle "
+            "members` shows how many it has",
+            "SEQ",
+            minimum=0,
+        ),
     ] = 0,
 ) -> TrustDecisionRecorded:
     """Stop accepting a device's log.
 
-    Entries up to --after stay accepted, and trusted if they were and have all arrived. The result
-    lists the decisions that this reopens. Nothing is deleted. `waggle members trust` undoes this.
+    waggle then ignores the work that the device has recorded, except for the first entries that
+    --after keeps. Those also stay trusted, if they were trusted before and all of them have arrived
+    on this device. The command lists the tasks whose result changes because of this.
+
+    Nothing is deleted, and `waggle members trust` undoes this.
     """
     return _record_trust_decision(context, Distrust, [replica], reason, last=after)
 
@@ -507,6 +589,7 @@ def members_admit(
 ) -> TrustDecisionRecorded:
     """Accept a log up to a given entry.
 
-    Use this for entries dated in the future, or to choose one history of a forked log.
+    Use this if waggle ignores a device's entries because they are dated in the future. It also
+    resolves a fork, in which a log has two conflicting histories: name an entry of the one to keep.
     """
     return _record_trust_decision(context, Admit, [replica], reason, entry=entry)

@@ -59,7 +59,11 @@ def keep_accepted_edits(context: Context, started_ms: int) -> None:
                 space.store_dir, msgspec.structs.replace(progress, waiting=waiting)
             )
     except (WaggleError, OSError, sqlite3.Error) as error:
-        context.emit("warning", f"shared files were not updated: {error}")
+        context.emit(
+            "warning",
+            "waggle could not apply the agents' accepted edits to your shared files, and will "
+            f"try again with the next command. The error was: {error}",
+        )
 
 
 async def keep_accepted_edits_in_thread(
@@ -169,15 +173,18 @@ def _take_step(context: Context, task: str, step: EditStep) -> str:
     if step.needs_person:
         accept = f"waggle task done {shorten_id(task)} --result {name}"
         return (
-            f"{subject} in {name} are not applied yet: only invited workers have accepted them. "
-            f"`{accept}` applies them."
+            f"waggle has not applied {subject} yet (candidate {name}), because only invited "
+            f"workers have accepted them. To apply them, run `{accept}`."
         )
     try:
         paths = take_edit_step(context.space, step.candidate.id, step.number, context.agent)
     except WaggleError as error:
-        return f"{subject} in {name} are not {verb} yet: {error.message}. {error.next_step}"
+        return (
+            f"waggle has not {verb} {subject} yet (candidate {name}), and will try again with the "
+            f"next command. The error was: {error.message}. {error.next_step}"
+        )
     if paths:
-        context.emit("notice", f"{verb} {subject}: {format_edited_paths(paths)}", task)
+        context.emit("notice", f"waggle {verb} {subject}: {format_edited_paths(paths)}", task)
     return ""
 
 
@@ -218,8 +225,15 @@ def _take_step_by_hand(context: Context, candidate: str, step: int) -> list[str]
         paths = take_edit_step(context.space, candidate, step, context.agent)
     except WaggleError as error:
         verb = "reverted" if step % 2 else "applied"
-        retry = "" if step % 2 else f" `waggle apply {shorten_id(candidate)}` then applies them."
-        message = f"its edits to shared files were not {verb}: {error.message}. {error.next_step}"
+        retry = (
+            ""
+            if step % 2
+            else f" Then run `waggle apply {shorten_id(candidate)}` again to apply them."
+        )
+        message = (
+            f"The candidate's edits to shared files were not {verb}: {error.message}. "
+            f"{error.next_step}"
+        )
         context.emit("warning", message + retry)
         return []
     sync_shared_files(context, wait_until_stable=True)

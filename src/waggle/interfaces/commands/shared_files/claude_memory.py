@@ -29,16 +29,16 @@ def require_compatible_settings(repository: Repository) -> None:
     ):
         raise WaggleError(
             "invalid",
-            f"{claude_memory.SETTINGS_FILE} already sets Claude Code's memory directory to "
-            f"{configured_dir}",
-            "Remove `autoMemoryDirectory` from it, and move the files to "
-            f"{claude_memory.MEMORY_DIR}/.",
+            f"nothing was changed, because {claude_memory.SETTINGS_FILE} already sets Claude "
+            f"Code's memory directory to {configured_dir}",
+            "Remove `autoMemoryDirectory` from that file, move the files in that directory to "
+            f"{claude_memory.MEMORY_DIR}/, and try again.",
         )
     if Git(repository.git_dir, work_tree).run("ls-files", "-z", "--", claude_memory.SETTINGS_FILE):
         raise WaggleError(
             "invalid",
-            f"git tracks {claude_memory.SETTINGS_FILE}, but it has to contain a path that is "
-            "specific to this device",
+            f"nothing was changed, because git tracks {claude_memory.SETTINGS_FILE}, and waggle "
+            "has to put a path into it that is valid only on this device",
             "Stop tracking the file in git, but keep it on disk, then try again.",
         )
 

@@ -33,7 +33,11 @@ def find_doubts_or_warn(context: Context) -> FileDoubts:
         with closing(VersionStore(context.space.store_dir)) as store:
             return find_doubts(context, store)
     except (WaggleError, OSError, sqlite3.Error) as error:
-        context.emit("warning", f"shared files were not checked for lost lines: {error}")
+        context.emit(
+            "warning",
+            "waggle could not check whether lines were removed from shared files by accident. To "
+            f"check again, run `waggle files`. The error was: {error}",
+        )
         return FileDoubts()
 
 

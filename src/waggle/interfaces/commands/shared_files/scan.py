@@ -40,7 +40,11 @@ def sync_shared_files(context: Context, *, wait_until_stable: bool = False) -> N
             scan_shared_files(context, sharer, wait_until_stable=wait_until_stable)
     except (WaggleError, OSError, sqlite3.Error) as error:
         if not isinstance(error, WaggleError) or error.code != "busy":
-            context.emit("warning", f"shared files were not updated: {error}")
+            context.emit(
+                "warning",
+                "waggle could not sync the shared files, so they may be out of date. To try "
+                f"again, run `waggle files`. The error was: {error}",
+            )
 
 
 def scan_shared_files(

@@ -52,6 +52,7 @@ from waggle.core.state.file_modes import ReplayableSave, list_replayable_saves, 
 from waggle.core.state.file_saves import FileSave, list_file_saves, list_saved_paths
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context, Durable
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
+from waggle.interfaces.commands.output.local_time import localize_time
 from waggle.interfaces.commands.shared_files import stamps
 from waggle.interfaces.commands.shared_files.doubt_reader import (
     find_doubts,
@@ -64,6 +65,11 @@ from waggle.interfaces.registry import is_package_present
 FileArg = Annotated[str, arg("FILE", "a shared file")]
 MAX_ROWS_SHOWN = 20
 MAX_SUGGESTIONS_SHOWN = 3
+_STATE_LABELS = {
+    "same": "up to date",
+    "changed": "changed (not saved for other devices yet)",
+    "behind": "behind (newer edits are not in this file yet)",
+}
 
 
 class SharedItems(Model, frozen=True, kw_only=True):
@@ -86,30 +92,36 @@ def _format_shared_items(result: SharedItems) -> Iterator[str]:
     yield (
         f"shared: {format_truncated_list(result.items, 9)}"
         if result.items
-        else "no files are shared on this device"
+        else "No files are shared on this device."
     )
     if result.stamped:
         yield f"stamped: {format_truncated_list(result.stamped, 9)}"
     for path in result.stamp_pending:
         yield (
-            f"warning: the stamp of {sanitize_line(path)} has not changed on this disk yet. "
-            "`waggle files` shows why. If `waggle up` is older than this version, restart it."
+            f"warning: waggle has not yet added or removed the stamp of {sanitize_line(path)}, "
+            "which is the last line that names the file's version. To see why, run `waggle "
+            "files`. If `waggle up` was started with an older version of waggle, restart it."
         )
     yield from _format_suggestions(result.suggested)
     for path in result.empty:
-        yield f"note: there is no .md or .txt file at {sanitize_line(path)} yet"
+        yield (
+            f"note: There is no .md or .txt file at {sanitize_line(path)} yet. waggle will share "
+            "it once there is one."
+        )
     if result.items and not result.node:
         yield (
-            "Run `waggle up` to watch them. Otherwise `waggle sync` and `waggle files` pick up "
-            "changes."
+            "To sync each edit immediately, run `waggle up`. Otherwise waggle picks up edits "
+            "when you run `waggle sync` or `waggle files`."
         )
 
 
 def _format_suggestions(commands: Sequence[str]) -> Iterator[str]:
     for command in commands[:MAX_SUGGESTIONS_SHOWN]:
         yield (
-            "note: lines were removed on a guess. If several agents rewrite that file, run "
-            f"`{sanitize_line(command, len(command))}`."
+            "note: waggle removed lines from a shared file because a write lacked them, but "
+            "could only guess that the writer had seen them. If several agents rewrite that "
+            f"file, run `{sanitize_line(command, len(command))}`. A write can then remove only "
+            "lines that its writer has read."
         )
 
 
@@ -139,9 +151,13 @@ def share(
     claude: Annotated[bool, opt("also share Claude Code's memory for this repository")] = False,
     stop: Annotated[bool, opt("stop sharing the paths, but keep the files")] = False,
     stamp: Annotated[
-        bool, opt("end each file with a line that names its version, on all devices")
+        bool,
+        opt(
+            "end each file with a line that names its version, on all devices, so that a write "
+            "can remove only lines that its writer has read"
+        ),
     ] = False,
-    no_stamp: Annotated[bool, opt("remove that line again, on all devices")] = False,
+    no_stamp: Annotated[bool, opt("remove the line that --stamp added, on all devices")] = False,
 ) -> SharedItems:
     """Share text files between devices.
 
@@ -151,7 +167,10 @@ def share(
     """
     if context.space_name != DEFAULT_SPACE:
         raise WaggleError(
-            "invalid", "files can only be shared in the space main", "Omit `--space`."
+            "invalid",
+            "files can be shared only in the space main, not in another one that --space or "
+            "WAGGLE_SPACE names",
+            "Omit `--space`, and unset WAGGLE_SPACE.",
         )
     _require_one_mode(has_paths=bool(paths) or claude, flags=(stop, stamp, no_stamp))
     if claude:
@@ -211,7 +230,7 @@ def _require_one_mode(*, has_paths: bool, flags: tuple[bool, bool, bool]) -> Non
     if any(flags[1:]) and not has_paths:
         raise WaggleError(
             "usage",
-            "no file was named whose stamp should change",
+            "--stamp and --no-stamp need the name of a file",
             "Nothing was changed. Name one, as in `waggle share --stamp MEMORY.md`.",
         )
 
@@ -295,36 +314,47 @@ class SharedList(Model, frozen=True, kw_only=True):
 
 def _format_files(result: SharedList) -> Iterator[str]:
     if not result.items:
-        yield "no files are shared on this device; try `waggle share MEMORY.md`"
+        yield (
+            "No files are shared on this device. To share one, run a command such as `waggle "
+            "share MEMORY.md`."
+        )
         return
     for row in result.files:
-        reason = f": {sanitize_line(row.waits)}" if row.waits else ""
-        state = "up to date" if row.state == "same" else row.state
+        state = _STATE_LABELS.get(row.state, row.state)
         mode = ", stamped" if row.stamped else ""
-        yield f"{sanitize_line(row.path)}  {state}{reason}, {format_count(row.saves, 'save')}{mode}"
+        yield f"{sanitize_line(row.path)}  {state}, {format_count(row.saves, 'save')}{mode}"
+        if row.waits:
+            yield f"  This file is not being synced: {sanitize_line(row.waits, len(row.waits))}"
     for conflict in result.twice:
         numbers, devices = (
             ", ".join(map(str, conflict.lines)),
             format_truncated_list([*map(format_device, conflict.devices)], 3),
         )
         yield (
-            f"{sanitize_line(conflict.path)}  line {numbers}: versions of one line, edited "
-            f"concurrently by {devices}. Delete the wrong one."
+            f"{sanitize_line(conflict.path)}  Lines {numbers} are versions of the same line, "
+            f"which was edited concurrently by {devices}. waggle kept all versions. Delete the "
+            "wrong ones."
         )
     for kept in result.doubts.kept:
-        yield f"{sanitize_line(kept.path)}  {describe_kept_lines(kept)}. {KEPT_LINES_STEP}"
+        yield f"{sanitize_line(kept.path)}  {describe_kept_lines(kept)} {KEPT_LINES_STEP}"
     for removal in result.doubts.removed[:MAX_ROWS_SHOWN]:
-        yield f"{removal.at}  {sanitize_line(removal.path)}: {describe_removal(removal)}"
+        time = localize_time(removal.at)
+        yield f"{time}  {sanitize_line(removal.path)}: {describe_removal(removal)}"
         yield f"  {format_restore_step(removal)}"
     if omitted := result.doubts.removed[MAX_ROWS_SHOWN:]:
-        yield f"… {format_count(len(omitted), 'earlier removal')}: `waggle files --json`"
+        yield (
+            f"To see {format_count(len(omitted), 'earlier removal')} too, run `waggle files "
+            "--json`."
+        )
     yield from _format_suggestions(result.suggested)
     for notice in result.news[-MAX_ROWS_SHOWN:]:
-        yield f"{notice.at}  {sanitize_line(notice.path)}: {sanitize_line(notice.words)}"
+        words = sanitize_line(notice.words, len(notice.words))
+        yield f"{localize_time(notice.at)}  {sanitize_line(notice.path)}: {words}"
     if not result.node:
         yield (
-            "the sync daemon (`waggle up`) is not running, so only the last write between "
-            "commands is seen"
+            "The sync daemon is not running, so waggle reads the shared files only during "
+            "commands such as this one. If a file is written twice in between, waggle sees only "
+            "the last write. To watch the files continuously, run `waggle up`."
         )
 
 
@@ -427,7 +457,7 @@ MAX_LINES_SHOWN = 6
 
 def _format_saves(result: SaveList) -> Iterator[str]:
     for save in result.saves:
-        guessed = f" ({save.guessed} on a guess)" if save.guessed else ""
+        guessed = f" ({save.guessed} that the writer may not have seen)" if save.guessed else ""
         yield (
             f"{shorten_id(save.id)}  {save.at}  {format_device(save.device)}  +{save.added} "
             f"-{save.removed}{guessed}"
@@ -486,12 +516,15 @@ class RestoredFile(Model, frozen=True, kw_only=True):
 def _format_restored(result: RestoredFile) -> Iterator[str]:
     if result.only_removed:
         outcome = "now has" if result.changed else "already has"
-        yield f"{result.path} {outcome} the lines that save {shorten_id(result.at)} removed"
+        yield (
+            f"{result.path} {outcome} the lines that were removed in its version "
+            f"{shorten_id(result.at)}."
+        )
         return
     outcome = "was restored to" if result.changed else "already matches"
     yield (
-        f"{result.path} {outcome} save {shorten_id(result.at)}; `waggle files log` still has "
-        "every version"
+        f"{result.path} {outcome} its saved version {shorten_id(result.at)}. No version is lost: "
+        "`waggle files log` lists them all."
     )
 
 
@@ -506,9 +539,14 @@ def files_restore(
     context: Context,
     file: FileArg,
     *,
-    at: Annotated[str | None, opt("the id of the save (see `waggle files log`)", "SAVE")] = None,
+    at: Annotated[
+        str | None,
+        opt(
+            "restore the whole file to this saved version; `waggle files log` lists the ids", "SAVE"
+        ),
+    ] = None,
     removed_by: Annotated[
-        str | None, opt("only put back the lines that this save removed", "SAVE")
+        str | None, opt("only put back the lines that were removed in this saved version", "SAVE")
     ] = None,
 ) -> RestoredFile:
     """Restore a shared file to an earlier save, or put back removed lines.
@@ -519,7 +557,8 @@ def files_restore(
         raise WaggleError(
             "usage",
             "exactly one of --at and --removed-by is required",
-            "Nothing was restored. Pass one of them, with a save from `waggle files log FILE`.",
+            "Nothing was restored. Pass one of them, with the id of a version from `waggle files "
+            "log FILE`.",
         )
     sync_shared_files(context, wait_until_stable=True)
     path, history = _load_saves(context, file)
@@ -549,6 +588,7 @@ def _put_back_lines(context: Context, store: VersionStore, path: str, save: Repl
     except UnreadableTextError as error:
         raise WaggleError(
             "not_found",
-            f"the text of save {shorten_id(save.id)} is not on this device, or is not text",
+            f"the saved version {shorten_id(save.id)} cannot be restored, because its content is "
+            "not on this device, or is not text",
             "Nothing was restored. Run `waggle sync` and try again.",
         ) from error

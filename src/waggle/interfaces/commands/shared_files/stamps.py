@@ -69,6 +69,7 @@ def remove_stamps_from_unshared_files(
         except (OSError, UnshareableFileError) as error:
             context.emit(
                 "warning",
-                f"{sanitize_line(path)} is no longer shared, but its stamp was not removed: "
-                f"{error}. Delete the line that starts with `<!-- waggle`.",
+                f"{sanitize_line(path)} is no longer shared, but waggle could not remove the line "
+                f"that it had added to record the file's version: {error}. Delete the line that "
+                "starts with `<!-- waggle` yourself.",
             )
