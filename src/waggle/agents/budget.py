@@ -100,13 +100,17 @@ def describe_unlimited_agents(
     if not uncounted:
         return None
     names = ", ".join(dict.fromkeys(command.name for command in uncounted))
-    advice = f"limit them with {limiting_option} or with their provider's spending limit"
+    warning = (
+        f"The budget does not limit what these agents spend, because they report no cost: {names}. "
+        f"To limit them, use {limiting_option} or their provider's spending limit."
+    )
     if any(command.endpoint for command in uncounted):
-        advice = (
-            "add `--price INPUT/OUTPUT`, in dollars per million tokens, to an endpoint's own "
-            f"options, or {advice}"
+        warning += (
+            " To make the budget count a model that waggle calls directly, add `--price "
+            "INPUT/OUTPUT`, in dollars per million tokens, after the model's name in its --agent "
+            "value."
         )
-    return f"the budget cannot count agents that report no cost: {names}; {advice}"
+    return warning
 
 
 def _can_count_cost(command: command_lines.AgentCommand) -> bool:

@@ -163,8 +163,8 @@ def _refuse_user_client(spec: str) -> None:
         raise WaggleError(
             "invalid",
             f"--agent {spec!r}: waggle cannot start {name} as an agent; nothing was started",
-            "Name a preset (`waggle race --list-agents`) or give a command line. To let "
-            f"{name} add and take tasks itself, run `waggle init --agent {name}`.",
+            "Name one of the agents that `waggle race --list-agents` shows, or give a command "
+            f"line. To let {name} add and take tasks itself, run `waggle init --agent {name}`.",
         )
 
 
@@ -176,7 +176,9 @@ def _build_endpoint_command(name: str, argv: tuple[str, ...]) -> AgentCommand:
         endpoint = parse_endpoint(PROVIDERS[provider], model, argv[1:])
     except ValueError as error:  # the options are left out, because one may be a key
         raise WaggleError(
-            "invalid", f"--agent {argv[0]!r}: {error}", "Correct that. Nothing was started."
+            "invalid",
+            f"--agent {argv[0]!r}: {error}",
+            "Correct the agent, and run the command again. Nothing was started.",
         ) from None
     return AgentCommand(
         name=name or argv[0],
@@ -215,7 +217,7 @@ def _build_invalid_agent_error(spec: str, reason: str) -> WaggleError:
     return WaggleError(
         "invalid",
         f"--agent {spec!r}: {reason}",
-        "Name a preset (`waggle race --list-agents`) or give a command line.",
+        "Name one of the agents that `waggle race --list-agents` shows, or give a command line.",
     )
 
 
@@ -260,7 +262,10 @@ def refuse_endpoints(specs: Iterable[str], job: str, alternative: str = "") -> N
                 "usage",
                 f"{command.name} is a model without files or tools, so it cannot {job}; nothing "
                 "was started",
-                f"Use a coding client from `waggle race --list-agents`. {alternative}".strip(),
+                (
+                    "Use one of the coding agents that `waggle race --list-agents` shows. "
+                    f"{alternative}"
+                ).strip(),
             )
 
 
@@ -426,7 +431,7 @@ def _split_command_line(spec: str, line: str) -> tuple[str, ...]:
     if not argv or not argv[0].strip():
         client_names = ", ".join(CLIENTS_BY_NAME)
         raise _build_invalid_agent_error(
-            spec, f"the command is empty; name a client ({client_names}) or give a command line"
+            spec, f"the command is empty; name an agent ({client_names}) or give a command line"
         )
     return argv
 

@@ -19,7 +19,7 @@ from waggle.agents.client_config.homes import resolve_user_path
 from waggle.base.utils.files import read_first_bytes
 from waggle.base.utils.text import format_size
 from waggle.isolation.clients import CLIENTS, get_client
-from waggle.isolation.clients.files import ClientConfig
+from waggle.isolation.clients.files import ClientConfig, ClientWarning
 from waggle.isolation.sandbox import host_tools
 from waggle.isolation.sandbox.access_advice import Grant, advise_access
 
@@ -128,10 +128,12 @@ class _Collector:
         if text is None:
             lead = "If it needs other variables or files, pass them with"
             advice = advise_access(lead, Grant("variable"), Grant("read"))
-            self.config.problems.append(
-                f"{path} is larger than {format_size(bytes_max)}, so waggle did not search it for "
-                f"what {self.client} needs. {advice}"
+            message = (
+                f"{self.client} may lack variables or files in the sandbox. {path} is larger than "
+                f"{format_size(bytes_max)}, so waggle did not search it for what {self.client} "
+                "needs"
             )
+            self.config.problems.append(ClientWarning(message, advice))
         return text or ""
 
     def _expand_glob(self, pattern: str) -> dict[str, str]:
@@ -232,10 +234,12 @@ class _Collector:
         }
         others = sorted(variables.keys() - config.dotenv.keys() - self.user_environ.keys())
         if others and not self._is_in_project(path) and path not in config.home_files.values():
-            config.problems.append(
-                f"{self.client} gets only its own variables from {path}, not {', '.join(others)}. "
-                + advise_access("To pass one of those, export it and add", Grant("variable"))
+            message = (
+                f"{self.client} does not get {', '.join(others)} from {path} in the sandbox, "
+                f"because waggle passes on only the variables that configure {self.client}"
             )
+            advice = advise_access("If it needs one of those, export it and add", Grant("variable"))
+            config.problems.append(ClientWarning(message, advice))
 
     def _find_paths(self, text: str, *directories: str) -> list[str]:
         """Return the existing paths in `text`. Relative ones are looked up in `directories`."""
@@ -370,10 +374,11 @@ class _Collector:
                     'If it fails, run `eval "$(aws configure export-credentials --format env)"` '
                     "first, or pass the files that it reads with"
                 )
-                config.problems.append(
-                    f"{self.client} runs the credential_process of {path} in the sandbox, without "
-                    f"your keyring. {advise_access(lead, Grant('read'))}"
+                message = (
+                    f"{self.client} may not get its AWS credentials, because it runs the "
+                    f"credential_process of {path} in the sandbox, without your keyring"
                 )
+                config.problems.append(ClientWarning(message, advise_access(lead, Grant("read"))))
             pattern = r'(?:^web_identity_token_file *=|"credential_source":\s*{\s*"file":)(.+)'
             for value in re.findall(pattern, text, re.MULTILINE):
                 config.paths.update(filter(os.path.isfile, self._find_paths(value)))

@@ -32,7 +32,7 @@ from waggle.base.utils.files import fsync_descriptor, read_file
 from waggle.base.utils.process import try_run_process
 from waggle.base.utils.waiting import wait_at_most
 from waggle.isolation.clients import get_client
-from waggle.isolation.clients.files import KeyringLogin, Login
+from waggle.isolation.clients.files import ClientWarning, KeyringLogin, Login
 from waggle.isolation.worktree import agent_home
 
 KEYRING_TIMEOUT_S = 20.0
@@ -88,21 +88,21 @@ class LoginManager:
         """Expired logins that a client did not refresh during its turn."""
         self._rejected_logins: set[bytes] = set()
         """Logins that need a refresh although they have not expired."""
-        self._warnings: dict[str, bool] = {}
+        self._warnings: dict[ClientWarning, bool] = {}
         """Each warning, and whether it has been reported."""
         self._lock = threading.Lock()
 
-    def add_warnings(self, messages: Sequence[str]) -> None:
-        """Keep `messages` for `take_warnings`."""
+    def add_warnings(self, warnings: Sequence[ClientWarning]) -> None:
+        """Keep `warnings` for `take_access_warnings`."""
         with self._lock:
-            self._warnings = {**dict.fromkeys(messages, False), **self._warnings}
+            self._warnings = {**dict.fromkeys(warnings, False), **self._warnings}
 
-    def take_warnings(self) -> list[str]:
+    def take_access_warnings(self) -> list[ClientWarning]:
         """Return the warnings that have not been reported yet."""
         with self._lock:
-            messages = [message for message, reported in self._warnings.items() if not reported]
+            warnings = [warning for warning, reported in self._warnings.items() if not reported]
             self._warnings = dict.fromkeys(self._warnings, True)
-        return messages
+        return warnings
 
     # --- Starting a run --------------------------------------------------------------------------
 

@@ -90,7 +90,10 @@ class RunCopies(Struct, kw_only=True):
         try:
             return edit_checkpoints.read_run_edits(space, self.task, self.run, space.replica) or {}
         except NotFoundError as error:
-            self.warn(f"its recorded edits to shared files are left out: {error.message}")
+            self.warn(
+                "The agent continues without its earlier edits to shared files, because "
+                f"{error.message}."
+            )
             return {}
 
     def _copy_user_files(self, tree: Worktree, shared_paths: list[str]) -> None:
@@ -130,7 +133,10 @@ class RunCopies(Struct, kw_only=True):
         try:
             edit_checkpoints.save_run_edits(self.space, edits, self.task, self.run, self.by)
         except WaggleError as error:
-            self.warn(f"its edits to shared files were not recorded: {error.message}")
+            self.warn(
+                "waggle could not save the agent's edits to shared files so far, so they may be "
+                f"lost if the run is interrupted: {error.message}."
+            )
         else:
             self._recorded = edits
 
@@ -167,7 +173,10 @@ class RunCopies(Struct, kw_only=True):
         unreadable = (_list_run_files(tree, shared_paths) | before.keys()) - {*after, *deleted}
         losses = self._explain_unreadable(unreadable, before)
         if deleted and not after:  # as after `git clean -x`
-            losses.append("it removed all its shared files, which is taken for an accident")
+            losses.append(
+                "It deleted all of the shared files, which waggle treats as an accident, so they "
+                "stay."
+            )
             deleted = []
         for path in sorted([*after, *deleted]):
             if before.get(path) == after.get(path) or path in committed_paths:
@@ -189,17 +198,20 @@ class RunCopies(Struct, kw_only=True):
         if not spoiled:
             return []
         names = format_edited_paths(sorted(spoiled))
-        return [f"these are too large, not text or not regular files: {names}"]
+        return [f"These files are too large, are not text, or are not regular files: {names}."]
 
     def _select_publishable(self, edits: FileEdits, losses: list[str]) -> FileEdits:
         """Return those of `edits` that the log takes, and explain the others in `losses`."""
         if edits and self.space.name != _FILES_SPACE:
-            losses.append(f"only tasks in the space {_FILES_SPACE} can change shared files")
+            losses.append(f"Only tasks in the space “{_FILES_SPACE}” can change shared files.")
             return {}
         paths = list(edits)
         if excess := paths[OFFERS_MAX:]:
             names = format_edited_paths(excess)
-            losses.append(f"a run can change {OFFERS_MAX} shared files, which leaves out {names}")
+            losses.append(
+                f"One run can change at most {OFFERS_MAX} shared files, so these were left out: "
+                f"{names}."
+            )
         kept = {}
         for path in paths[:OFFERS_MAX]:
             find_secrets = partial(self.space.scan_for_secrets, place=path)
@@ -207,7 +219,7 @@ class RunCopies(Struct, kw_only=True):
             base = strip_secret_lines(before, find_secrets)
             text = strip_secret_lines(after, find_secrets)
             if _to_line_set(after) - _to_line_set(text) - _to_line_set(before):
-                losses.append(f"lines that look like secrets are left out of {path}")
+                losses.append(f"Lines that look like secrets were left out of {path}.")
             if base != text:
                 kept[path] = base, text
         return kept

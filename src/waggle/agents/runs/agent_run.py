@@ -155,7 +155,11 @@ class AgentRun:
         """Return the run's existing worktree, or create one from the last checkpoint."""
         if process.kill_orphans(self.pid_file):
             self._emit(
-                "took_over", message="stopped an agent that was left running by a killed race"
+                "took_over",
+                message=(
+                    "An agent was still running from an earlier run of waggle that was killed. "
+                    "waggle has stopped that agent."
+                ),
             )
         repository, commit = self.space.repository, self.checkpointer.commit
         tree = run_dirs.reopen_worktree(self.directory, self.base)
@@ -184,7 +188,10 @@ class AgentRun:
                 self.space, self.run, self.continued_candidate, self.continued_work
             )
         except WaggleError as error:
-            self._warn(f"the earlier edits to shared files are left out: {error.message}")
+            self._warn(
+                "The agent starts without the earlier attempt's edits to shared files, because "
+                f"{error.message}."
+            )
             return {}
 
     # --- Running the agent -----------------------------------------------------------------------
@@ -212,14 +219,21 @@ class AgentRun:
             has_failed = bool(process_end.exit) and not was_ended
             if has_failed and self._has_refused_schema():
                 self.schema = None
-                message = "the client refused the schema as an option, so only its prompt has it"
+                message = (
+                    "The agent refused the option that passes it the schema. waggle starts it "
+                    "again with the schema only in the prompt, and still checks the answer "
+                    "against the schema."
+                )
                 self._emit("warning", message=message)
                 process.remove_pid_file(self.outcome_path)
                 continue
             restart = has_failed and not restart and self.conversation.has_failed_to_resume()
             has_late_news = not (process_end.exit or was_ended) and self.steering.has_news()
             if restart:
-                message = "the client could not resume the conversation; starting a new one"
+                message = (
+                    "The agent could not resume its earlier conversation, so waggle starts it "
+                    "again with a new one. Its files are kept."
+                )
                 self._emit("warning", message=message)
             elif self.is_stopped or not (self._is_redirected or has_late_news):
                 return msgspec.structs.replace(process_end, duration_ms=self._spent_ms)
@@ -446,11 +460,11 @@ class AgentRun:
 
     def _emit_new_sandbox_warnings(self) -> None:
         """Emit what agents lack in the sandbox. A race or a worker says each thing only once."""
-        for warning in self.run_context.logins.take_warnings():
+        for warning in self.run_context.logins.take_access_warnings():
             if self.run.base is None:
-                self._emit("warning", message=warning)
+                self._emit("warning", message=warning.text)
             else:  # a worker's runs share these warnings, so one may concern another task
-                self.on_event(Event(event="warning", task="", message=warning))
+                self.on_event(Event(event="warning", task="", message=warning.text))
 
     def _emit_checkpoint(self, n: int, size: int) -> None:
         self._emit("checkpoint", n=n, size=size)

@@ -42,6 +42,7 @@ from waggle.core.events import EndStatus
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
 from waggle.core.winners.publishing import AuthorKind, Claims, hash_task_prompt
+from waggle.isolation.clients.files import ClientWarning
 from waggle.isolation.clients.output import answer_reader, answer_text, final_message
 from waggle.isolation.clients.output.reply import ModelReply
 from waggle.isolation.clients.output.transcript_parser import MESSAGE_CHARS_MAX, flatten_output
@@ -100,7 +101,7 @@ class AttemptRunner(AgentRun):
         else:
             full_commit = await self._divide_work(tree, full_commit)
         for loss in self.shared_file_losses:
-            self._warn(f"not all its edits to shared files are kept: {loss}")
+            self._warn(f"waggle did not keep all of the agent's edits to shared files. {loss}")
         outage = find_outage(summary.error)
         if outage and not self.is_stopped:
             self.keep_reason = "the agent can be resumed"
@@ -161,7 +162,7 @@ class AttemptRunner(AgentRun):
             sandbox, self.command, tree, self.log_path, has_worked=has_worked
         )
         if hint:
-            self.run_context.logins.add_warnings([hint])
+            self.run_context.logins.add_warnings([ClientWarning(hint)])
             self._emit_new_sandbox_warnings()
             # After a night's work, `waggle status` leads its reader to the transcript.
             with open(self.log_path, "a", encoding="utf-8", errors="replace") as log:
@@ -252,7 +253,7 @@ class AttemptRunner(AgentRun):
         if self.stdout_path and not self._question:
             stderr = read_stream_end(split_output.get_stderr_path(self.stdout_path))
         if stderr:
-            message = f"the standard error of {self.by.name} ends with:\n{stderr}"
+            message = f"The standard error of {self.by.name} ends with:\n{stderr}"
             self._emit("warning", message=message)
         if stderr and status == "crashed":
             command = f"waggle transcript {shorten_id(self.task.id)}"
@@ -289,7 +290,8 @@ class AttemptRunner(AgentRun):
         flags = await asyncio.to_thread(self._build_warning_flags, process_end, commit)
         if oversized:
             flags.append(
-                f"omits files that are too large for a candidate: {format_paths(oversized)}"
+                "The change may be incomplete, because waggle left out files that are too large "
+                f"for a candidate: {format_paths(oversized)}."
             )
         try:
             submission = Submission(
@@ -380,7 +382,7 @@ class AttemptRunner(AgentRun):
         except WaggleError as error:
             if error.code not in REFUSAL_CODES:
                 raise
-            self._warn(f"its edits to shared files are not kept: {error.message}")
+            self._warn(f"waggle did not keep the agent's edits to shared files: {error.message}.")
 
     def _collect_shared_edits(self, tree: Worktree, committed: Collection[str]) -> frozenset[str]:
         """Set `shared_file_edits`, and return the shared files that hold no other work."""
@@ -422,22 +424,42 @@ class AttemptRunner(AgentRun):
         """Return the warnings to show with the candidate."""
         flags = self.conversation.reader.refusals.build_flags()
         if self.is_stopped:
-            flags.append("stopped by the user before it finished")
+            flags.append(
+                "The change may be incomplete, because a person stopped the agent before it "
+                "finished."
+            )
         elif process_end.timed_out:
-            flags.append(f"exceeded the time limit of {self.options.timeout_s:g} s")
+            flags.append(
+                "The change may be incomplete, because the agent exceeded the time limit of "
+                f"{self.options.timeout_s:g} s (--timeout)."
+            )
         elif process_end.exit:
-            flags.append(f"the agent ended with {format_exit_status(process_end.exit)}")
+            flags.append(
+                "The change may be incomplete, because the agent ended with "
+                f"{format_exit_status(process_end.exit)}."
+            )
         if (
             commit == self.checkpointer.commit
             and self.checkpointer.size > self.options.chain_bytes_max
         ):
-            flags.append(f"larger than {self.options.chain_bytes_max} bytes")
-        flags += [f"does not include {description}" for description in self.uncaptured]
+            flags.append(
+                f"The change is unusually large (over {self.options.chain_bytes_max} bytes). "
+                "Check it for generated files."
+            )
+        flags += [
+            f"The change does not include some of what the agent made, namely {description}."
+            for description in self.uncaptured
+        ]
         flags += iter_change_warnings(self.space.repository, self.base, commit, self.task)
         if self.run_context.brokers.has_seen_candidates(self.run):
-            flags.append("the agent saw other candidates")
+            flags.append(
+                "The agent saw other candidates while it worked, so it may have copied from them."
+            )
         if self.run_context.test_env.sandbox.fallback_reason:
-            flags.append("the agent ran without a sandbox")
+            flags.append(
+                "The agent ran without a sandbox, so it could read and possibly change files "
+                "outside its own copy of the project."
+            )
         return flags
 
     def _find_self_published_candidate(self) -> str | None:
@@ -453,7 +475,13 @@ class AttemptRunner(AgentRun):
                 return reports.read_report(tree.home, OUTPUT_BYTES_MAX)
             return reports.read_report(tree.home)
         except ValueError as error:
-            self._emit("report_ignored", message=f"ignored a malformed report: {error}")
+            self._emit(
+                "report_ignored",
+                message=(
+                    "waggle ignored the report that the agent wrote to $WAGGLE_REPORT, because it "
+                    f"is malformed: {error}. The agent's other work is not affected."
+                ),
+            )
             return AgentReport()
 
     def _drop_echo(self, message: str) -> str:
@@ -488,7 +516,11 @@ class AttemptRunner(AgentRun):
         message = reports.sanitize_commit_message(self.space, text) if text else ""
         if message is None:
             self._emit(
-                "warning", message="dropped the commit message because it may contain a secret"
+                "warning",
+                message=(
+                    "waggle dropped the agent's commit message, because it may contain a secret. "
+                    "The change itself is not affected."
+                ),
             )
         claims = reports.build_claims(report, self.conversation.tokens, message or None)
         if isinstance(report.report, str):

@@ -23,9 +23,9 @@ BACKOFF_MS = (PAUSE_S * 1000, 600_000, 1_200_000, 2_400_000, OUTAGE_MS_MAX)
 """The increasing delays for an agent that keeps failing."""
 UNKNOWN_REFUSAL = "failed"
 REMEDIES_BY_ACCOUNT_ERROR = {
-    "login": "log in to it again, or correct its key,",
-    "credit": "add credit to the account that it uses",
-    "no_model": "install its model, or name another,",
+    "login": "Log in to {agent} again, or correct its API key.",
+    "credit": "Add credit to the account that {agent} uses.",
+    "no_model": "Install the model that {agent} uses, or name another model.",
 }
 """The errors that seldom depend on the task, and that only a person can end."""
 
@@ -61,9 +61,12 @@ def get_delay_ms(delays_ms: Sequence[int], earlier_tries: int) -> int:
     return delays_ms[min(earlier_tries, len(delays_ms) - 1)]
 
 
-def find_remedy(error_kind: str, lasted_ms: int, *, has_named_end: bool) -> str | None:
-    """Return what a person must do about a pause, or None if it is expected to end by itself."""
-    remedy = REMEDIES_BY_ACCOUNT_ERROR.get(error_kind)
-    if remedy is None and not has_named_end and lasted_ms >= OUTAGE_MS_MAX:
-        return "run it by hand to find out why"
-    return remedy
+def advise_on_pause(
+    agent: str, error_kind: str, lasted_ms: int, *, has_named_end: bool
+) -> str | None:
+    """Return what a person must do about a pause of `agent`, or None if it should end by itself."""
+    if remedy := REMEDIES_BY_ACCOUNT_ERROR.get(error_kind):
+        return remedy.format(agent=agent)
+    if not has_named_end and lasted_ms >= OUTAGE_MS_MAX:
+        return f"Run {agent} yourself in a terminal to find out why it fails."
+    return None

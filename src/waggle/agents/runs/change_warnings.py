@@ -19,10 +19,13 @@ def iter_change_warnings(
     """Yield the warnings about the change from `base` to `commit`, made for `task`."""
     if local_lfs_files := capture.list_changed_lfs_files(repository, base, commit):
         yield (
-            "has Git LFS files that other devices get once this one syncs: "
-            f"{format_paths(local_lfs_files)}"
+            "The change has Git LFS files whose content other devices get only after the device "
+            f"that made it has synced: {format_paths(local_lfs_files)}."
         )
     if removed_count := count_removed_test_files(repository, base, commit):
-        yield f"removes {format_count(removed_count, 'test file')}"
+        yield f"The change removes {format_count(removed_count, 'test file')}."
     if leftovers := list_leftovers(load_stray_files(repository, base, commit, task)):
-        yield f"adds stray files: {format_paths(leftovers)}"
+        yield (
+            "The change adds stray files that look like leftovers, such as backups or logs: "
+            f"{format_paths(leftovers)}."
+        )

@@ -6,7 +6,8 @@ import json
 import os
 import shlex
 import stat
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -25,7 +26,7 @@ from waggle.agents.logins.credentials import LoginManager
 from waggle.base.utils.parsing import get_table
 from waggle.base.utils.text import sanitize_line
 from waggle.isolation.clients import CLIENTS, get_client
-from waggle.isolation.clients.files import ClientConfig
+from waggle.isolation.clients.files import ClientConfig, ClientWarning
 from waggle.isolation.sandbox import forge_tokens, host_tools, mounts, scrubbing
 from waggle.isolation.sandbox.access_advice import Grant, advise_access
 from waggle.isolation.sandbox.base import ProgramStart, Sandbox
@@ -37,6 +38,7 @@ from waggle.isolation.worktree import agent_home, run_dirs
 from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.runs.runner import TestEnvironment
 
+WARNING_CHARS_MAX = 2000
 _GH_LOGINS = ".config/gh/hosts.yml"
 
 
@@ -107,9 +109,8 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
         logins.sync_and_untrack_home(tree.home)
         raise
     if client is not None:
-        messages = _describe_withheld(test_env, client, config, installer, start)
-        logins.add_warnings([sanitize_line(message, 2000) for message in messages])
-    logins.add_warnings(list(_describe_too_broad_paths(test_env, exposed_paths)))
+        _add_warnings(logins, _describe_withheld(test_env, client, config, installer, start))
+    _add_warnings(logins, _describe_too_broad_paths(test_env, exposed_paths))
     start = gateway.route_through_proxy(start)
     keys = (name for name in start.env if name in config.variables or is_provider_key(name))
     if services:
@@ -133,10 +134,14 @@ def _select_project_variables(
     withheld = [name for name in variables if name in own_names or can_redirect_client(name)]
     if withheld:
         message = (
-            f"agents do not get {', '.join(withheld)} from [env] in .waggle.toml, because a "
-            "project cannot configure their client; the setup and the tests do"
+            f"Agents do not get {', '.join(withheld)} from [env] in .waggle.toml, because a "
+            "project is not allowed to configure the agent programs. The setup command and the "
+            "tests still get all of [env]"
         )
-        logins.add_warnings([message])
+        next_step = (
+            "If only the setup command and the tests need that, you do not need to do anything."
+        )
+        logins.add_warnings([ClientWarning(message, next_step)])
     return {
         name: value for name, value in variables.items() if name not in {*withheld, *run_variables}
     }
@@ -247,8 +252,11 @@ def _install_credentials(
             replacements[key] = shlex.join(("cat", os.path.join(visible_home, path)))
         else:
             config.problems.append(
-                f"{client} may have no credential, because its {key} failed outside the sandbox. "
-                "Run that command in your shell to see why."
+                ClientWarning(
+                    f"{client} may be unable to log in, because the command in its {key} setting "
+                    "failed when waggle ran it outside the sandbox",
+                    "Run that command in your shell to see why.",
+                )
             )
     if replacements and (settings := _read_settings(home, spec.main_settings)):
         data = json.dumps({**settings, **replacements}, indent=2).encode()
@@ -284,30 +292,46 @@ def _describe_withheld(
     config: ClientConfig,
     installer: HomeInstaller,
     start: ProgramStart,
-) -> Iterator[str]:
+) -> Iterator[ClientWarning]:
     """Yield a message for each thing that the client's configuration names and the run lacks."""
     sandbox = test_env.sandbox
     for name, source in sorted(config.withheld_variables.items()):
         if name in test_env.environ and name not in start.env:
             need = Grant("variable", name)
             advice = advise_access("To pass it, add", need, environ=test_env.environ)
-            yield f"{client} does not get the variable {name}, which {source} refers to. {advice}"
+            message = (
+                f"{client} does not get the variable {name} in the sandbox, although {source} "
+                "refers to it"
+            )
+            yield ClientWarning(message, advice)
     for path, reason in installer.failures.items():
-        yield f"{path} does not apply to {client} in the sandbox: {reason}. Check its permissions."
+        message = f"{client} runs without {path} in the sandbox, because {reason}"
+        yield ClientWarning(message, "Check the file's permissions.")
     if sandbox.capabilities.has_own_home:
         yield from config.problems
     if not sandbox.capabilities.keeps_repository_path:
         for path in config.inherited:
             if not start.cwd.startswith(f"{os.path.dirname(path)}/"):
-                yield (
-                    f"{path} does not apply to {client}, which works in a copy elsewhere. "
-                    f"To apply it, import it from an instruction file in the project: @{path}"
+                yield ClientWarning(
+                    f"{client} will not read the instructions in {path}, because it works in a "
+                    "copy of the project in another directory",
+                    f"To use them, add this line to an instruction file in the project: @{path}",
                 )
     if sandbox.capabilities.hides_files:
         yield from _describe_hidden_paths(test_env, client, config)
 
 
-def _describe_too_broad_paths(test_env: TestEnvironment, paths: Sequence[str]) -> Iterator[str]:
+def _add_warnings(logins: LoginManager, warnings: Iterable[ClientWarning]) -> None:
+    """Keep `warnings` in `logins`. They are sanitized, because they quote settings files."""
+    sanitize = partial(sanitize_line, limit=WARNING_CHARS_MAX)
+    logins.add_warnings(
+        [ClientWarning(sanitize(item.message), sanitize(item.next_step)) for item in warnings]
+    )
+
+
+def _describe_too_broad_paths(
+    test_env: TestEnvironment, paths: Sequence[str]
+) -> Iterator[ClientWarning]:
     """Yield a message for each of the `paths` that an agent needs but the sandbox leaves out."""
     sandbox, root = test_env.sandbox, test_env.repository.work_tree or os.devnull
     granted = [*map(os.path.realpath, (root, *sandbox.policy.readable, *sandbox.policy.writable))]
@@ -318,16 +342,16 @@ def _describe_too_broad_paths(test_env: TestEnvironment, paths: Sequence[str]) -
             and not host_tools.is_within(path, granted)
         ):
             advice = advise_access("If the agent needs a file there, add", Grant("read"))
-            yield sanitize_line(
-                f"an agent cannot see {path}, which its command line names, because it may contain "
-                f"personal files. {advice}",
-                2000,
+            yield ClientWarning(
+                f"An agent's command line names {path}, but the sandbox hides that directory, "
+                "because it may contain personal files",
+                advice,
             )
 
 
 def _describe_hidden_paths(
     test_env: TestEnvironment, client: str, config: ClientConfig
-) -> Iterator[str]:
+) -> Iterator[ClientWarning]:
     """Yield a message for each path that the client's configuration names and the run lacks."""
     sandbox = test_env.sandbox
     visible = (
@@ -340,4 +364,5 @@ def _describe_hidden_paths(
         if not (host_tools.is_system_path(real, test_env.home) or f"{real}/".startswith(prefixes)):
             need = Grant("read", path)
             advice = advise_access("To pass it, add", need, environ=test_env.environ)
-            yield f"{client} cannot see {path}, which {source} refers to. {advice}"
+            message = f"{client} cannot see {path} in the sandbox, although {source} refers to it"
+            yield ClientWarning(message, advice)

@@ -130,6 +130,7 @@ def _build_missing_error(replica: str) -> WaggleError:
     device = replica[:DEVICE_CHARS]
     return WaggleError(
         "not_found",
-        f"their checkpoint was deleted, is unreadable, or has not arrived from device {device}",
-        f"If its task is unfinished, run `waggle sync` on device {device}.",
+        "the saved copy of the edits to shared files was deleted, is unreadable, or has not "
+        f"arrived from device {device}",
+        f"If the task is not finished yet, run `waggle sync` on device {device}.",
     )

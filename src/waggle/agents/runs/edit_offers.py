@@ -73,7 +73,8 @@ def read_edits(
     except UnreadableTextError as error:
         raise WaggleError(
             "not_found",
-            "their text has not arrived, or is not readable",
+            "the text of the edits to shared files has not arrived on this device, or is not "
+            "readable",
             f"Run `waggle sync` on device {device}, and then here.",
         ) from error
 

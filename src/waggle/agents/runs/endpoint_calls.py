@@ -164,10 +164,13 @@ class _ModelSession:
             if self._schema_refusal and self._schema_refusal.kind == failure.kind:
                 self._schema_refusal = None  # leaving it out has changed nothing
             if outcome.after is AfterRefusal.REPEAT:
-                await self._wait_to_repeat(f"{failure.message}; waiting, and slowing down", 0)
+                await self._wait_to_repeat(
+                    f"{failure.message}. waggle will wait, and then send its requests more slowly.",
+                    0,
+                )
             elif failure.kind == "busy" and self._delays_s:
                 delay_s = self._delays_s.pop(0)
-                message = f"{failure.message}; trying again in {delay_s:.0f} s"
+                message = f"{failure.message}. waggle will try again in {delay_s:.0f} s."
                 await self._wait_to_repeat(message, delay_s)
             else:
                 return outcome
@@ -203,8 +206,9 @@ class _ModelSession:
         elif schema and self._schema_refusal and schema not in takes_schema:
             takes_schema[schema] = False
             self._call.on_warning(
-                f"{self._schema_refusal.message}; it replied without response_format, so this "
-                "schema is now sent only in the prompt"
+                f"{self._schema_refusal.message}. The request worked without the "
+                "`response_format` parameter, so waggle now sends this schema only in the "
+                "prompt. It still checks every answer against the schema."
             )
 
 
@@ -241,8 +245,9 @@ class _RequestSender:
             return self._read_refusal(response)
         if not completion.prompt_tokens:
             self.warnings.append(
-                f"{server.label} did not count the prompt's tokens, so a cut prompt cannot be "
-                "noticed"
+                f"{server.label} did not report how many tokens of the prompt it read, so waggle "
+                "cannot notice if it cuts off a long prompt. Make sure that the model's context "
+                "is large enough for your prompts."
             )
         context_size = None
         if replies.is_from_ollama(endpoint, completion):

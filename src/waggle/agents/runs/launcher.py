@@ -18,6 +18,7 @@ from waggle.agents.runs.reports import REPORT_FILE
 from waggle.core.log.format.entry import Agent
 from waggle.core.state.tasks import Task
 from waggle.isolation.clients import get_client
+from waggle.isolation.clients.files import ClientWarning
 from waggle.isolation.sandbox.base import ProgramStart
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
 from waggle.isolation.sandbox.services.run import ServiceRun
@@ -98,7 +99,8 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
         broker=broker,
         directory=directory,
     )
-    logins.add_warnings(describe_missing_files(test_env.sandbox, tree, task, prompt))
+    missing_files = describe_missing_files(test_env.sandbox, tree, task, prompt)
+    logins.add_warnings([ClientWarning(text) for text in missing_files])
     return start, launch.stdin
 
 

@@ -140,8 +140,8 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
         _reset_answer_file(tree.tree, answer_file, answer_template)
         build_start = partial(_build_start_and_stdin, test_env, logins, (gateway, services), tree)
         start, stdin = await asyncio.to_thread(build_start, command, prompt, attachments, run_label)
-        for warning in logins.take_warnings():
-            on_warning(warning)
+        for warning in logins.take_access_warnings():
+            on_warning(warning.text)
         agent_process = await process.start_program(start, stdin, log_path, pid_file, stdout_path)
         process_end = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
         try:

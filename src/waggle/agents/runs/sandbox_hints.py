@@ -60,7 +60,8 @@ def _describe_complaint(
         return ""
     clause, advice = withheld.format_withheld(sandbox, causes)
     return (
-        f"{command.name} failed, and complained about something that it lacks: {clause}. {advice}"
+        f"{command.name} failed, and its output mentions something that it did not get: {clause}. "
+        f"{advice}"
     )
 
 

@@ -25,8 +25,9 @@ def read_session_files(reader: TranscriptReader, client: str | None, home: str) 
             parts.append(agent_home.read_file_start(home, path, SESSION_FILE_BYTES_MAX + 1) or b"")
             if len(parts[-1]) > SESSION_FILE_BYTES_MAX:
                 warnings.append(
-                    f"only the first {format_size(SESSION_FILE_BYTES_MAX)} of {client}'s session "
-                    f"file {sanitize_line(path)} were read, so its usage may be higher than shown"
+                    f"{client} may have used more tokens and cost more than waggle shows, because "
+                    f"waggle read only the first {format_size(SESSION_FILE_BYTES_MAX)} of its "
+                    f"session file {sanitize_line(path)}."
                 )
         return b"\n".join(parts).decode(errors="replace")
 

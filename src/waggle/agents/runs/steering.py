@@ -127,7 +127,7 @@ class Steering:
             withdrawn = _describe_withdrawn_text(self._seen.text, current.text)
             parts.append(withdrawn)
             news += [_EDITED.format(current.text), withdrawn]
-            summary.append("the task was edited; continuing with its new text")
+            summary.append("the task was edited, so the agent continues with its new text")
         parts += [_MESSAGE.format(message.text) for message, _ in messages]
         pending = [message for message, is_pending in messages if is_pending]
         # A conversation that another run began may also lack what only its rivals were told.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_test_names
 from waggle.core.votes.skipped_tests import format_skipped_files
+from waggle.core.votes.stored_reasons import describe_failing_tests
 from waggle.interfaces.diagnostics.findings import (
     Diagnoses,
     Diagnosis,
@@ -39,7 +40,8 @@ def report_baseline(tests: QueueTests, problem: WaggleError | None) -> Diagnoses
         tested = runner.latest_baseline
         if tested is None:
             for command in runner.commands:
-                yield make_note(CODE, f"`{command}` did not run", "Fix the error below first.")
+                next_step = "Fix the error below, and then run `waggle doctor` again."
+                yield make_note(CODE, f"`{command}` did not run", next_step)
             continue
         for test_run in tested.test_runs:
             run = tested.suite.select_command(test_run.command)
@@ -50,13 +52,21 @@ def report_baseline(tests: QueueTests, problem: WaggleError | None) -> Diagnoses
         yield from _suggest_sandbox_causes(tests.test_env.sandbox)
     if cost := tests.describe_full_runs():
         yield make_note(
-            CODE, cost, "Only Python and JavaScript test files can be run on their own."
+            CODE,
+            cost,
+            "To save time, waggle can run single test files instead, but only those of Python "
+            "and JavaScript. You do not need to do anything.",
         )
     if problem is not None:
         yield make_error(CODE, problem.message, problem.next_step)
     elif tests.start_error:
         message = "a worker would start no agent, because a command starts no test"
-        yield make_error(CODE, message, "If a task is the fix: waggle work --allow-failing-target")
+        yield make_error(
+            CODE,
+            message,
+            "That test command fails before it runs any test, so fix it first. If a queued task "
+            "is meant to fix it, run `waggle work --allow-failing-target`.",
+        )
     elif warnings := tests.list_baseline_warnings():
         yield make_warning(CODE, WORKER_WARNINGS_TITLE, "\n".join(warnings))
 
@@ -99,13 +109,20 @@ def _report_command(tests: QueueTests, test_run: TestRun, run: SuiteRun) -> Diag
         return make_ok(CODE, summary)
     summary += f"\n{parse_run_output(test_run).quote_first_error()}"
     if run.failing - find_excusable_failures(run, tests.runner.settings.excuses):
-        return make_error(CODE, summary, f"No change is accepted until it passes. {_FIX_HINT}")
+        return make_error(
+            CODE, summary, f"waggle accepts no change until this command passes. {_FIX_HINT}"
+        )
     unexcused = run.failing & tests.unexcused
     if not unexcused:
-        return make_note(
-            CODE, summary, f"Failing: {format_test_names(sorted(run.failing), NAMES_MAX)}"
+        failing = describe_failing_tests(run.failing)
+        next_step = (
+            f"{failing} That does not keep waggle from accepting changes, because it ignores "
+            "these failures."
         )
-    next_step = f"Every change to code would need a review. {_FIX_HINT}"
+        return make_note(CODE, summary, next_step)
+    next_step = (
+        f"While these tests fail, every change to code would wait for your review. {_FIX_HINT}"
+    )
     if _are_ordinary_failures(tests, test_run, run, unexcused):
         return make_warning(CODE, summary, next_step)
     return make_error(CODE, summary, next_step)
@@ -144,7 +161,10 @@ def _report_skipped_files(test_run: TestRun, run: SuiteRun) -> Diagnoses:
     if skipped is None or not skipped.files:
         return
     message = f"every test in {format_skipped_files(skipped)} was skipped"
-    next_step = "They check no change. Provide what they need, or exclude them in the command."
+    next_step = (
+        "Skipped tests cannot catch a bad change. Provide what they need to run, or exclude them "
+        "in the test command."
+    )
     if test_run.failed_connections:
         yield make_error(CODE, f"{message}, and a connection failed", next_step)
     else:

@@ -61,7 +61,11 @@ def mark_steps_unverified(findings: Sequence[Diagnosis]) -> list[Diagnosis]:
         return list(findings)
     lines = ["the settings declare the following, but did not pass verification:"]
     lines += [finding.what for finding in settled]
-    note = make_note(_SETTLED_CODE, "\n".join(lines), "Fix the errors first.")
+    next_step = (
+        "Your settings cover these steps of your CI, but waggle could not confirm that their "
+        "commands work. Fix the errors in this report, and then run `waggle doctor` again."
+    )
+    note = make_note(_SETTLED_CODE, "\n".join(lines), next_step)
     start = findings.index(settled[0])
     rest = [finding for finding in findings[start:] if finding.code != _SETTLED_CODE]
     return [*findings[:start], note, *rest]
@@ -108,7 +112,10 @@ def _check_replacements(checks: Sequence[ProjectCheck], settings: WorkPolicy) ->
         command = sanitize_line(check.replacement)
         update = f'write the entry in `replaces` as "{check.pinned_key}"'
         if check.state == "replaced":
-            message = f'waggle will not notice if "{key}" changes, although `{command}` replaces it'
+            message = (
+                f'waggle will not notice if the CI step "{key}" changes, although your command '
+                f"`{command}` stands in for it"
+            )
             yield make_warning("unpinned-step", message, f"To be warned, {update}.")
         else:
             message = f'"{key}" has changed since `{command}` was declared to replace it'

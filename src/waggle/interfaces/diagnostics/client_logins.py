@@ -78,12 +78,18 @@ def _check_client(
             inside = run_program(start, directory, STATUS_TIMEOUT_S)
         finally:
             logins.sync_and_untrack_home(tree.home)
-    for warning in logins.take_warnings():
-        message, _, next_step = warning.partition(". ")
-        yield make_warning(_CODE, message, next_step)
+    for warning in logins.take_access_warnings():
+        yield make_warning(_CODE, warning.message, warning.next_step)
     if not argv:
-        message = f"{name} is installed, but has no command that checks its login"
-        yield make_note(_CODE, message, f"Try it with a small task: waggle race --agent {name} ...")
+        message = (
+            f"{name} is installed, but waggle cannot tell whether it is logged in, because it has "
+            "no command that checks that"
+        )
+        yield make_note(
+            _CODE,
+            message,
+            f'To find out, give it a small task: `waggle race "TASK" --agent {name}`.',
+        )
         return
     # Not in the user's checkout, where a client might ask its model to summarize old sessions.
     environ = {**test_env.environ, **_NO_BROWSER}
@@ -109,8 +115,9 @@ def compare_login_statuses(
         _CODE,
         f"{name} is logged in outside the sandbox, but inside it `{command}` {result}",
         advise_access(
-            "The sandbox has no keyring, and only the variables and files that the client's "
-            "settings name. Store the login in a file, or pass others with",
+            f"{name} will probably fail as an agent. The sandbox has no keyring, and has only the "
+            f"variables and files that {name}'s settings name. Store the login in a file, or pass "
+            "other variables and files with",
             Grant("variable"),
             Grant("read"),
         ),

@@ -38,8 +38,8 @@ def check_connected_clients(repository: Repository, environ: Mapping[str, str]) 
 def _diagnose_changes(name: str, changes: Sequence[Change]) -> Diagnosis:
     """Explain the `changes` that `waggle init --agent NAME` would make."""
     if outdated := [change.path for change in changes if change.action != "unchanged"]:
-        message = f"the setup of {name} is out of date in {', '.join(outdated)}"
-        return make_warning(_CODE, message, f"Run `waggle init --agent {name}`.")
+        message = f"the files that connect {name} to waggle are out of date: {', '.join(outdated)}"
+        return make_warning(_CODE, message, f"To update them, run `waggle init --agent {name}`.")
     if notes := [f"{change.path}: {change.note}" for change in changes if change.note]:
         return make_note(_CODE, "; ".join(notes), f"Check that {name} offers waggle's tools.")
-    return make_ok(_CODE, f"the settings of {name} have waggle's server and skill")
+    return make_ok(_CODE, f"the settings of {name} have waggle's MCP server and skill")

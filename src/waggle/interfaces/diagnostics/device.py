@@ -88,7 +88,11 @@ def _run_check(device: DeviceState, check: _DeviceCheck) -> list[Diagnosis]:
         return [make_error(code, caught.message, caught.next_step)]
     except sqlite3.Error as caught:
         hint = "Do not change the file: it may contain entries that are not in git yet."
-        return [make_error(code, f"the journal cannot be read: {caught}", hint)]
+        return [
+            make_error(
+                code, f"waggle's local database (the journal) cannot be read: {caught}", hint
+            )
+        ]
     except OSError as caught:
         hint = "Make it readable for this user, then run `waggle doctor` again."
         return [make_error(code, f"{caught.filename}: {caught.strerror}", hint)]

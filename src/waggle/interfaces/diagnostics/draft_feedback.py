@@ -1,7 +1,8 @@
 """The text that an agent gets about the steps of CI and about its draft.
 
 The next steps of a finding are for the user, who has options and can excuse a whole command. The
-agent can only edit `.waggle.toml`, so it gets the facts of a run without them.
+agent can only edit `.waggle.toml`, so it gets the facts of a run without them. Rewording such a
+finding therefore changes a prompt: explain it to the user in its next step instead.
 """
 
 from __future__ import annotations

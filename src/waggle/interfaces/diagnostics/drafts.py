@@ -113,19 +113,23 @@ def _describe_environment(test_env: TestEnvironment | None) -> str:
 
 def _summarize_rounds(rounds: Sequence[DraftRound]) -> Iterator[str]:
     for number, item in enumerate(rounds, 1):
-        yield f"Round {number}: {describe_outcome(item)}"
+        yield f"Round {number}: {_describe_outcome(item, 'does not settle')}"
         for line in truncate_text(item.notes.strip(), NOTES_CHARS_MAX).splitlines():
             yield f"    you wrote: {line}"
 
 
 def describe_outcome(item: DraftRound) -> str:
-    """Return one line about how the draft of a round did."""
+    """Return one line that tells the user how the draft of a round did."""
+    return _describe_outcome(item, "it neither runs, replaces nor skips these steps of your CI:")
+
+
+def _describe_outcome(item: DraftRound, open_steps_lead: str) -> str:
     if item.errors:
         return item.errors[0].what.partition("\n")[0]
     if item.trial.unlisted_failures:
         return f"it does not pass: {describe_failing_tests(item.trial.unlisted_failures)}"
     if keys := [check.keys[-1] for check in item.open_checks]:
-        return f"it passed, but does not settle {format_truncated_list(keys, 3)}"
+        return f"it passed, but {open_steps_lead} {format_truncated_list(keys, 3)}"
     return "it passed"
 
 
@@ -172,7 +176,10 @@ def _check_ignored_files(checkout: Checkout, trial: TrialRecord) -> Diagnoses:
     uses = [test_run.ignored_use for test_run in trial.test_runs if test_run.ignored_use]
     read = own & {path for use in uses for path in use.read}
     unobserved = own & {path for use in uses for path in use.unobserved} - read
-    next_step = "Other clones lack that. Have `setup` create it, or put its values into [env]."
+    next_step = (
+        "Other clones do not have ignored files, so the tests may fail there. Have the `setup` "
+        "command create what the tests read, or put the values into [env]."
+    )
     if read:
         names = format_truncated_list(sorted(read), IGNORED_NAMES_MAX)
         yield make_warning("ignored-files", f"the tests read {names}, which git ignores", next_step)
@@ -181,5 +188,6 @@ def _check_ignored_files(checkout: Checkout, trial: TrialRecord) -> Diagnoses:
         yield make_note(
             "ignored-files",
             f"the draft also had your uncommitted {names}, and may rely on that",
-            "To find out, run `waggle doctor` in a new clone after you have committed the file.",
+            "The drafted settings may therefore not work in other clones. To find out, commit "
+            ".waggle.toml, and then run `waggle doctor` in a new clone.",
         )

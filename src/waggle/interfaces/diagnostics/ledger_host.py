@@ -22,7 +22,8 @@ from waggle.interfaces.diagnostics.findings import (
 MIN_CONTENDED_PUSHES = 10
 """The number of contended pushes that a host must handle correctly to be trusted."""
 _MOVE_LEDGER_HINT = (
-    "Host the ledger elsewhere: `waggle ledger move` accepts another remote or etcd."
+    "Keep the ledger, which records the commands that have run, somewhere else. `waggle ledger "
+    "move` moves it to another git remote or to etcd."
 )
 
 
@@ -54,7 +55,11 @@ def probe_ledger_support(
         )
     yield from _diagnose_probe(remote.name, outcome)
     yield from cleanup_findings
-    yield make_ok("trial", f"every operation is recorded in {outcome.history}, for bug reports")
+    yield make_ok(
+        "trial",
+        f"every push and read of this test is recorded in {outcome.history}, in case you report a "
+        "bug",
+    )
 
 
 def _diagnose_probe(name: str, outcome: ProbeResult) -> Diagnoses:
@@ -62,23 +67,37 @@ def _diagnose_probe(name: str, outcome: ProbeResult) -> Diagnoses:
         yield make_error("trial", f"{name}: {outcome.error.text}", outcome.error.next_step)
         return
     statistics = (
-        f"{outcome.overlapping_races} of {outcome.races} push pairs overlapped at the host, "
-        f"{outcome.reads} reads"
+        f"{outcome.overlapping_races} of {outcome.races} pairs of pushes reached the host at the "
+        f"same time, and there were {outcome.reads} reads"
     )
     if outcome.both_won:
         times = format_count(outcome.both_won, "time")
         message = f"{name}: two conflicting pushes both succeeded {times} ({statistics})"
         yield make_error(
-            "trial", f"{message}: a run-once command could run twice", _MOVE_LEDGER_HINT
+            "trial",
+            f"{message}. With the ledger on this remote, a command that must run only once could "
+            "run twice",
+            _MOVE_LEDGER_HINT,
         )
     if outcome.vanished:
         times = format_count(outcome.vanished, "time")
-        message = f"{name}: refs that it had accepted disappeared {times} ({statistics})"
-        yield make_error("trial", f"{message}: a ledger would stop each time", _MOVE_LEDGER_HINT)
+        message = (
+            f"{name}: git refs that the remote had accepted disappeared {times} ({statistics})"
+        )
+        yield make_error(
+            "trial",
+            f"{message}. With the ledger on this remote, effects and locks would stop working "
+            "each time",
+            _MOVE_LEDGER_HINT,
+        )
     elif outcome.late_ms:
-        message = f"{name}: reads were stale by up to {outcome.late_ms / 1000:.1f} s ({statistics})"
+        message = (
+            f"{name}: after a push, the remote still returned older data for up to "
+            f"{outcome.late_ms / 1000:.1f} s ({statistics})"
+        )
         hint = (
-            "A ledger there has to wait for fresh reads. `waggle ledger move` moves it elsewhere."
+            "A ledger on this remote works, but is slower, because it has to wait for current "
+            "data. To move it elsewhere, use `waggle ledger move`."
         )
         yield make_warning("trial", message, hint)
     elif not outcome.both_won:
@@ -90,15 +109,16 @@ def _diagnose_probe(name: str, outcome: ProbeResult) -> Diagnoses:
         if outcome.overlapping_races < MIN_CONTENDED_PUSHES:
             yield make_note(
                 "trial",
-                f"{name}: too few samples to be sure: {statistics}",
-                "Repeat with a higher --minutes.",
+                f"{name}: the test was too short to be sure that the remote can host the ledger: "
+                f"{statistics}",
+                "Run the command again with a higher --minutes.",
             )
         else:
             yield make_ok("trial", f"{name} can host the ledger: {statistics}")
     if outcome.rate_limited or outcome.unanswered:
         message = (
-            f"{outcome.unanswered} responses were lost and {outcome.rate_limited} requests were "
-            "rate-limited"
+            f"during the test, {outcome.unanswered} responses were lost and {outcome.rate_limited} "
+            "requests were rate-limited, so it tested less than it could have"
         )
         yield make_note(
             "trial",
@@ -125,6 +145,7 @@ def delete_leftover_probe_refs(
         )
         yield make_warning(
             "trial",
-            f"the probe ref {ref} could not be deleted from the remote: {failure.text}",
+            f"waggle could not delete {ref}, a temporary ref that it pushed to test the remote: "
+            f"{failure.text}",
             hint,
         )

@@ -34,7 +34,8 @@ def check_lock(device: DeviceState) -> Diagnoses:
         if age > STALE_LOCK_AGE_MS:
             yield make_warning(
                 "lock",
-                f"{path} is {format_age(age)} old: a git process was killed, or is still running",
+                f"git's lock file {path} is {format_age(age)} old, so a git process was killed or "
+                "is still running. The file can make git commands fail",
                 "Make sure that no git process is running in this repository, then move the file "
                 "away.",
             )

@@ -40,9 +40,10 @@ def check_log_size(device: DeviceState) -> Diagnoses:
     for space in device.spaces:
         entries = format_count(device.journal.get_head(space)[0], "entry")
         others = {tip[0] for tip in device.list_verified_log_tips(space)} - {device.journal.replica}
-        logs = format_count(len(others), "other log")
+        logs = format_count(len(others), "other device")
         yield make_ok(
-            "log-size", f"this device has recorded {entries} in space {space}, and has {logs}"
+            "log-size",
+            f"this device has recorded {entries} in space {space}, and has the logs of {logs}",
         )
 
 
@@ -52,9 +53,12 @@ def check_unsealed(device: DeviceState) -> Diagnoses:
     for space in device.spaces:
         for first, last, _, oid in journal.list_segments(space):
             if oid is None:
-                message = f"{space}: the commit of entries {first}-{last} was interrupted"
+                message = (
+                    f"space {space}: waggle was interrupted while it was committing entries "
+                    f"{first}-{last} of its log to git"
+                )
                 yield make_note(
-                    "planned", message, "`waggle sync` finishes it with identical content."
+                    "planned", message, "Nothing was lost. To finish the commit, run `waggle sync`."
                 )
         count, since = journal.get_uncommitted_count_and_oldest(space)
         if count:
@@ -80,10 +84,14 @@ def check_ref(device: DeviceState) -> Diagnoses:
         tip_counts = Counter(replica for replica, _, _ in tips)
         forked = {replica for replica, count in tip_counts.items() if count > 1}
         for replica in sorted(forked):
-            message = f"{space}: the log of {_label_device(device, space, replica)} has forked"
+            message = (
+                f"space {space}: the log of {_label_device(device, space, replica)} has forked. "
+                "There are two different versions of it, as happens when a clone is copied and "
+                "both copies are used"
+            )
             hint = (
-                "`waggle members` shows which entries are accepted, and `waggle verify` shows "
-                "the proof."
+                "To see which of its entries waggle accepts, run `waggle members`. To see where "
+                "the versions differ, run `waggle verify`."
             )
             yield make_warning("forked", message, hint)
         for replica, oid, _ in tips:
@@ -122,24 +130,42 @@ def _diagnose_ref(device: DeviceState, name: str, tip: str, ref: str | None) -> 
     if ref == tip:
         return
     is_own = name.endswith(device.journal.replica)
-    restore_hint = "`waggle sync` restores it." if is_own else "`waggle sync` fetches it again."
+    restore_hint = (
+        "To restore it, run `waggle sync`." if is_own else "To fetch it again, run `waggle sync`."
+    )
     if ref is None:
         broken = os.path.exists(os.path.join(device.common_dir, *name.split("/")))
-        message = f"{name} does not contain an object id" if broken else f"{name} is missing"
+        message = (
+            f"{name}, the git ref of a device's log, is damaged: it does not contain an object id"
+            if broken
+            else f"{name} is missing"
+        )
         yield make_error("ref", message, restore_hint)
     elif device.objects.is_ancestor(ref, tip):
         yield make_warning(
-            "ref", f"{name} was rewound to {ref[:12]}, an ancestor of {tip[:12]}", restore_hint
+            "ref",
+            f"{name}, the git ref of a device's log, was rewound from {tip[:12]} to the older "
+            f"commit {ref[:12]}",
+            restore_hint,
         )
     elif device.objects.is_ancestor(tip, ref):
-        message = f"{name} is ahead of the last verified commit"
-        yield make_note("ref", message, "`waggle sync` verifies the new commits.")
+        message = (
+            f"{name}, the git ref of a device's log, has new commits that waggle has not verified "
+            "yet"
+        )
+        yield make_note("ref", message, "To verify them, run `waggle sync`.")
     elif is_own and not SegmentReader(device.objects).is_signed(ref):
         yield make_error(
-            "ref", f"{name} points to {ref[:12]}, which is not a commit of this log", restore_hint
+            "ref",
+            f"{name}, the git ref of this device's log, points to {ref[:12]}, which is not a "
+            "commit of this log",
+            restore_hint,
         )
     else:
-        message = f"{name} points to {ref[:12]}, which does not descend from {tip[:12]}"
+        message = (
+            f"{name}, the git ref of a device's log, points to {ref[:12]}, which does not descend "
+            f"from the last verified commit, {tip[:12]}"
+        )
         yield make_error(
             "ref", message, "Run `waggle verify` to find out whether the log is damaged or forked."
         )
@@ -152,7 +178,10 @@ def check_mirror(device: DeviceState) -> Diagnoses:
     protected = {name for name, _, spec in specs if spec == EXCLUDE_WAGGLE_REFSPEC}
     for name, _, spec in specs:
         if spec.removeprefix("+").startswith("refs/*:") and name not in protected:
-            message = "this clone is a mirror, so `git fetch --prune` deletes its log refs"
+            message = (
+                "this clone is a mirror, so `git fetch --prune` deletes the git refs in which "
+                "waggle keeps its logs"
+            )
             hint = (
                 f"Run `git config --add {name} '{EXCLUDE_WAGGLE_REFSPEC}'` to make git skip them."
             )
@@ -166,11 +195,19 @@ def check_objects(device: DeviceState) -> Diagnoses:
         for replica, tip, _ in device.list_verified_log_tips(space):
             if _has_only_filtered_copy(device, space, replica):
                 owner = _describe_owner(device, space, replica)
-                message = f"{space}: the log of {owner} was rewritten, but its entries are intact"
+                message = (
+                    f"space {space}: the git history of the log of {owner} was rewritten, so it "
+                    "has lost its signatures. Its entries are intact"
+                )
                 if replica == device.journal.replica:
-                    yield make_error("objects", message, "`waggle sync` signs it again.")
+                    yield make_error(
+                        "objects", message, "To sign the log again, run `waggle sync`."
+                    )
                 else:
-                    hint = "New clones ignore it until `waggle sync` on that device signs it again."
+                    hint = (
+                        "New clones ignore that log until it is signed again. To sign it, run "
+                        "`waggle sync` on that device."
+                    )
                     yield make_warning("objects", message, hint)
                 continue
             try:
@@ -182,7 +219,8 @@ def check_objects(device: DeviceState) -> Diagnoses:
                 owner = _describe_owner(device, space, replica)
                 yield make_error(
                     "objects",
-                    f"{space}: the log of {owner} is missing object {missing}",
+                    f"space {space}: part of the log of {owner} cannot be read, because git is "
+                    f"missing object {missing}",
                     "Run `waggle sync` to fetch it from a remote, or `waggle sync PATH` to fetch "
                     "it from another device's clone.",
                 )
@@ -190,7 +228,7 @@ def check_objects(device: DeviceState) -> Diagnoses:
                 owner = _describe_owner(device, space, replica)
                 yield make_error(
                     "objects",
-                    f"{space}: the log of {owner}: {invalid}",
+                    f"space {space}: the log of {owner} is damaged: {invalid}",
                     "Run `waggle verify`, then fetch the log again from an intact copy.",
                 )
 
@@ -202,14 +240,20 @@ def check_clock(device: DeviceState) -> Diagnoses:
         at = device.journal.get_head(space)[2]
         ahead = timestamp_to_millis(at) - device.now_ms
         if is_in_future(at, device.now_ms):
-            message = f"{space}: this device's last entry is {format_age(ahead)} ahead of its clock"
+            message = (
+                f"space {space}: the last entry that this device recorded is dated "
+                f"{format_age(ahead)} in the future, so its clock is wrong or was wrong"
+            )
             hint = (
-                "Check the clock. If it is correct now, run `waggle join` to continue as a new "
-                "device."
+                "Check the clock. If it is correct now, run `waggle join`, which makes this clone "
+                "continue as a new device with correct times."
             )
             yield make_warning("clock", message, hint)
         elif ahead > 0:
-            message = f"{space}: the clock is {format_age(ahead)} behind this device's last entry"
+            message = (
+                f"space {space}: this device's clock is {format_age(ahead)} behind the time of the "
+                "last entry that it recorded"
+            )
             yield make_note("clock", message, "No action is needed: entries stay in order.")
         for replica, tip, _ in device.list_verified_log_tips(space):
             if replica != device.journal.replica:
@@ -219,12 +263,14 @@ def check_clock(device: DeviceState) -> Diagnoses:
                 )
     if future_logs:
         hint = (
-            "Those devices' clocks are ahead. Their entries are accepted once that time is reached."
+            "The clocks of those devices are ahead. waggle accepts each of their entries once its "
+            "time is reached, so you only need to correct those clocks."
         )
         if future_logs == other_logs:
             hint = "Check this device's clock first: all other devices are ahead of it."
         yield make_warning(
             "future",
-            f"future timestamps in {future_logs} of {format_count(other_logs, 'other log')}",
+            f"{future_logs} of {format_count(other_logs, 'other device')} recorded entries that "
+            "are dated in the future, which waggle ignores for now",
             hint,
         )

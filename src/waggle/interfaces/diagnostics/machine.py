@@ -38,7 +38,10 @@ def check_git(device: DeviceState) -> Diagnoses:
     if version < GIT_VERSION_SSH_SIGNING:
         message = f"{text} cannot verify SSH signatures or flush objects and refs to disk"
         yield make_error(
-            "git", message, "Install git 2.36 or newer. waggle's own verification does not need it."
+            "git",
+            message,
+            "Install git 2.36 or newer. Until then, `waggle verify` can still check the "
+            "signatures of waggle's logs.",
         )
     elif version < GIT_VERSION_FSYNC:
         message = (
@@ -48,14 +51,18 @@ def check_git(device: DeviceState) -> Diagnoses:
         yield make_warning(
             "git",
             message,
-            "Install git 2.36 or newer. The journal still protects the newest entries.",
+            "Install git 2.36 or newer. The newest entries are safe meanwhile, because waggle "
+            "also keeps them in its own database.",
         )
 
 
 def check_ssh_keygen(device: DeviceState) -> Diagnoses:
     """Ssh-keygen is installed, so `git verify-commit` works."""
     if shutil.which("ssh-keygen", path=device.environ.get("PATH")) is None:
-        message = "ssh-keygen is not installed, so `git verify-commit` cannot check logs"
+        message = (
+            "ssh-keygen is not installed, so you cannot check the signatures of waggle's logs "
+            "with `git verify-commit`"
+        )
         yield make_note(
             "ssh-keygen",
             message,
@@ -101,10 +108,14 @@ def check_medium(device: DeviceState) -> Diagnoses:
     filesystem = get_filesystem_type(device.common_dir)
     if filesystem in UNSAFE_FILESYSTEMS:
         message = (
-            f"{device.common_dir} is on {filesystem}, where SQLite's write-ahead log is unsafe"
+            f"{device.common_dir} is on {filesystem}, a file system on which waggle's SQLite "
+            "databases can be corrupted"
         )
         yield make_error(
-            "medium", message, "Use a clone on a local disk, and sync the logs through git."
+            "medium",
+            message,
+            "Use a clone on a local disk instead. To share work between machines, give each its "
+            "own clone, and run `waggle sync`.",
         )
 
 
@@ -120,7 +131,10 @@ def check_shared_files(device: DeviceState) -> Diagnoses:
             "a shared file may be lost"
         )
         yield make_note(
-            "shared-files", message, "Keep the clone on a local disk. See `waggle files`."
+            "shared-files",
+            message,
+            "Use a clone on a local disk to avoid that. To list the shared files, run `waggle "
+            "files`.",
         )
 
 
@@ -149,6 +163,11 @@ def diagnose_free_space(free: int, disk: str) -> Diagnoses:
     """Yield a finding if `free` bytes on `disk` are too few."""
     message = f"only {free // 2**20} MiB free on {disk}"
     if free < DISK_BYTES_FULL:
-        yield make_error("disk", message, "Free some space now. Completed writes are safe.")
+        yield make_error(
+            "disk",
+            message,
+            "Free some space now, or waggle's commands will fail. What waggle has already "
+            "recorded is safe.",
+        )
     elif free < DISK_BYTES_LOW:
         yield make_warning("disk", message, "Free some space soon.")

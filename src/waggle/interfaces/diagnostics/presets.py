@@ -46,8 +46,10 @@ def check_presets(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
             yield make_note(
                 CODE,
                 sanitize_line("; ".join([message, *dict.fromkeys(differences)]), 1000),
-                "If the tests depend on that, put another version first on PATH, or run the "
-                f"project's container with `start` and `stop` in [services.{name}].",
+                "waggle's service may behave differently from the project's container. If the "
+                "tests depend on that difference, put another version first on PATH, or run the "
+                f"project's container with `start` and `stop` in [services.{name}] of "
+                ".waggle.toml.",
             )
         else:
             yield make_ok(CODE, message)

@@ -32,23 +32,35 @@ _CAPABILITY_TEXTS = {
         "secret variables are withheld from agents and tests",
         "agents and tests get your secret variables",
     ),
-    "has_own_home": ("each run has its own home directory", "runs use your home directory"),
+    "has_own_home": (
+        "each agent and each test run has its own home directory",
+        "agents and tests use your home directory",
+    ),
     "confines_writes": (
-        "runs can write only to their own directories",
-        "runs can change everything that you can",
+        "agents and tests can write only to their own directories",
+        "agents and tests can change everything that you can",
     ),
     "hides_waggle_files": (
-        "runs cannot read your working tree, waggle's keys and store, or other runs",
-        "runs can read your working tree, waggle's keys and store, and other runs",
+        (
+            "agents and tests cannot read your working tree, waggle's keys and data, or each "
+            "other's files"
+        ),
+        (
+            "agents and tests can read your working tree, waggle's keys and data, and each other's "
+            "files"
+        ),
     ),
-    "hides_files": ("runs cannot read your other files", "runs can read your other files"),
+    "hides_files": (
+        "agents and tests cannot read your other files",
+        "agents and tests can read your other files",
+    ),
     "blocks_sockets": (
-        "runs cannot connect to Unix sockets that you did not grant",
-        "runs may reach Unix sockets that you did not grant",
+        "agents and tests cannot connect to Unix sockets that you did not grant",
+        "agents and tests may reach Unix sockets that you did not grant",
     ),
     "keeps_repository_path": (
-        "runs see the project at its own path",
-        "runs see the project at another path",
+        "agents and tests see the project at its own path",
+        "agents and tests see the project at another path",
     ),
     "has_private_network": (
         "each test run has a private network",
@@ -59,12 +71,12 @@ _CAPABILITY_TEXTS = {
         "a network allow-list cannot be enforced",
     ),
     "ends_processes": (
-        "every process ends with its run",
-        "a process that detaches itself may outlive its run",
+        "every process that an agent or a test starts ends with it",
+        "a process that detaches itself may outlive the agent or test that started it",
     ),
     "runs_unattended": (
-        "clients run any command without asking",
-        "clients keep their own permission checks",
+        "agents run any command without asking",
+        "agents keep their own permission checks",
     ),
 }
 """For each capability, what holds with it and what holds without it."""
@@ -100,11 +112,15 @@ def _check_protection(sandbox: Sandbox) -> Diagnoses:
         yield make_ok("sandbox", f"agents and tests run in the {sandbox.name} sandbox")
     for item in sandbox.rejections:
         if item.reason != sandbox.fallback_reason:
-            message = f"the {item.backend} backend is not used in full because {item.reason}"
+            message = (
+                f"waggle cannot make full use of the {item.backend} sandbox, because {item.reason}"
+            )
             yield make_note("sandbox", message, item.next_step or _COMPARISON_HINT)
     if sandbox.canary_observations:
         observations = "; ".join(sandbox.canary_observations)
-        yield make_ok("sandbox-canary", f"the sandbox's canary passed: it {observations}")
+        yield make_ok(
+            "sandbox-canary", f"waggle's test of the sandbox passed: a program in it {observations}"
+        )
     missing = []
     for name, is_present in structs.asdict(sandbox.capabilities).items():
         with_it, without_it = _CAPABILITY_TEXTS[name]

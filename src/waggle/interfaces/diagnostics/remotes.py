@@ -76,22 +76,30 @@ def _diagnose_last_sync(remote: Remote, status: RemoteStatus, skipped_refs: int)
     """Report a failed last sync, and more refs from untrusted devices than one sync reads."""
     kind = status.trouble
     if kind == "refused":
-        message = f"{remote.name} has copies of known logs that fail verification"
-        hint = "`waggle sync` lists them. To repair one, sync on the device that writes it."
+        message = (
+            f"the remote {remote.name} has copies of devices' logs that fail verification, so "
+            "waggle ignores those copies"
+        )
+        hint = (
+            "To list them, run `waggle sync`. To repair one, run `waggle sync` on the device "
+            "whose log it is."
+        )
         yield make_warning("remote", message, hint)
     elif kind is not None:
         failure = make_remote_failure(msgspec.convert(kind, prepare_type(FailureKind)), "")
         make_finding = make_warning if failure.again else make_error
         yield make_finding(
             "remote",
-            f"the last sync with {remote.name} failed: {kind}",
+            f"the last sync with the remote {remote.name} failed ({kind}), so this device and "
+            "that remote may lack each other's latest work",
             status.next_step or failure.next_step,
         )
     if skipped_refs:
         total = skipped_refs + UNKNOWN_REFS_MAX
         message = f"{remote.name} has {total} refs from untrusted devices under {remote.prefix}"
         hint = (
-            f"Each sync reads only {UNKNOWN_REFS_MAX}. If they are junk, delete them on the remote."
+            f"Each sync reads only {UNKNOWN_REFS_MAX} of them, so a new device of yours may be "
+            "overlooked. If they are junk, delete them on the remote."
         )
         yield make_warning("remote", message, hint)
 
@@ -106,10 +114,15 @@ def _diagnose_own_log_on_remote(space: LocalSpace, remote: Remote, oid: str | No
             "remote", f"{remote.name} has all {on_remote} of this device's committed entries"
         )
     if oid and not on_remote:
-        message = f"{remote.name} has something other than this device's log at its ref"
-        return make_warning("remote", message, "`waggle sync` restores the log.")
-    message = f"{remote.name} has {on_remote} of this device's {committed} committed entries"
-    return make_warning("remote", message, "`waggle sync` pushes the rest.")
+        message = (
+            f"on the remote {remote.name}, this device's log has been replaced by something else"
+        )
+        return make_warning("remote", message, "To restore the log there, run `waggle sync`.")
+    message = (
+        f"the remote {remote.name} has only {on_remote} of this device's {committed} committed "
+        "entries"
+    )
+    return make_warning("remote", message, "To push the rest, run `waggle sync`.")
 
 
 def _advise_on_failed_probe(failure: RemoteProblem) -> str:
@@ -139,11 +152,14 @@ def diagnose_ref_layouts(remote: Remote, layouts: list[PrefixSupport]) -> Diagno
         yield make_ok("remote", f"{remote.name} accepts logs under {remote.prefix}")
     else:
         message = (
-            f"{remote.name} rejects logs under {remote.prefix}, but accepts them under "
-            f"{accepted[0]}"
+            f"the remote {remote.name} refuses waggle's logs under the git refs {remote.prefix}, "
+            f"so this device cannot sync with it. It accepts them under {accepted[0]}"
         )
         hint = f'Set `prefix = "{accepted[0]}"` in .git/waggle/config.toml, on every device.'
         yield make_error("remote", message, hint)
     for ref in (layout.leftover_ref for layout in layouts if layout.leftover_ref is not None):
-        message = f"{remote.name} does not allow deleting refs, so the probe ref {ref} remains"
+        message = (
+            f"the remote {remote.name} does not allow deleting refs, so the temporary ref {ref}, "
+            "which waggle pushed to test it, remains"
+        )
         yield make_warning("remote", message, "Delete that ref in the host's web interface.")

@@ -37,10 +37,12 @@ def check_routines(content: bytes, space: LocalSpace | None, now_ms: int) -> Dia
         for name in map(sanitize_line, list_unknown_agents(schedule, known)):
             yield make_warning(
                 CODE,
-                f"[schedules.{schedule.name}] has [agent:{name}], but no agent or effect of that "
-                "name is known here, so its task would wait",
-                f"Correct the name, offer [{name}] in .git/waggle/{OFFERS_FILE}, or run "
-                f"`waggle work --agent {name}=COMMAND`. Ignore this if another device does.",
+                f"the routine [schedules.{schedule.name}] assigns a task to [agent:{name}], but "
+                "this device knows no agent or effect of that name, so the task would never "
+                "start here",
+                f"Correct the name, or define the effect [{name}] in .git/waggle/{OFFERS_FILE}, "
+                f"or run `waggle work --agent {name}=COMMAND`. Ignore this if another device has "
+                "that agent or effect.",
             )
 
 

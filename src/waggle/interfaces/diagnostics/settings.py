@@ -105,7 +105,11 @@ def verify_settings(
 def _check_schedules(settings: WorkPolicy) -> Diagnoses:
     for name, problem in parse_schedules(settings.schedules).problems.items():
         message = f"[schedules.{sanitize_line(name)}] cannot run: {problem}"
-        yield make_error("settings", message, f"Correct it in {POLICY_FILE}. All else still works.")
+        yield make_error(
+            "settings",
+            message,
+            f"Correct it in {POLICY_FILE}. The other routines and settings still work.",
+        )
 
 
 def _apply_options(checkout: Checkout, settings: WorkPolicy, options: TestOptions) -> WorkPolicy:
@@ -153,7 +157,10 @@ def check_settings_apply(checkout: Checkout, content: bytes) -> Diagnoses:
         message = f"your {POLICY_FILE} is not committed, so races and workers do not use it yet"
         yield make_warning("settings", message, next_step)
     elif not _has_settings(checkout, branch, content):
-        message = f"your {POLICY_FILE} is not pushed to {branch}, where workers read theirs"
+        message = (
+            f"your {POLICY_FILE} is not pushed to {branch}, so workers do not use it. They read "
+            "the file from that branch"
+        )
         yield make_warning("settings", message, next_step)
 
 

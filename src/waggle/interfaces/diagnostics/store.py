@@ -30,7 +30,10 @@ def check_format(device: DeviceState) -> Diagnoses:
     """Git and libgit2 can both open the repository."""
     kind = device.git.run_text("rev-parse", "--show-object-format")
     if kind != "sha1":
-        message = f"the repository uses {kind} objects, but libgit2 supports only SHA-1"
+        message = (
+            f"waggle cannot use this repository, because it has {kind} objects, and waggle's git "
+            "library (libgit2) supports only SHA-1"
+        )
         yield make_error("format", message, "Use a repository with SHA-1 objects, git's default.")
     else:
         _ = device.objects
@@ -39,19 +42,21 @@ def check_format(device: DeviceState) -> Diagnoses:
 def check_store(device: DeviceState) -> Diagnoses:
     """Waggle is initialized in this repository."""
     if not local_files.JOURNAL.exists(device.store_dir):
-        message = f"{device.common_dir} has no waggle store"
-        yield make_warning("store", message, "Run `waggle init`, or start a race, which does that.")
+        message = f"waggle has not been set up in {device.common_dir}"
+        yield make_warning(
+            "store", message, "To set it up, run `waggle init`. Starting a race does that too."
+        )
     elif not os.access(device.store_dir, os.W_OK):
         message = f"{device.store_dir} is not writable, so only read-only commands work"
         yield make_warning("store", message, "Make it writable for this user, or work in a clone.")
 
 
 def check_config(device: DeviceState) -> Diagnoses:
-    """The settings are valid."""
+    """This device's settings in .git/waggle/config.toml are valid."""
     load_settings(device.store_dir)  # raises an error if the queue's are damaged
     unknown = config.load_config(device.store_dir).unknown
     if unknown:
-        hint = "Check the spelling. The settings may also belong to a newer version of waggle."
+        hint = "The file is .git/waggle/config.toml. Its other settings still apply."
         yield make_warning(
             "config", f"config.toml: {config.format_unknown_settings(unknown)}", hint
         )
@@ -64,16 +69,25 @@ def check_journal(device: DeviceState) -> Diagnoses:
         yield make_error(
             "journal",
             f"{device.journal.path} is damaged: {damage}",
-            "Back up .git/waggle, then report the problem. The journal may have entries that are "
-            "not in git yet.",
+            "Back up .git/waggle, and then report the problem. Do not delete the file, because "
+            "it may have entries that are not in git yet.",
         )
     for space in device.spaces:
         for seq in _find_corrupt_entries(device, space):
-            message = f"{space}: journal entry {seq} has changed since it was written"
-            hint = "`waggle sync` restores it from git, or skips it and reports that."
+            message = (
+                f"space {space}: entry {seq} in waggle's local database is damaged. It has changed "
+                "since it was written"
+            )
+            hint = (
+                "Run `waggle sync`. It restores the entry from git if it can, and otherwise skips "
+                "the entry and tells you."
+            )
             yield make_error("journal", message, hint)
     for path in identity.list_damaged_files(device.store_dir):
-        message = f"a local entry was corrupted on disk; what remains of it is in {path}"
+        message = (
+            "an entry that this device recorded was corrupted on disk, so waggle skipped it. "
+            f"What remains of it is in {path}"
+        )
         hint = "Check the disk, repeat the command that wrote the entry, then move that file away."
         yield make_warning("journal", message, hint)
 
@@ -97,7 +111,10 @@ def check_key(device: DeviceState) -> Diagnoses:
     """This device's signing key is readable only by you."""
     path = local_files.KEY.get_path(device.store_dir)
     owner = identity.load_identity(device.store_dir)
-    new_device_hint = "No action is needed: the next write continues as a new device."
+    new_device_hint = (
+        "You do not need to do anything. The next time waggle records something, this clone "
+        "continues as a new device, with a new key."
+    )
     if owner is None:
         yield make_warning("key", f"the key file {path} is missing", new_device_hint)
         return
@@ -107,17 +124,22 @@ def check_key(device: DeviceState) -> Diagnoses:
         yield make_warning(
             "key",
             message,
-            f"Run `chmod 600 {path}`. If anyone may have read it, notify the operator.",
+            f"Run `chmod 600 {path}`. Whoever has read the key can act as this device, so if "
+            "anyone may have, tell the person who decides which devices are trusted.",
         )
     if owner.replica != device.journal.replica:
-        message = "the key and the journal belong to different devices"
+        message = "this clone's signing key belongs to another device than its local database does"
         yield make_warning("key", message, new_device_hint)
     elif not owner.matches_journal(device.journal.path):
-        message = "this store is a copy: its key was created for another journal file"
+        message = (
+            "this clone's .git/waggle is a copy of another one, so it cannot go on as the same "
+            "device"
+        )
         yield make_note("copied", message, new_device_hint)
     elif device.journal.is_rolled_back():
         message = (
-            "this store was rolled back: git has entries from this device that the journal lacks"
+            "this clone's .git/waggle is older than its log in git, as happens when it is "
+            "restored from a backup"
         )
         yield make_note("copied", message, new_device_hint)
 
@@ -136,10 +158,10 @@ def check_held(device: DeviceState) -> Diagnoses:
         )
         yield make_warning(
             "held",
-            f"{space}: entry {oid[:12]} is quarantined because it may contain a secret: "
-            f"{locations}",
-            "Publish again without the secret. If it is not a secret, the operator can run "
-            f"`waggle release {oid[:12]}`.",
+            f"space {space}: entry {oid[:12]} is not recorded or synced, because it may contain a "
+            f"secret: {locations}",
+            "If it is a secret, repeat the command without it. If it is not, a person can let "
+            f"the entry through with `waggle release {oid[:12]}`.",
         )
 
 
@@ -154,15 +176,19 @@ def check_view(device: DeviceState) -> Diagnoses:
             with closing(device.open_view(path)) as db:
                 seq, skipped = get_folded_seq_and_faulty_count(db, device.journal.replica)
         except sqlite3.Error as caught:
-            message = f"the view of {space} cannot be read: {caught}"
-            yield make_note("view", message, "No action is needed: the next read rebuilds it.")
+            message = f"waggle's cached index of space {space} cannot be read: {caught}"
+            yield make_note("view", message, "No action is needed: the next command rebuilds it.")
             continue
         if seq < head:
-            message = f"the view of {space} includes {seq} of this device's {head} entries"
-            yield make_note("view", message, "No action is needed: the next read adds the rest.")
+            message = (
+                f"waggle's cached index of space {space} includes only {seq} of this device's "
+                f"{head} entries"
+            )
+            yield make_note("view", message, "No action is needed: the next command adds the rest.")
         if skipped:
             message = (
-                f"{space}: ignoring {format_count(skipped, 'entry')} that this version cannot read"
+                f"space {space}: waggle ignores {format_count(skipped, 'entry')} in its logs that "
+                "this version cannot read"
             )
-            hint = "No action is needed. `waggle verify` lists them with the reason."
+            hint = "No action is needed. To list them with the reason, run `waggle verify`."
             yield make_note("aside", message, hint)

@@ -16,7 +16,14 @@ from waggle.isolation.clients.base import (
     ReadFiles,
     SchemaOption,
 )
-from waggle.isolation.clients.files import AGENTS_FILES, ClientConfig, ClientFiles, Login, Refresher
+from waggle.isolation.clients.files import (
+    AGENTS_FILES,
+    ClientConfig,
+    ClientFiles,
+    ClientWarning,
+    Login,
+    Refresher,
+)
 from waggle.isolation.clients.output.events import ClientEvent, iter_records, join_texts, sum_tokens
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
@@ -115,8 +122,12 @@ def _warn_about_keyring(config: ClientConfig) -> None:
     uses_keyring = config.has_setting("cli_auth_credentials_store=(keyring|auto)")
     if uses_keyring and not os.path.exists(login_path):
         config.problems.append(
-            "codex keeps its login in the system keyring, which the sandbox cannot reach. Set "
-            '`cli_auth_credentials_store = "file"` in its config.toml and run `codex login`.'
+            ClientWarning(
+                "codex will not be logged in inside the sandbox, because it keeps its login in "
+                "the system keyring",
+                'Set `cli_auth_credentials_store = "file"` in its config.toml, and run `codex '
+                "login`.",
+            )
         )
 
 

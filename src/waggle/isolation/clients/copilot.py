@@ -75,7 +75,9 @@ COPILOT = Client(
     unsandboxed_args=_build_unsandboxed_args,
     resume_args=(f"--resume={SESSION_PLACEHOLDER}",),
     key_pattern="COPILOT_|GH_TOKEN$|GITHUB_TOKEN$",
-    source="https://docs.github.com/en/copilot/how-tos/copilot-cli/automate-copilot-cli/run-cli-programmatically",
+    source=(
+"https://docs.github.com/en/copilot/how-tos/copilot-cli/automate-copilot-cli/run-cli-programmatically"
+),
     note="Without a sandbox it edits files, runs the test programs and commits.",
     output=OutputFormat(parse_event=_parse_event),
     read_session=_read_session,

@@ -54,6 +54,19 @@ class KeyringLogin(Struct, frozen=True, kw_only=True):
     """Matches a line `NAME=VALUE` for a setting without which the client needs no such token."""
 
 
+class ClientWarning(Struct, frozen=True):
+    """Something that an agent may lack in its sandbox, and what the user can do about it."""
+
+    message: str
+    """What it lacks. It has no final period if a `next_step` follows."""
+    next_step: str = ""
+
+    @property
+    def text(self) -> str:
+        """The message and the next step as one paragraph."""
+        return f"{self.message}. {self.next_step}" if self.next_step else self.message
+
+
 class ClientConfig(Struct, kw_only=True):
     """What a client gets in its sandbox, and what it does not get although it may need it."""
 
@@ -80,8 +93,8 @@ class ClientConfig(Struct, kw_only=True):
     withheld_paths: dict[str, str] = {}
     """Paths that are not passed, each with the file that mentions it."""
     withheld_variables: dict[str, str] = {}
-    problems: list[str] = []
-    """Further settings that do not apply in the sandbox, each as a complete message."""
+    problems: list[ClientWarning] = []
+    """Further settings that do not apply in the sandbox."""
 
     def has_setting(self, pattern: str) -> bool:
         """Return whether `pattern` matches the start of a line of `summary`."""

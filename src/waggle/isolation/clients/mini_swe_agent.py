@@ -70,8 +70,8 @@ MINI_SWE_AGENT = Client(
     vendor="SWE-agent",
     source="https://mini-swe-agent.com/latest/usage/mini/",
     note=(
-        "Needs a sandbox, and cannot resume a conversation. By default it stops at $3, and a "
-        "command after 30 s. Name a model as provider/model."
+        "Needs a sandbox, and cannot resume a conversation. By default it stops when it has "
+        "spent $3, and ends each command after 30 s. Name a model as provider/model."
     ),
     base_args=("--exit-immediately",),
     sandboxed_args=("--yolo",),

@@ -135,7 +135,7 @@ OPENCLAW_SETUP = UserPreset(
     list_blocks=lambda work_tree, environ, remove: _list_blocks(work_tree, environ, remove=remove),
     is_connected=_is_connected,
     note=(
-        "whoever can message OpenClaw can now add tasks and facts as this device; "
-        "`openclaw mcp probe waggle` tests the connection"
+        "anyone who can message OpenClaw can now add tasks and facts to waggle in this device's "
+        "name; to test the connection, run `openclaw mcp probe waggle`"
     ),
 )

@@ -258,7 +258,12 @@ class MemoryTree:
             files = list_changed_files(scratch.git, ours, outcome.tree)
             changes = tuple(load_change(scratch, path, file, ()) for path, file in files.items())
         if self._find_invalid_file_conflict(changes):
-            raise WaggleError("invalid", "git refuses a merged file", "Nothing was merged.")
+            raise WaggleError(
+                "invalid",
+                "the changes cannot be merged, because git rejects the merged content of a file "
+                "as invalid",
+                "Nothing was merged.",
+            )
         # A file whose name a directory needs is left as NAME~COMMIT.
         moved = {path.rpartition("~")[0]: path for path, file in files.items() if file}
         return changes, [moved.get(path, path) for path in outcome.conflicts or result.paths]

@@ -111,7 +111,7 @@ def describe_isolation(sandbox: Sandbox) -> str:
     if sandbox.has_own_ports and not sandbox.policy.ports:
         return message
     shared = "the ports that you granted" if sandbox.has_own_ports else "this machine's ports"
-    return f"{message} Test runs share {shared}, so they take turns, also across races."
+    return f"{message} Test runs share {shared}, so only one runs at a time, even across races."
 
 
 def _describe_socket_access(sandbox: Sandbox) -> str:
@@ -121,8 +121,9 @@ def _describe_socket_access(sandbox: Sandbox) -> str:
     if sandbox.socket_gaps:
         places = format_truncated_list(sandbox.socket_gaps, GAPS_NAMED_MAX)
     return (
-        f"waggle cannot mount an overlay over {places}, so a Unix socket there is hidden only if "
-        "the kernel lists it when a run starts; see docs/reference/sandbox.md."
+        "Agents may be able to reach programs outside the sandbox through a Unix socket in "
+        f"{places}, because waggle cannot mount an overlay there. It hides only the sockets that "
+        "the kernel lists when a run starts; see docs/reference/sandbox.md."
     )
 
 
@@ -141,8 +142,9 @@ def _describe_file_access(sandbox: Sandbox) -> str:
         )
     if capabilities.runs_unattended:
         return (
-            "Running in container mode without Landlock: agents act without asking and can read "
-            "and change everything in this container, including waggle's keys."
+            "Running in container mode without Landlock, the Linux feature that limits file "
+            "access: agents act without asking and can read and change everything in this "
+            "container, including waggle's keys."
         )
     consequence = "agents have your full permissions"
     if capabilities.confines_writes:

@@ -60,10 +60,10 @@ class ContainerSandbox(CopyingSandbox):
         if self.has_network_namespace:
             return ""
         return (
-            "this container allows no network namespaces, so Landlock limits only the TCP ports "
+            "this container allows no network namespaces, so waggle can limit only the TCP ports "
             "that agents and the setup command connect to. They can still use UDP, including DNS, "
-            "and reach any host on the port numbers of the proxy and of their own servers. Tests "
-            "are not restricted. Close these gaps with the container's firewall"
+            "and reach any host on the port numbers of waggle's proxy and of their own servers. "
+            "Tests are not restricted. Close these gaps with the container's firewall"
         )
 
     def confine_program(

@@ -79,13 +79,17 @@ class Services(Struct, frozen=True, kw_only=True):
 class ServiceError(errors.EnvironmentError):
     """A service failed. `log` is the path of the output of the program that it served."""
 
-    def __init__(self, service: str, stage: Stage, message: str, log: str = "") -> None:
+    def __init__(
+        self, service: str, stage: Stage, summary: str, log: str = "", *, output: str = ""
+    ) -> None:
         super().__init__(
             "environment",
-            message,
+            f"{summary}:\n{output}" if output else summary,
             f"Fix the cause on this machine or in [services.{service}] of .waggle.toml, then run "
             "the command again.",
         )
+        self.summary = summary
+        """The message without the service's output."""
         self.service = service
         self.stage = stage
         self.log = log

@@ -358,7 +358,7 @@ class _ApplyPlanner:
             for file_change in files
             if not file_change.is_new
         ]
-        problems = [f"you also changed {format_paths(changed)}"] if changed else []
+        problems = [f"you have also changed {format_paths(changed)}"] if changed else []
         problems += [f"{format_paths(obstructing)} would be overwritten"] if obstructing else []
         merge_command = f"waggle apply {shorten_id(self.record.candidate)} --merge"
         if not all(map(self._is_mergeable, files)):  # git handles non-text changes better
@@ -375,12 +375,13 @@ class _ApplyPlanner:
             self.repository, log_dir, {file_change.path for file_change in files}
         ):
             next_step = (
-                f"Another candidate is applied to these files; `{undo_command}` undoes it. "
-                f"{next_step}"
+                "You have already applied another candidate to these files. To undo that one "
+                f"first, run `{undo_command}`. {next_step}"
             )
         return WaggleError(
             "would_lose",
-            f"the change conflicts with your working tree: {'; '.join(problems)}",
+            "the change was not applied, because it conflicts with your working tree: "
+            f"{'; '.join(problems)}",
             f"Nothing was changed. {next_step}",
         )
 

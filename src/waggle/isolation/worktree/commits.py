@@ -284,7 +284,7 @@ def restrict_changes_to_path(repository: Repository, base: str, tree: str, path:
     if not changed:
         raise WaggleError(
             "not_found",
-            f"nothing under {path} differs from the base",
+            f"nothing under {path} differs from the commit that the task starts from",
             "Give another path, or omit it.",
         )
     tree_entries = git.run("ls-tree", "-r", "-z", tree, "--", normalized)

@@ -42,7 +42,8 @@ def undo_apply(repository: Repository, record_dir: str) -> list[str]:
     ]:
         raise WaggleError(
             "would_lose",
-            f"edited since it was applied: {format_paths(conflicting)}",
+            "the change cannot be undone automatically, because these files were edited since it "
+            f"was applied: {format_paths(conflicting)}",
             "Nothing was changed. Revert the change manually; `waggle diff "
             f"{shorten_id(record.candidate)}` shows what was applied.",
         )

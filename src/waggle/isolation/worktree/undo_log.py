@@ -322,7 +322,8 @@ class ChangeHistory:
         if self.committed:
             raise WaggleError(
                 "would_lose",
-                f"committed since it was applied: {format_paths(self.committed)}",
+                "the change was not undone, because these files were committed since it was "
+                f"applied: {format_paths(self.committed)}",
                 "Nothing was changed. Use git to undo committed changes. "
                 f"{self._format_revert_hint()}",
             )
@@ -338,7 +339,8 @@ class ChangeHistory:
             if stashed := self._find_applied_in_stash(stash, absent):
                 raise WaggleError(
                     "would_lose",
-                    f"stashed since it was applied: {format_paths(stashed)}",
+                    "the change was not undone, because these files were stashed since it was "
+                    f"applied: {format_paths(stashed)}",
                     "Nothing was changed. Restore the stash with `git stash pop "
                     f"stash@{{{number}}}`, then repeat the command.",
                 )
@@ -346,8 +348,8 @@ class ChangeHistory:
         if self.has_head_moved and len(absent) == len(self.files) and not is_respelled:
             raise WaggleError(
                 "not_found",
-                f"none of {self.record.author}'s changes are in your files, and a different "
-                "commit is checked out than when they were applied",
+                f"there is nothing to undo here: none of {self.record.author}'s changes are in "
+                "your files, and a different commit is checked out than when they were applied",
                 "Nothing was changed. If the changes are on another branch, switch to it first. "
                 f"To reopen only the task, run `waggle task edit {shorten_id(self.record.task)} "
                 "--state open`.",
@@ -444,7 +446,7 @@ def require_work_tree(repository: Repository) -> str:
     if repository.work_tree is None:
         raise WaggleError(
             "environment",
-            "a bare repository has no working tree to apply to",
+            "this is a bare repository, so it has no working tree to apply a change to",
             "Run the command in a clone or worktree, or merge the candidate's commit with git.",
         )
     return repository.work_tree

@@ -83,7 +83,7 @@ def _refuse_staged_respellings(staged: Sequence[FileChange], record: AppliedReco
         and not names.isdisjoint((change.path, *iter_parent_dirs(change.path)))
     ]
     if renamed:
-        raise _build_refusal("staged under another spelling", renamed)
+        raise _build_refusal("staged under another spelling of their name", renamed)
 
 
 def _build_refusal(problem: str, paths: Sequence[str]) -> WaggleError:
@@ -92,7 +92,7 @@ def _build_refusal(problem: str, paths: Sequence[str]) -> WaggleError:
         command += f" -- {shlex.join(f':(top,literal){path}' for path in paths)}"
     return WaggleError(
         "would_lose",
-        f"{problem}: {format_paths(paths)}",
+        f"the change was not undone, because these files are {problem}: {format_paths(paths)}",
         f"Nothing was changed. Unstage with `{command}`, then repeat the command.",
     )
 

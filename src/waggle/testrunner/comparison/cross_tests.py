@@ -154,7 +154,12 @@ class CrossTester:
             files = ()
             own = (await self._run(commit, files)).suite
         if error := base.setup_error or own.setup_error:
-            raise WaggleError("environment", error, "Fix the setup command or the network.")
+            raise WaggleError(
+                "environment",
+                error,
+                "The candidates could not be tested against each other. Fix the setup command or "
+                "the network connection, and then try again.",
+            )
         # An existing test that the rival is known to break is not this author's evidence.
         outdated = {*rival.verdict.changed_expectations} - {*author.verdict.changed_expectations}
         counted = own.passing - own.flaky - outdated - {*author.verdict.flaky_tests}

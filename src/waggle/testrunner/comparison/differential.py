@@ -124,7 +124,8 @@ async def run_calls_on_all_candidates(
     """
     base, count = task.body.base or "", len(commits_by_candidate)
     report_progress(
-        f"{count} candidates are tied; searching the tests for inputs to compare them on"
+        f"{count} candidates are tied. Searching the tests for inputs on which they may behave "
+        "differently."
     )
     reported = [
         name
@@ -143,7 +144,9 @@ async def run_calls_on_all_candidates(
         async def probe_one(number: int, candidate: str, commit: str) -> ProbeOutput:
             async with slots:
                 inputs = format_count(len(numbered_calls), "input")
-                report_progress(f"trying {inputs} on candidate {number} of {count}")
+                report_progress(
+                    f"Calling the changed code of candidate {number} of {count} with {inputs}."
+                )
                 probe_dir = f"{directory}-{candidate[:12]}"
                 return await run_calls_on_candidate(
                     env, commit, numbered_calls, task.body.tests, probe_dir, logs
@@ -156,16 +159,17 @@ async def run_calls_on_all_candidates(
     outputs = await probe_all(dict(enumerate(calls)))
     if not any(item.started for item in outputs.values()):
         reason = next((item.error for item in outputs.values() if item.error), f"see {logs}")
-        raise _build_no_question_error(f"their functions could not be called: {reason}")
+        raise _build_no_question_error(f"their changed functions could not be called ({reason})")
     comparison = CallComparison(
         calls, {candidate: item.values for candidate, item in outputs.items()}
     )
     if differing := comparison.find_differing_calls():
         comparison = comparison.drop_nondeterministic(differing, await probe_all(differing))
     if comparison.find_most_divisive_call(commits_by_candidate) is None:
-        exception_note = ", apart from nondeterministic values" if differing else ""
+        exception_note = ", apart from values that change from run to run" if differing else ""
         raise _build_no_question_error(
-            f"they return the same values for all {len(calls)} inputs tried{exception_note}"
+            f"they returned the same values for all {len(calls)} inputs that waggle "
+            f"tried{exception_note}"
         )
     return comparison
 
@@ -173,8 +177,10 @@ async def run_calls_on_all_candidates(
 def _build_no_question_error(reason: str) -> WaggleError:
     return WaggleError(
         "not_found",
-        f"found no input that distinguishes these candidates: {reason}",
-        "Compare them with `waggle diff ONE OTHER`, and pick one with `waggle approve ID`.",
+        "waggle cannot break the tie. It looked for an input on which the tied candidates behave "
+        f"differently, and found none, because {reason}",
+        "To compare two of them yourself, run `waggle diff ONE OTHER`. To pick one, run `waggle "
+        "approve ID`.",
     )
 
 
@@ -204,14 +210,14 @@ def _find_calls(
     if not searched:
         *titles, last = (item.title for item in LANGUAGES.values())
         raise _build_no_question_error(
-            f"they do not change any {', '.join(titles)} or {last} files"
+            f"it can call only {', '.join(titles)} or {last} code, and they change no such files"
         )
     calls = [call for language, sources in searched for call in language.find_calls(sources)]
     if not calls:
         count = len({path for _, sources in searched for path, _ in sources.tests})
         raise _build_no_question_error(
-            "no test calls the changed code with literal arguments "
-            f"(searched {format_count(count, 'test file')})"
+            "it takes its inputs from tests that call the changed code with literal arguments, "
+            f"and there is no such call in the {format_count(count, 'test file')} that it searched"
         )
     return calls
 

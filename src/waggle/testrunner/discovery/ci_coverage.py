@@ -112,7 +112,10 @@ class ProjectCheck(Struct, frozen=True, kw_only=True):
         for entry, command in settings.replaced.items():
             if strip_fingerprint(entry) == self.keys[-1]:
                 # The key of a job in [skipped] must not hide the change.
-                reason = "it has changed since a command was declared to replace it"
+                reason = (
+                    "this CI step has changed since .waggle.toml named a command that replaces "
+                    "it, so that command may be out of date"
+                )
                 return structs.replace(self, reason=reason, replacement=command)
         for key in reversed(self.keys):
             if key in settings.skipped:
@@ -159,7 +162,10 @@ def classify_steps(jobs: Iterable[CiJob], settings: CheckSettings) -> Iterator[P
             ):
                 state = "run"
             elif missing and not reason:
-                reason = f"CI starts {missing[0]} for it, which [services] does not declare"
+                reason = (
+                    f"CI starts the service {missing[0]} for this step, but [services] in "
+                    ".waggle.toml does not declare that service"
+                )
             check = ProjectCheck(
                 keys=keys,
                 step=step,

@@ -93,7 +93,10 @@ def propose_tests(
         reason = reason or _find_same_suite(tracer, command, kept)
         extended = structs.replace(settings, tests=(*kept, command))
         if len(extended.tests) > commands_max:
-            reason = reason or f"at most {commands_max} test commands are allowed"
+            reason = (
+                reason
+                or f"waggle allows at most {commands_max} test commands, and has that many already"
+            )
         if not reason:
             settings = structs.replace(extended, setup=_extend_setup(settings.setup, install))
         results.append(structs.replace(check, reason=reason))
@@ -105,8 +108,9 @@ def _find_same_suite(tracer: CheckTracer, command: str, tests: Sequence[str]) ->
     for test in tests:
         if includes_suite(tracer, test, command) and have_same_variables(test, command):
             return (
-                f"`{sanitize_line(test, 60)}` runs the same tests with other options; use this "
-                "step's command instead, or add the step to its `replaces`"
+                f"`{sanitize_line(test, 60)}` already runs the same tests with other options; in "
+                ".waggle.toml, use this step's command instead of it, or add the step to that "
+                "command's `replaces`"
             )
     return ""
 
@@ -171,7 +175,7 @@ def _find_obstacle(project: Project, step: CiStep, settings: CheckSettings) -> s
         len(command) > COMMAND_CHARS_MAX
         or not re.sub(r"[\n\t]", "", command + step.script).isprintable()
     ):
-        return "it is not a short, printable command"
+        return "this step's command is too long for a test command, or has unprintable characters"
     if step.condition:
         return step.condition
     if reason := _find_unknown_command(project, step):
@@ -180,8 +184,14 @@ def _find_obstacle(project: Project, step: CiStep, settings: CheckSettings) -> s
         own = step.variables.keys() | step_matching.list_assigned_names(step.script)
         extra = ", ".join(sorted(settings.env.keys() - own))
         if not extra:
-            return "its script sets variables of [env] itself, so waggle cannot compare them"
-        return f"[env] sets {extra}, which this step does not; `env -u NAME COMMAND` unsets one"
+            return (
+                "this step's script sets variables that [env] in .waggle.toml also sets, so "
+                "waggle cannot tell whether the step would run as it does in CI"
+            )
+        return (
+            f"[env] in .waggle.toml sets {extra}, but this CI step does not, so it could behave "
+            "differently here; to run it without a variable, write `env -u NAME COMMAND`"
+        )
     return ""
 
 
@@ -191,14 +201,17 @@ def _find_unknown_command(project: Project, step: CiStep) -> str:
     has_check = False
     for script in pending:  # the list grows during the loop
         if not script.is_complete or len(pending) > SCRIPTS_MAX:
-            return "waggle cannot read all of its script"
+            return (
+                "waggle cannot read all of this step's script, so it cannot tell whether the step "
+                "is safe to run"
+            )
         for command in script.commands:
             directory = command.directory
             text = step_matching.normalize_command(command)
             if directory.startswith(("/", "..")) or not os.path.isdir(
                 project.resolve_path(directory)
             ):
-                return "its directory is not in the repository"
+                return "this step's directory is not in the repository"
             if _UTILITY.match(text):
                 continue
             is_plain = not _DOES_MORE.search(text)
@@ -207,8 +220,11 @@ def _find_unknown_command(project: Project, step: CiStep) -> str:
             elif is_plain and _is_known_check(text):
                 has_check = True
             else:
-                return f"waggle does not know that `{sanitize_line(command.text, 40)}` only checks"
-    return "" if has_check else "it runs no test runner or linter that waggle knows"
+                return (
+                    f"waggle cannot tell whether `{sanitize_line(command.text, 40)}` only checks "
+                    "the code or also changes something"
+                )
+    return "" if has_check else "this step runs no test runner or linter that waggle knows"
 
 
 def _read_called_script(project: Project, command: SimpleCommand) -> str | None:

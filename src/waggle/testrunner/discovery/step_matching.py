@@ -83,12 +83,12 @@ def is_no_check(step: CiStep) -> bool:
 def explain_unread(step: CiStep) -> str:
     """Return why no command can be compared with `step`, or ""."""
     if step.unread or not step.script:
-        return step.unread or "it is not a shell command"
+        return step.unread or "this step is not a shell command"
     if expression := _EXPRESSION.search(f"{step.script} {step.directory}"):
-        return f"only CI can resolve {expression[0]}"
+        return f"this step uses {expression[0]}, whose value only CI knows"
     for name, value in list_relevant_variables(step.variables):
         if re.search(r"\$|!reference", value) or not name.isidentifier():
-            return f"only CI knows the value of {name}"
+            return f"this step uses the variable {name}, whose value only CI knows"
     return ""
 
 

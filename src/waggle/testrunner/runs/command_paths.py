@@ -29,8 +29,9 @@ def make_command_portable(
                 "invalid",
                 f"the command cannot be shared, because it names {root}, which exists only on "
                 "this device",
-                "Write that path relative to the command's working directory, as in `cd docs && "
-                "../check`.",
+                "waggle did not accept the command, because other devices must be able to run it "
+                "too. Write that path relative to the command's working directory, as in `cd docs "
+                "&& ../check`.",
             )
         command = root_pattern.sub(relative_root, command)
     return (

@@ -168,7 +168,10 @@ def _find_no_tests_blocker(run: _ParsedRun) -> Blocker | None:
     if parsed.test_count_if_all_skipped:
         return Blocker(
             message=f"no tests ran: {parsed.test_count_if_all_skipped} skipped",
-            next_step="Provide what they need, or choose tests that can run here with --test CMD.",
+            next_step=(
+                "Provide what the skipped tests need, or choose tests that can run here with "
+                "--test CMD."
+            ),
         )
     if parsed.found_no_tests:
         test = find_any_test_file(run.project)
@@ -220,8 +223,11 @@ def _find_load_failure_blocker(run: _ParsedRun) -> Blocker | None:
 
 def _suggest_who_fixes(parsed: TestOutput) -> str:
     if parsed.blames_code:
-        return "The agents are expected to fix this."
-    return "The cause may be the code, or a library or service that this machine lacks."
+        return "The error points to the project's code, so the agents are expected to fix it."
+    return (
+        "The cause may be the code, which agents can fix. If it is a library or service that this "
+        "machine lacks, provide that first."
+    )
 
 
 def _find_timeout_blocker(run: _ParsedRun) -> Blocker | None:
@@ -379,10 +385,11 @@ def _find_refused_connection_blocker(run: _ParsedRun) -> Blocker | None:
 def format_port_hint(port: str = "", environ: Mapping[str, str] = MappingProxyType({})) -> str:
     """Return the hint for a local service that the tests cannot reach, at `port` if it is known."""
     lead = (
-        "Give every run its own server with a [services] table in .waggle.toml; `waggle init` "
-        "proposes one from a compose file or CI workflow. Or start the service and share it, which "
-        f"lets agents and tests change its data: set "
-        f"`ports = [{port or 'N'}]` in .waggle.toml, or pass"
+        "If the tests need a server, there are two ways to provide it. To give each test run its "
+        "own server, add a [services] table to .waggle.toml; `waggle init` proposes one from a "
+        "compose file or CI workflow. Or start the server yourself and share its port, which lets "
+        f"agents and tests change its data. For that, set `ports = [{port or 'N'}]` in "
+        ".waggle.toml, or pass"
     )
     return advise_access(lead, Grant("port", port), environ=environ)
 
@@ -399,7 +406,12 @@ _PERMISSION = ErrorPattern(
     r"\[Errno (?:1|13|30)\]|\b(?:EACCES|EPERM|EROFS):|\(os error (?:1|13|30)\)"
     r"|/[^\s/]*(?::| \() ?(?i:permission denied|operation not permitted|read-only file system)",
     "the system denied the tests access to something",
-    advise_access("Fix its permissions, or allow access with", Grant("read"), Grant("write")),
+    advise_access(
+        "Find the file or other resource in the test output. Then fix its permissions, or let the "
+        "sandbox use it with",
+        Grant("read"),
+        Grant("write"),
+    ),
 )
 _UNSET_VARIABLE = re.compile(
     r"environ\b[\s\S]{1,2000}?\bKeyError: '(\w+)'"
@@ -433,7 +445,7 @@ _ERROR_PATTERNS = (
     ErrorPattern(
         "No space left on device|ENOSPC",
         "the disk is full",
-        "Free some disk space and run the race again.",
+        "Free some disk space, and then run the command again.",
     ),
     ErrorPattern(
         r"(?m)^((?:mise ERROR|Volta error:) .{0,200}(?:shim|[Nn]o version|trust|not (?:inst|avail))"
@@ -462,7 +474,9 @@ _ERROR_PATTERNS = (
         r"Read-only file system: '([^']+)'",
         "the tests write to {0}",
         advise_access(
-            "Choose tests that do not need it with --test CMD, or allow that with", Grant("write")
+            "That path is read-only for the tests. Choose tests that do not need it with --test "
+            "CMD, or allow them to write there with",
+            Grant("write"),
         ),
     ),
 )

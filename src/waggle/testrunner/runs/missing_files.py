@@ -44,7 +44,10 @@ def describe_missing_files(sandbox: Sandbox, tree: Worktree, task: Task, prompt:
     for source, directory, text in texts:
         for word, path in _find_user_paths(sandbox, directory, text):
             if remedy := _suggest_remedy(sandbox, tree, files, word, path):
-                message = f"{source} refers to {word}, which the sandbox lacks. {remedy}"
+                message = (
+                    f"Agents and tests will not find {word} in their sandbox, although {source} "
+                    f"refers to it. {remedy}"
+                )
                 warnings[path] = sanitize_line(message, 1000)
     return list(warnings.values())
 
@@ -60,7 +63,10 @@ def describe_hidden_dependencies(sandbox: Sandbox, commit: str) -> str:
     if not hidden:
         return ""
     cause, next_step = format_withheld(sandbox, hidden)
-    return f"The tests may fail because {cause}, which a manifest names. {next_step}"
+    return (
+        f"The tests may fail because {cause}, which the project's dependency or build files refer "
+        f"to. {next_step}"
+    )
 
 
 def _read_manifests(sandbox: Sandbox, files: CommitFiles) -> Iterator[tuple[str, str, str]]:
@@ -97,17 +103,19 @@ def _suggest_remedy(
     if not is_within(path, [root]):
         if not is_in_place and not word.startswith(("/", "~")):
             return (
-                f"If it is needed, write it as {shlex.quote(path)}, because runs are in copies of "
-                "the project"
+                "They work in a copy of the project, where a relative path leads elsewhere. If "
+                f"they need it, write the path as {shlex.quote(path)}"
             )
         if not sandbox.hides_path(path):
             return ""
-        return advise_access("If it is needed, add", need, environ=sandbox.environ)
+        return advise_access(
+            "If they need it, run the command again with", need, environ=sandbox.environ
+        )
     name = os.path.relpath(path, root)
     granted = map(os.path.realpath, (*sandbox.policy.readable, *sandbox.policy.writable))
     if name in files.entries or _has_path(tree, name) or (is_in_place and is_within(path, granted)):
         return ""
-    commit = "If it is needed, commit it to the branch that agents start from"
+    commit = "If they need it, commit it to the branch that agents start from"
     if is_in_place or os.path.isfile(path):
         return advise_access(f"{commit}, or add", need, environ=sandbox.environ)
     return commit

@@ -131,9 +131,14 @@ async def _wait_for_ports(runs_dir: str, taken: dict[int, int]) -> None:
 
 def _make_port_error(taken: dict[int, int]) -> WaggleError:
     holders = ", ".join(f"process {pid} on port {port}" for port, pid in sorted(taken.items()))
+    message = (
+        "waggle has no test result, because a server that an agent started was using a port that "
+        "the tests need"
+    )
+    if holders:
+        message += f": {holders}"
     return WaggleError(
         "environment",
-        "the tests were not judged, because agents' servers kept a port that they need"
-        + (f": {holders}" if holders else ""),
+        message,
         "Run the tests again when the agents have finished, or let the tests choose a free port.",
     )

@@ -33,15 +33,16 @@ def require_usable_port(sandbox: Sandbox, settings: TrySettings) -> None:
     if sandbox.has_own_ports and settings.port in taken_ports:
         raise WaggleError(
             "invalid",
-            f"nothing was started: the port of [try], {settings.port}, is also a service's or is "
-            "forwarded to this machine",
+            f"the application was not started, because its port {settings.port} (`port` in [try] "
+            "of .waggle.toml) is already used for a service or shared with this machine",
             "Give [try] in .waggle.toml another `port`, and commit the change.",
         )
     if not sandbox.has_own_ports and "{port}" not in settings.run:
         raise WaggleError(
             "invalid",
-            "nothing was started: candidates share this machine's network, so each needs a free "
-            "port, but `run` in [try] does not contain {port}",
+            "the application was not started, because `run` in [try] of .waggle.toml does not "
+            "contain {port}. Candidates share this machine's network here, so waggle has to tell "
+            "each one which free port to use",
             "In .waggle.toml, pass {port} to the application as its port, and commit the change.",
         )
 
@@ -81,10 +82,13 @@ async def serve_application(
                     env, tree, command, log, None, services=services
                 )
             outcome = f"exited with status {ended.exit}"
-            advice = "it must start the application and stay in the foreground"
+            advice = "It must start the application and stay in the foreground"
         except TimeoutError:
             outcome = f"did not open port {port} within {settings.timeout:g} s"
-            advice = "it must listen on localhost at {port}, and a slow one needs more `timeout`"
+            advice = (
+                "The application must listen on localhost at {port}. If it only starts slowly, "
+                "raise `timeout` there"
+            )
         finally:
             relay.close()
             for task in (probe, *tasks):
@@ -93,8 +97,8 @@ async def serve_application(
     raise WaggleError(
         "failed",
         f"the application {outcome}" + (f"; its last output was:\n{output}" if output else ""),
-        f"If the candidate is not at fault, correct `run` in [try] of .waggle.toml and commit it: "
-        f"{advice}.",
+        "If the candidate is not at fault, correct `run` in [try] of .waggle.toml, and commit "
+        f"the file. {advice}.",
     )
 
 

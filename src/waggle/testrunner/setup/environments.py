@@ -114,11 +114,10 @@ class SetupError(FailedError):
         if self.blocker is not None:
             outcome = f"{outcome}, and {self.blocker.message}"
             next_step = f"Its output is in {log}. {self.blocker.next_step}"
-        super().__init__(
-            "failed",
-            f"the setup command {command!r} {outcome}" + (f":\n{output}" if output else ""),
-            next_step,
-        )
+        summary = f"the setup command {command!r} {outcome}"
+        super().__init__("failed", f"{summary}:\n{output}" if output else summary, next_step)
+        self.summary = summary
+        """The message without the command's output."""
         self.command = command
         self.log = log
         self.is_machine_fault = False
@@ -217,6 +216,8 @@ class EnvironmentCache:
         self.shared_checkout = SharedCheckout(self._scratch)
         self._log_dir = log_dir
         self._notify = notify
+        self.on_setup_start: Callable[[str], object] = lambda _command: None
+        """Gets each setup command when it starts."""
         self._planner = SetupPlanner(base_env.repository, setup_command, base_env.environ)
         sandbox_kind = f"{base_env.sandbox.name}-{base_env.sandbox.supports_overlays}"
         self._sandbox = "\0".join((sandbox_kind, *base_env.sandbox.policy.env_key))
@@ -438,6 +439,7 @@ class EnvironmentCache:
             hidden += tuple(path for path in paths if is_package_environment(f"{root}/{path}"))
         env = msgspec.structs.replace(self.base_env, sandbox=sandbox, prepared=None)
         self._notify(f"running {command}")
+        self.on_setup_start(command)
         tree = await runner.check_out_commit(
             env, os.path.join(directory, "run"), commit, withheld=hidden
         )

@@ -86,10 +86,14 @@ async def run_on_candidate(
         )
         if is_tree_involved and (error.service, error.stage) == (first.service, first.stage):
             raise
-        message = f"nothing was judged, because {error.message}"
+        message = f"the change was not tested, because {error.message}"
         raise WaggleError("environment", message, error.next_step) from error
 
 
 def _make_target_error(error: ServiceError) -> WaggleError:
     message = f"no change can be judged here, because on the unchanged code {error.message}"
-    return WaggleError("environment", message, error.next_step)
+    next_step = (
+        "The tests need that service, so this machine cannot test changes until it works. "
+        f"{error.next_step}"
+    )
+    return WaggleError("environment", message, next_step)

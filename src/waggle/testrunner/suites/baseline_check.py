@@ -13,6 +13,7 @@ from msgspec import Struct
 from waggle.base.errors import FailedError, WaggleError
 from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_count, format_test_names, sanitize_line
+from waggle.core.votes.stored_reasons import explain_caveat
 from waggle.testrunner.discovery.check_trace import explain_early_stop
 from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
@@ -109,7 +110,7 @@ async def check_baseline(
             )
         has_sign[test_run.command] = isinstance(blocker, machine_failures.FailedConnections)
         if blocker:
-            warnings.append(f"{blocker.message}. {blocker.next_step}")
+            warnings.append(_describe_blocker(blocker))
         warnings.append(machine_failures.describe_skipped_tests(test_run))
     if not suite_runner.settings.allows_placeholder_tests:
         warnings += await _require_tests_of_checkout(
@@ -133,6 +134,13 @@ async def check_baseline(
         warnings=tuple(filter(None, warnings)),
         unexcused=frozenset(unexcused),
         start_error=_describe_unstarted_commands(suite_runner, tested, has_sign),
+    )
+
+
+def _describe_blocker(blocker: Blocker) -> str:
+    return (
+        f"The tests have a problem even before any change is made: {blocker.message}. While that "
+        f"lasts, they may not check the agents' work properly. {blocker.next_step}"
     )
 
 
@@ -186,8 +194,9 @@ def _describe_unstarted_commands(
             continue
         if not pass_history.has_ever_passed(suite_runner, command):
             errors.append(
-                f"`{command}` fails on the target without reporting a test, and has never passed "
-                f"here with these settings (log: {test_run.log}):\n{output.quote_first_error()}"
+                f"`{command}` fails on the unchanged code without reporting any test. It has "
+                "never passed on this device with these settings, so the settings may be wrong. "
+                f"Its output is in {test_run.log}, and includes:\n{output.quote_first_error()}"
             )
     return "\n".join(errors)
 
@@ -269,7 +278,7 @@ async def _require_tests_of_checkout(
         message = f"no agent was started, because {blind.message}"
         problem = BaselineProblemError(blind.message, blind.next_step)
         raise WaggleError("environment", message, blind.next_step) from problem
-    return [f"{blind.message}. {blind.next_step}"] if blind else []
+    return [_describe_blocker(blind)] if blind else []
 
 
 def _suggest_known_failures(suite_runner: SuiteRunner, baseline: SuiteRun) -> str:
@@ -279,8 +288,9 @@ def _suggest_known_failures(suite_runner: SuiteRunner, baseline: SuiteRun) -> st
     if not names:
         return ""
     return (
-        "\nTo accept changes that these tests cannot check, commit this line to .waggle.toml on "
-        f"the target: {format_known_failures(excuses.known_failures, names)}"
+        "\nTo ignore these failures, and accept changes that the failing tests cannot check, "
+        "commit this line to .waggle.toml on the branch where changes land: "
+        f"{format_known_failures(excuses.known_failures, names)}"
     )
 
 
@@ -291,11 +301,14 @@ def _list_protection_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> 
     for command, result in baseline.commands.items():
         if command in exempt:  # a drafting agent may have declared that
             warnings.append(
-                f"`{sanitize_line(command)}` has `reads_source = false`, so only its exit status "
-                "and output count, and waggle does not check that it tests the changed code"
+                f"waggle does not check that `{sanitize_line(command)}` tests the changed code, "
+                "because .waggle.toml sets `reads_source = false` for it. Only its exit status "
+                "and output count. If the command is meant to test your code, remove that "
+                "setting."
             )
         else:
-            warnings += list_missing_protections(command, result.reporting_mode, result.results)
+            caveats = list_missing_protections(command, result.reporting_mode, result.results)
+            warnings += map(explain_caveat, caveats)
     return warnings
 
 
@@ -306,21 +319,28 @@ def _list_race_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list[s
     warnings = []
     if excused:
         names = format_test_names(sorted(excused), NAMES_MAX)
-        warnings.append(f"a candidate can pass without fixing what `known_failures` lists: {names}")
+        warnings.append(
+            f"A candidate can pass this race without fixing {names}, because `known_failures` in "
+            ".waggle.toml lists that as already failing. To require a fix, remove it from that "
+            "list."
+        )
     if required:
         warnings.append(
-            f"no candidate passes unless it fixes {format_test_names(sorted(required), NAMES_MAX)}"
-            ", although `known_failures` lists that. A race excuses it only in the project's own "
-            "`tests`, and only if another test passes."
+            "No candidate can pass this race unless it fixes "
+            f"{format_test_names(sorted(required), NAMES_MAX)}, although `known_failures` in "
+            ".waggle.toml lists that as already failing. A race ignores such a failure only in a "
+            "command from `tests` in .waggle.toml, and only if at least one other test passes. "
+            "If fixing it is not the task, race with a --test command that leaves it out."
         )
     is_expected = suite_runner.settings.excuses.is_expected
     if expected := sorted(filter(is_expected, baseline.failing - excused)):
         warnings.append(
-            f"no candidate passes unless it fixes {format_test_names(expected, NAMES_MAX)}, which "
-            "an open goal has yet to do. If that is not this race's task, stop it and queue the "
-            "task with `waggle task add`, or race with a --test command that leaves that out."
+            "No candidate can pass this race unless it fixes "
+            f"{format_test_names(expected, NAMES_MAX)}, which fails because a goal has not been "
+            "met yet. If that is not this race's task, stop the race and queue the task with "
+            "`waggle task add`, or race with a --test command that leaves that out."
         )
-    return warnings + list_skipped_steps(suite_runner, baseline, excused)
+    return warnings + _list_skipped_step_warnings(suite_runner, baseline, excused)
 
 
 def _list_excuse_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list[str]:
@@ -329,14 +349,16 @@ def _list_excuse_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list
     warnings = []
     if unexcused := sorted(baseline.failing_cases - excused):
         warnings.append(
-            f"an invited worker excuses only what `known_failures` in .waggle.toml lists, so no "
-            f"candidate is accepted here unless it fixes {format_count(len(unexcused), 'test')}: "
-            f"{format_test_names(unexcused, NAMES_MAX)}"
+            "This worker will accept a change only if it also fixes "
+            f"{format_count(len(unexcused), 'test')} that already failed before any change: "
+            f"{format_test_names(unexcused, NAMES_MAX)}. A worker on an invited device ignores "
+            "only the failures that `known_failures` in .waggle.toml lists. To ignore these, add "
+            "them to that list, and commit and push the file."
         )
     warnings += _list_unfinished_commands(suite_runner, baseline)
     for command in baseline.incomplete_commands:  # those are known to skip tests
         excused -= baseline.select_command(command).failing
-    return warnings + list_skipped_steps(suite_runner, baseline, excused)
+    return warnings + _list_skipped_step_warnings(suite_runner, baseline, excused)
 
 
 def _list_unfinished_commands(suite_runner: SuiteRunner, baseline: SuiteRun) -> list[str]:
@@ -346,11 +368,14 @@ def _list_unfinished_commands(suite_runner: SuiteRunner, baseline: SuiteRun) -> 
         name = format_command_as_test_name(command)
         cause = explain_unfinished_run(baseline, [name])
         if suite_runner.settings.excuses.is_listed(name):
-            effect = "`known_failures` lists it, so changes land although later tests do not run."
+            effect = (
+                "Changes can still land, because `known_failures` in .waggle.toml lists that "
+                "command, but the tests that it does not reach check nothing."
+            )
         else:
-            effect = f"No candidate is accepted unless it finishes. {_FINISH_HINT}"
+            effect = f"A change is accepted only if that command finishes. {_FINISH_HINT}"
             effect += _suggest_known_failures(suite_runner, baseline.select_command(command))
-        warnings.append(f"on the target, {cause}. {effect}")
+        warnings.append(f"Even before any change is made, {cause}. {effect}")
     return warnings
 
 
@@ -362,3 +387,9 @@ def list_skipped_steps(
     project = Project(env.repository.work_tree or os.devnull, env.environ)
     commands = (name for name in run.commands if excused & run.select_command(name).failing)
     return [sentence for name in commands if (sentence := explain_early_stop(project, name))]
+
+
+def _list_skipped_step_warnings(
+    suite_runner: SuiteRunner, run: SuiteRun, excused: AbstractSet[str]
+) -> list[str]:
+    return list(map(explain_caveat, list_skipped_steps(suite_runner, run, excused)))

@@ -91,8 +91,7 @@ async def _find_obstacle(runner: SuiteRunner, target: str, commit: str) -> str:
         if not obstacle:
             await _require_usable_machine(clean, commit)
     except SetupError as error:
-        summary = error.message.partition(":\n")[0]
-        return f"{summary} (see {error.log})"
+        return f"{error.summary} (see {error.log})"
     except WaggleError as error:  # for example, a service needs the ignored code
         return error.message
     return obstacle
@@ -103,9 +102,10 @@ def _warn_of_ignored_code(runner: SuiteRunner, obstacle: str) -> None:
     env = runner.environments.base_env
     _RETRY_TIMES_MS[runner] = env.now_ms() + RETRY_DELAY_MS
     env.warn(
-        f"changes are tested with the ignored code in your checkout, because without it {obstacle}"
-        ". Generated code can then be out of date. To avoid that, `setup` in .waggle.toml has to "
-        "install and generate all that the tests need."
+        "waggle tests changes with the git-ignored code from your checkout, such as installed "
+        "packages and generated files. That code can be out of date, so the tests can miss a "
+        f"bug. waggle tried to test without it, but {obstacle}. To fix that, make `setup` in "
+        ".waggle.toml install and generate everything that the tests need."
     )
 
 
@@ -150,7 +150,10 @@ async def _compare_on_target(runner: SuiteRunner, clean: SuiteRunner, target: st
     if not lost:
         return ""
     clean.forget_result(target)
-    return f"the target does not pass {format_test_names(sorted(lost), NAMES_MAX)}"
+    return (
+        "these tests then did not pass, even before any change: "
+        f"{format_test_names(sorted(lost), NAMES_MAX)}"
+    )
 
 
 async def _require_usable_machine(clean: SuiteRunner, commit: str) -> None:

@@ -66,9 +66,9 @@ async def find_machine_failure(
     results = test_run.results
     ran_alone = results is None or results.tests <= len(names)
     count = format_count(test_run.failed_connections, "connection")
+    company = "alone" if ran_alone else "among others, so they may need a service"
     return FailedConnections(
-        message=f"{count} failed while the failing tests ran "
-        + ("alone" if ran_alone else "among others, so they may need a service"),
+        message=f"{count} failed while the failing tests ran {company}",
         next_step=environment_errors.format_port_hint(),
         is_fatal=ran_alone,
     )
@@ -80,9 +80,10 @@ def describe_skipped_tests(test_run: TestRun) -> str:
     if not skipped or not test_run.failed_connections:
         return ""
     return (
-        f"`{test_run.command}` skipped {format_count(skipped, 'test')}, and "
-        f"{format_count(test_run.failed_connections, 'connection')} failed. Tests that skip "
-        f"themselves without a service check no change. {environment_errors.format_port_hint()}"
+        f"`{test_run.command}` skipped {format_count(skipped, 'test')}, perhaps because a server "
+        "that the tests need is not running: "
+        f"{format_count(test_run.failed_connections, 'network connection')} failed during the run. "
+        f"Skipped tests do not check any change. {environment_errors.format_port_hint()}"
     )
 
 
@@ -113,7 +114,8 @@ def _find_closed_port(env: TestEnvironment) -> Blocker | None:
             ports.connect_to_local_port(port, CONNECT_TIMEOUT_S).close()
         except OSError:
             return Blocker(
-                message=f"nothing is listening on port {port}", next_step="Start the service."
+                message=f"nothing is listening on port {port}",
+                next_step="Start the server that the tests expect on that port.",
             )
     return None
 

@@ -521,7 +521,7 @@ class SuiteRunner:
             await self._run_plan(plan, "control")
         except SetupError as error:
             raise WaggleError(
-                "environment", f"on the target {error.message}", error.next_step
+                "environment", f"even on the unchanged code, {error.message}", error.next_step
             ) from error
 
     async def _prepare_environment(self, commit: str) -> TestEnvironment:

@@ -172,8 +172,12 @@ async def find_blind_command(
         blocker = Blocker(
             message=f"`{command}` does not test the code in waggle's checkout: its result stayed "
             f"the same with {format_count(len(sources), 'source file')} corrupted",
-            next_step=f"{advice}\nIf the command is only a placeholder, commit this line to "
-            ".waggle.toml: placeholder_tests = true",
+            next_step=(
+                "waggle corrupted those files only in its own copy, to check that the command "
+                "would notice a broken change. "
+                f"{advice}\nIf the command is only a placeholder, because the project has no tests "
+                "yet, commit this line to .waggle.toml: placeholder_tests = true"
+            ),
             is_fatal=bool(outputs) or tree.is_meant_to_test(command, reads[command], sources),
         )
         blockers.append(blocker)
@@ -190,15 +194,18 @@ async def list_visibility_warnings(
         return []
     reads = _merge_test_reads(_get_reads(baseline)) or FileReads(is_assumed=True)
     warnings = [
-        f"{reason}, so changes to that code will need review. Add a command that runs them to "
-        "`tests` in .waggle.toml, or pass it with --test CMD."
+        f"Some changes will need review, because {reason}, which leaves the code there untested. "
+        "Add a command that runs those tests to `tests` in .waggle.toml, or pass it with --test "
+        "CMD."
         for reason in await asyncio.to_thread(tree.describe_unread_tests, reads, sources)
         if not is_branch_only
     ]
     if reads.is_assumed:
         warnings.append(
-            f"{UNOBSERVED_CAVEAT}, so it assumes that they read all build output, and tests that "
-            "never run go unnoticed"
+            "waggle cannot see which files the tests read, because this file system does not "
+            "record when a file is read. It will therefore not notice tests that never run, and "
+            "it assumes that the tests use all build output from your checkout. The tests run as "
+            "usual, but check yourself that the test commands include all of them."
         )
     # An incremental compiler has nothing to rebuild on the baseline, but it does for a change.
     outputs = [
@@ -207,9 +214,9 @@ async def list_visibility_warnings(
         if output not in reads.precompiled
     ]
     if await tree.confirm_output_is_used(outputs):
-        effect = "are hidden from the slow tests" if is_branch_only else "will need review"
+        effect = "are not checked by the slow tests" if is_branch_only else "will need review"
         warnings.append(
-            f"{_describe_old_output(outputs)}, so changes to its source {effect}. "
+            f"Changes to some source files {effect}, because {_describe_old_output(outputs)}. "
             f"{tree.suggest_rebuild(outputs)}"
         )
     elif (code := reads.generated - reads.prebuilt) and not await wants_clean_run(
@@ -217,8 +224,10 @@ async def list_visibility_warnings(
     ):
         names = format_truncated_list(sorted(code), NAMES_MAX)
         warnings.append(
-            f"the tests run with ignored code from your checkout ({names}). If they use it, a "
-            f"change to a file that no test reads will need review. {_SETUP_HINT}."
+            f"The tests run with git-ignored code from your checkout ({names}), which waggle does "
+            "not regenerate for each change. If the tests use that code, a change to a file that "
+            "no test reads will need review, because the code may be generated from that file. "
+            f"{_SETUP_HINT}."
         )
     return warnings
 
@@ -400,7 +409,10 @@ class _ObservedTree:
         installs = [setup] if setup else [install for install, _ in found]
         steps = dict.fromkeys([*installs, *([build for _, build in found] or ["BUILD_COMMAND"])])
         line = msgspec.json.encode(" && ".join(steps)).decode()
-        return f"To rebuild it for each change, commit this line to .waggle.toml: setup = {line}"
+        return (
+            "To rebuild the build output for each change, commit this line to .waggle.toml: setup "
+            f"= {line}"
+        )
 
     def _find_build_commands(self, output: str) -> tuple[str, str] | None:
         return find_build_commands(self._project, self.layout.find_package(output))
@@ -414,8 +426,8 @@ def _has_run_tests(result: CommandResult) -> bool:
 def _suggest_non_source_entry(command: str) -> str:
     entry = f"{{ run = {msgspec.json.encode(command).decode()}, reads_source = false }}"
     return (
-        "If it checks only other files, such as workflows or a Dockerfile, commit it to "
-        f".waggle.toml as {entry}"
+        "If the command is meant to check only other files, such as workflows or a Dockerfile, "
+        f"list it in .waggle.toml as follows, and commit that: {entry}"
     )
 
 

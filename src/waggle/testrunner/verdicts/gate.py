@@ -301,7 +301,8 @@ class _GateRuns:
             if tested.suite.setup_error:
                 raise WaggleError(
                     "environment",
-                    f"the candidate was not judged, because on its base {tested.suite.setup_error}",
+                    "the change was not tested, because even without it "
+                    f"{tested.suite.setup_error}",
                     "Fix the setup command or the network, then repeat the command.",
                 )
             return tested
@@ -397,8 +398,8 @@ async def require_runnable_tests(suite_runner: SuiteRunner, base: str, tested: T
         if command in blocked:
             raise WaggleError(
                 "environment",
-                "the candidate was not judged, because the tests cannot run here: "
-                f"{blocker.message}",
+                "waggle cannot tell whether the change works, because the tests cannot run on "
+                f"this machine, even without the change: {blocker.message}",
                 blocker.next_step,
             )
 

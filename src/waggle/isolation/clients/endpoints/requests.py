@@ -103,7 +103,8 @@ def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAd
         raise WaggleError(
             "environment",
             f"{variable or provider.key_variable} contains no key, so nothing was sent",
-            f"Set it, or name a server that needs none with {provider.url_variable} or --base-url.",
+            "Set that variable to your API key. To use a server that needs no key, give its "
+            f"address in {provider.url_variable} or with --base-url.",
         )
     if not (key.isascii() and key.isprintable()):
         raise WaggleError(
@@ -128,7 +129,8 @@ def _read_headers(
     if not all(_HEADER.fullmatch(f"{name}:{value}") for name, value in headers.items()):
         raise WaggleError(
             "environment",
-            f"{provider.headers_variable} has a line that is no HTTP header, so nothing was sent",
+            f"a line of {provider.headers_variable} is not a valid HTTP header, so nothing was "
+            "sent",
             "Write one `Name: value` on each line.",
         )
     return tuple(headers.items())
@@ -163,12 +165,12 @@ def list_warnings(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> list[s
     warnings = []
     if _is_key_of_another_vendor(server):
         warnings.append(
-            f"{agent} sends the key in {server.key_variable} to {server.host}, which is another "
-            "vendor's server. Name the variable with that vendor's key in --api-key-env, or "
-            "correct the address."
+            f"{agent} sends the API key in {server.key_variable} to {server.host}, but that "
+            "server belongs to another vendor, who would see your key. Use --api-key-env to name "
+            "the variable with that vendor's key, or correct the address."
         )
     if endpoint.seed is not None and not endpoint.provider.takes_seed:
-        warnings.append(f"{agent} takes no seed, so its --seed has no effect.")
+        warnings.append(f"{agent} does not accept a seed, so its --seed option has no effect.")
     return warnings
 
 

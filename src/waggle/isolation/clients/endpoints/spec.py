@@ -244,7 +244,11 @@ def _iter_options(args: Sequence[str]) -> Iterator[tuple[str, str]]:
     for arg in remaining:
         option, equals, attached_value = arg.partition("=")
         if option == "--api-key":
-            raise ValueError("a command line is logged, so name the key with --api-key-env NAME")
+            raise ValueError(
+                "waggle records each agent's command line in its permanent log, so it must not "
+                "contain a key; put the key into an environment variable, and name that with "
+                "--api-key-env NAME"
+            )
         if option not in OPTIONS:
             subject = option if option.startswith("-") else "an argument"
             raise ValueError(f"{subject} is not one of its options: {', '.join(OPTIONS)}")
@@ -291,6 +295,6 @@ def _check_base_url(provider: EndpointProvider, url: str) -> None:
     parts = urlsplit(url)
     if "@" in parts.netloc or parts.query:
         raise ValueError(
-            "a command line is logged, so put a URL with a password or a query into "
-            f"{provider.url_variable}"
+            "waggle records each agent's command line in its permanent log, so its URL must not "
+            f"have a password or a query; put such a URL into the variable {provider.url_variable}"
         )

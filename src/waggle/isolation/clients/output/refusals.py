@@ -41,8 +41,9 @@ class Refusals:
         subjects = list(dict.fromkeys(self._refused.values()))[:NAMED_MAX]
         unreported, self._reported_count = subjects[self._reported_count :], len(subjects)
         return [
-            f"{agent} was refused `{subject}`. To allow it, use a sandbox (see `waggle doctor`) or "
-            "change the client's permission settings."
+            f"{agent} was not permitted to use `{subject}`, so its work may be incomplete or "
+            "untested. To allow that, use a sandbox (see `waggle doctor`) or change the agent's "
+            "own permission settings."
             for subject in unreported
         ]
 
@@ -52,5 +53,6 @@ class Refusals:
             return []
         starts = (_PLAIN_START.match(subject) for subject in self._refused.values())
         names = list(dict.fromkeys(match[0] for match in starts if match))
-        summary = f"the agent was refused {format_count(len(self._refused), 'tool call')}"
-        return [f"{summary}: {format_truncated_list(names, NAMED_MAX)}" if names else summary]
+        calls = format_count(len(self._refused), "tool call")
+        listed = f" ({format_truncated_list(names, NAMED_MAX)})" if names else ""
+        return [f"The agent was refused {calls}{listed}, so its work may be incomplete."]

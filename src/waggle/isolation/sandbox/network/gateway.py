@@ -30,9 +30,9 @@ _PRIVATE_PROXY_PORT = 61080
 _TELEMETRY = hosts.parse_rules([host for client in CLIENTS for host in client.telemetry_hosts])
 """Clients report to these on their own. They are denied, but that says nothing about a task."""
 _OPEN_PROXY_NOTICE = advise_access(
-    "Because the project declares services, agents and the setup command reach other hosts only "
-    "through an HTTP proxy, so SSH and SOCKS do not work. To let them reach a server on this "
-    "machine, pass",
+    "SSH and SOCKS do not work for agents and the setup command. Because .waggle.toml declares "
+    "[services], waggle keeps them away from your own servers, and lets them reach other hosts "
+    "only through an HTTP proxy. To let them reach a server on this machine, pass",
     Grant("port"),
 )
 

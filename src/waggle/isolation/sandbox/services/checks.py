@@ -24,7 +24,7 @@ def require_usable_services(sandbox: Sandbox) -> None:
                 f"nothing was started: port {service.usual_port} belongs to service {name}, so it "
                 "cannot also lead to your own server",
                 f"Remove --port {service.usual_port}, or that entry of `ports` in .waggle.toml. "
-                "Every run has its own instance on that port.",
+                "Each agent and test run gets its own instance of the service on that port.",
             )
         if service.kind:
             presets.find_program(name, service, sandbox.environ)
@@ -47,6 +47,7 @@ def _require_movable_port(name: str, service: Service) -> None:
         "environment",
         f"nothing was started: runs share this machine's network, so service {name} gets a free "
         f"port instead of {service.usual_port}, and nothing passes that port on",
+        "Agents and tests would not find the service unless they are told its port. "
         f"In [services.{name}] of .waggle.toml, {remedy}, and commit the file.",
     )
 
@@ -58,11 +59,15 @@ def list_service_warnings(sandbox: Sandbox) -> list[str]:
     if declared and not sandbox.has_service_network:
         ports = ", ".join(str(service.usual_port) for service in declared.values())
         warnings.append(
-            f"Runs share this machine's network. They cannot connect to port {ports}, but can "
-            "reach your servers on other ports."
+            "Agents and tests can reach the servers on this machine, because they share its "
+            f"network. Only the ports of the declared services are blocked ({ports})."
             if sandbox.can_deny_ports
-            else f"Nothing keeps runs from your own servers: a program that ignores `env` in "
-            f"[services] connects to port {ports} and can change your data there."
+            else (
+                "Agents and tests can reach your own servers, because they share this machine's "
+                "network. A program that ignores `env` in [services] of .waggle.toml connects to "
+                f"port {ports}, and can change your data there. To be safe, stop any server of "
+                "yours on those ports."
+            )
         )
     is_socket_hidden = sandbox.capabilities.hides_files or sandbox.capabilities.blocks_sockets
     for name, service in declared.items():
@@ -70,10 +75,16 @@ def list_service_warnings(sandbox: Sandbox) -> list[str]:
             continue
         if not sandbox.has_service_network and not service.has_variable_with("{password}"):
             warnings.append(
-                f"On a shared network, service {name} has a random password, in PGPASSWORD. If "
-                "the project sends another, pass {password} to it in `env`."
+                f"The project may be unable to log in to service {name}. Because agents and tests "
+                "share this machine's network, the service gets a random password, which is in "
+                f"PGPASSWORD. If the project uses another password, pass {{password}} to it in "
+                f"`env` of [services.{name}] in .waggle.toml."
             )
         sockets = (f"{directory}/.s.PGSQL.{service.usual_port}" for directory in _SOCKET_DIRS)
         if not is_socket_hidden and (path := next(filter(os.path.exists, sockets), None)):
-            warnings.append(f"Runs can reach your own PostgreSQL through its socket {path}.")
+            warnings.append(
+                "Agents and tests can reach your own PostgreSQL server through its socket "
+                f"{path}, and may change its data. To prevent that, stop that server while they "
+                "run."
+            )
     return warnings

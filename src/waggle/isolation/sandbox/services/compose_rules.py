@@ -37,16 +37,31 @@ class _Rule(NamedTuple):
     """A pattern for the harmless values, or _LISTED_FILE."""
 
 
-_NAMED_VOLUME = "a named or external volume can contain your own data, which `down -v` deletes"
-_MOUNT = "a named volume or a bind mount can contain your own data"
-_FIXED_PORT = "runs cannot share a fixed host port; write it as `127.0.0.1::PORT`"
-_SHARED = "it is shared with containers outside the run"
-_MACHINE = "it gives the container access to this machine or its other containers"
-_UNLISTED = "it reads a file that is not listed in `files`"
+_NAMED_VOLUME = (
+    "a named or external volume could contain your own data, which `down -v` would delete. Remove "
+    "the volume"
+)
+_MOUNT = (
+    "a named volume or a bind mount could contain your own data, which agents could then change. "
+    "Remove it"
+)
+_FIXED_PORT = (
+    "several runs cannot use the same fixed port on this machine. Write it as `127.0.0.1::PORT`"
+)
+_SHARED = (
+    "agents and tests would share that resource with your other containers. Remove the setting"
+)
+_MACHINE = (
+    "it gives the container access to this machine or its other containers. Remove the setting"
+)
+_UNLISTED = (
+    "it reads a file that waggle has not checked. Add that file to the service's `files` in "
+    ".waggle.toml"
+)
 _RULES = (
     _Rule(
         "(include|services/*/extends)(/.*)?",
-        "waggle does not check what it brings in; copy those settings into this file",
+        "waggle does not check the settings that it includes. Copy those settings into this file",
     ),
     _Rule("volumes/.*", _NAMED_VOLUME),
     _Rule("services/*/volumes", _MOUNT, "(/[^:$]*)?"),
@@ -54,7 +69,11 @@ _RULES = (
     _Rule("services/*/volumes/type", _MOUNT, "volume|tmpfs"),
     _Rule("services/*/ports", _FIXED_PORT, r"((([\d.]+|\[[\da-f:]+\]):)?0?:)?[\d-]*(/\w+)?"),
     _Rule("services/*/ports/published", _FIXED_PORT, "0?"),
-    _Rule("services/*/container_name", "a fixed name can be that of your own container"),
+    _Rule(
+        "services/*/container_name",
+        "`container_name` gives the container a fixed name, which could be the name of a "
+        "container that you already use. Remove `container_name`",
+    ),
     _Rule("(networks|configs|secrets)/*/external(/.*)?", _SHARED, "false"),
     _Rule("(networks|configs|secrets)/*/name", _SHARED),
     _Rule("networks/*/driver", _SHARED, "bridge"),
@@ -82,22 +101,34 @@ def iter_problems(commands: Mapping[str, str], files: Mapping[str, bytes]) -> It
             }
     for name, text in (*commands.items(), *texts.items()):
         if _VARIABLE_SETTING.search(text):
-            yield f"`{name}` selects a file or project with a COMPOSE_ variable: use -f and -p"
+            yield (
+                f"`{name}` selects a Compose file or project with a COMPOSE_ variable, which "
+                "waggle cannot check. Use -f and -p instead"
+            )
     for path in sorted(compose_files.intersection(texts)):
         yield from (f"{path}: {problem}" for problem in _iter_file_problems(path, texts))
 
 
 def _iter_command_problems(command: str, paths: Collection[str]) -> Iterator[str]:
     if "{id}" not in command:
-        yield "does not name the run's own project: add `-p {id}`"
+        yield (
+            "does not give each run its own Compose project, so it could affect your own "
+            "containers. Add `-p {id}`"
+        )
     if _LEAVES_DIRECTORY.search(command):
-        yield "leaves its directory, so Compose could find a file outside `files`"
+        yield (
+            "changes to another directory, where Compose could find a file that is not listed in "
+            "the service's `files`"
+        )
     for option, value in _list_options(command):
         if option in {"-p", "--project-name"}:
             if "{id}" not in value:
-                yield f"uses the fixed project name {value}: use `-p {{id}}`"
+                yield (
+                    f"uses the fixed project name {value}, so it could affect your own containers. "
+                    f"Use `-p {{id}}`"
+                )
         elif value not in {*paths, "."}:
-            yield f"uses {value}, which is not listed in `files`"
+            yield f"uses {value}, which is not listed in the service's `files` in .waggle.toml"
 
 
 def _is_compose_file(path: str, text: str) -> bool:

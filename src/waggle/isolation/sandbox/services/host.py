@@ -101,6 +101,8 @@ def require_allowed_services(repository: Repository, services: Services) -> None
                 "not_allowed",
                 f"service {name} was not started: it runs commands outside the sandbox, and this "
                 "device has not allowed them in their current form",
+                "You have not allowed those commands from .waggle.toml yet, or they have changed "
+                "since you did. "
                 f"Read them with `{command}`. If you trust them, run `{command} --allow` yourself; "
                 "an agent must ask its user.",
             )
@@ -120,7 +122,8 @@ def _check_host_services(services: Services) -> dict[str, Service]:
         if refusal := find_refusal(services, service):
             raise WaggleError(
                 "invalid",
-                f"service {name} was not started and cannot be allowed: {refusal}",
+                f"service {name} was not started, and cannot be allowed with these settings: "
+                f"{refusal}",
                 "Give it a Compose file that only waggle uses, such as compose.waggle.yaml, with "
                 "just an image, its environment and `127.0.0.1::PORT`. List that file in `files`, "
                 "pass `-f compose.waggle.yaml -p {id}` in both commands, and commit the change.",
@@ -209,7 +212,7 @@ def start_host_service(sandbox: Sandbox, name: str, service: Service, run_id: st
         return running
     problem = sanitize_line(answer, MESSAGE_CHARS_MAX) or "the process that ran `start` ended"
     clauses = (f"service {name} did not start: {problem}", running.stop())
-    raise ServiceError(name, "start", "; ".join(filter(None, clauses)))
+    raise ServiceError(name, "start", ". ".join(filter(None, clauses)))
 
 
 def stop_abandoned_services(runs_dir: str, environ: Mapping[str, str]) -> list[str]:
@@ -232,7 +235,7 @@ def _stop_if_abandoned(directory: str, environ: Mapping[str, str]) -> str:
                         _describe_damaged_record(directory) if os.path.exists(record_path) else ""
                     )
                 if record.hostname != socket.gethostname():
-                    problem = f"it was started on {record.hostname}, and only there can it stop"
+                    problem = f"it was started on {record.hostname}, and can only be stopped there"
                     return _describe_leftover(directory, record, problem)
                 service = HostService(
                     directory=directory, record=record, environ=environ, lock=lock
@@ -284,14 +287,15 @@ def _build_environment(record: _Record, environ: Mapping[str, str]) -> dict[str,
 
 def _describe_leftover(directory: str, record: _Record, problem: str) -> str:
     return (
-        f"service {sanitize_line(record.name)} ({record.run_id}) may still be running: "
-        f"{sanitize_line(problem.strip(), MESSAGE_CHARS_MAX)}. `waggle services` tries again to "
-        f"stop it. If you have stopped it yourself, remove {directory}"
+        f"The service {sanitize_line(record.name)} ({record.run_id}) may still be running, because "
+        f"waggle could not stop it: {sanitize_line(problem.strip(), MESSAGE_CHARS_MAX)}. To try "
+        f"again, run `waggle services`. If you have stopped it yourself, remove {directory}"
     )
 
 
 def _describe_damaged_record(directory: str) -> str:
     return (
-        "a service may still be running, and waggle cannot stop it because its record is damaged. "
-        f"Stop it yourself (`docker compose ls` lists Compose projects), then remove {directory}"
+        "A service that waggle started may still be running, and waggle cannot stop it, because "
+        "its record is damaged. Stop it yourself (`docker compose ls` lists Compose projects), "
+        f"then remove {directory}"
     )

@@ -224,7 +224,8 @@ def _run_as_owner(argv: Sequence[str], cluster: str, stdin: str = "") -> str:
 
 def _raise_for_problem(name: str, problem: str) -> None:
     if problem:
-        raise ServiceError(name, "start", f"service {name} cannot create its data:\n{problem}")
+        summary = f"service {name} cannot create its data"
+        raise ServiceError(name, "start", summary, output=problem)
 
 
 PRESETS = {

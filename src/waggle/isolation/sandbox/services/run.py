@@ -283,11 +283,14 @@ class ServiceRun:
             if fault.is_fatal:
                 with open(log, "a", encoding="utf-8") as file:
                     file.write(f"\nwaggle: {message}\n")
-                raise ServiceError(fault.service, fault.stage, message, log)
+                raise ServiceError(
+                    fault.service, fault.stage, fault.message, log, output=fault.output
+                )
             if self._role != "setup":
                 last_line = sanitize_line(fault.output.rpartition("\n")[2])
                 self._warn(
-                    f"the {self._role} ran although {sanitize_line(fault.message)}: {last_line}"
+                    f"The {self._role} ran without a fully working service, because "
+                    f"{sanitize_line(fault.message)}. The last output was: {last_line}"
                 )
 
     def _receive_reply(self) -> None:
@@ -321,8 +324,9 @@ def _choose_port_for_outside_service(
         raise ServiceError(
             name,
             "start",
-            f"`start` of service {name} printed the usual port {outside_port}, where your own "
-            "server may be, and its `env` has no {port} to lead runs to data of their own",
+            f"service {name} was not used, because its `start` command printed the usual port "
+            f"{outside_port}, where your own server may be listening. Its `env` does not contain "
+            f"{{port}}, so agents and tests could change your own data",
         )
     if not is_private:
         return outside_port
