@@ -110,7 +110,7 @@ def list_race_disk_usage(
         if not modified_ms:
             continue  # only its settings are left
         if _is_race_locked(space, task):
-            plan = RemovalPlan(keep_reason="it is running", keeps_everything=True)
+            plan = RemovalPlan(keep_reason="Its race is still running.", keeps_everything=True)
         else:
             plan = _plan_task_removal(space, task, directories, space.get_run_path(name), is_queued)
         usages.append(
@@ -215,9 +215,12 @@ def _describe_use(
     if not filter_worker_tasks(db, [task.id]):
         return _describe_resumable_run(space, task, directories[-1])
     if find_winning_claim(db, task.id, space.runtime.now_ms()):
-        return "it is claimed"
+        return "An agent has claimed this task, and may still need these files."
     if is_queued(task):  # a rebase or a revision resumes its author's conversation
-        return "it has not landed"
+        return (
+            "Its change has not landed yet, and an agent needs these files if it has to revise "
+            "the change."
+        )
     return None
 
 
@@ -231,9 +234,12 @@ def _describe_resumable_run(space: LocalSpace, task: Task, directory: str) -> st
             not was_removed or not _is_fully_checkpointed(space, task, run, tree)
         ):
             task_option = f" --task {shorten_id(task.id)}" if was_removed else ""
-            return f"{run.name} is not finished: `waggle race --resume{task_option}`"
+            return (
+                f"{run.name} has not finished. To let it continue, run `waggle race "
+                f"--resume{task_option}`."
+            )
         if run.status == "paused" and task.state == "open":
-            return f"{run.name} can be resumed: `waggle race --resume`"
+            return f"{run.name} is paused. To let it continue, run `waggle race --resume`."
     return None
 
 
@@ -278,7 +284,8 @@ def _describe_unsaved_work(space: LocalSpace, task: Task, run: Run, tree: Worktr
     if uncaptured := uncaptured_files.read_uncaptured_work(tree.run_dir):
         return (
             f"{run.name}'s directory has work that is not saved elsewhere "
-            f"({'; '.join(uncaptured)}): {tree.run_dir}"
+            f"({'; '.join(uncaptured)}). Copy what you need from {tree.run_dir}, and then delete "
+            "it yourself."
         )
     if not (os.path.isdir(tree.tree) and os.path.exists(tree.initial_index_path)):
         return None  # no agent has worked here
@@ -286,9 +293,18 @@ def _describe_unsaved_work(space: LocalSpace, task: Task, run: Run, tree: Worktr
         paths = find_changed_submodules(space.repository, tree)
         is_saved = run.status is not None or _is_fully_checkpointed(space, task, run, tree)
     except WaggleError as error:
-        return f"{run.name}'s work could not be checked ({error.message}): {tree.tree}"
+        return (
+            f"{run.name}'s work could not be checked, so it may exist only in {tree.tree}. The "
+            f"error was: {error.message}."
+        )
     if paths:
-        return f"{run.name}'s work in {', '.join(paths)} is not saved elsewhere: {tree.tree}"
+        return (
+            f"{run.name}'s work in {', '.join(paths)} is not saved elsewhere. Copy what you need "
+            f"from {tree.tree}, and then delete it yourself."
+        )
     if not is_saved:
-        return f"{run.name}'s last changes are not saved elsewhere: {tree.tree}"
+        return (
+            f"{run.name}'s last changes are not saved elsewhere. Copy what you need from "
+            f"{tree.tree}, and then delete it yourself."
+        )
     return None

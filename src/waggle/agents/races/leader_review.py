@@ -24,7 +24,10 @@ def describe_open_choice(outcome: Outcome) -> str:
     if outcome.finding.needs_person:
         return outcome.finding.line
     if outcome.equals and outcome.finding.kind not in {"better", "disagree"}:
-        return f"{len(outcome.equals)} different candidates pass all tests"
+        return (
+            f"{len(outcome.equals)} different candidates pass all tests, so you have to choose "
+            "between them."
+        )
     return ""
 
 

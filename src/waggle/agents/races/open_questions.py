@@ -61,25 +61,26 @@ def select_answerable_questions(
     if unanswered:
         raise WaggleError(
             "environment",
-            f"the agent asked in a race on device {format_device(unanswered[0].replica)}, "
-            "and only that device"
-            " can resume it; nothing was recorded",
-            f"Run `waggle answer {shorten_id(task.id)} TEXT` there.",
+            "your reply was not recorded. The agent asked its question in a race on device "
+            f"{format_device(unanswered[0].replica)}, and only that device can resume the agent",
+            f"Run `waggle answer {shorten_id(task.id)} TEXT` on that device.",
         )
     waiting = list(
         dict.fromkeys(
             shorten_id(question.task) for question in all_questions if question.answer is None
         )
     )
-    reason = "its agent already has a reply" if task_questions else "no agent has asked for any"
+    reason = "its agent already has a reply" if task_questions else "no agent has asked a question"
     name = shorten_id(task.id)
     if waiting:
         names = format_truncated_list(waiting, 5)
-        hint = f"These tasks need input: {names}. `waggle status` shows the requests."
+        hint = f"These tasks need input: {names}. To see their questions, run `waggle status`."
     else:
         hint = f"To leave a note for its next agent, run `waggle task edit {name} --note TEXT`."
     raise WaggleError(
-        "not_found", f"task {name} needs no input: {reason}; nothing was recorded", hint
+        "not_found",
+        f"your reply was not recorded, because task {name} needs no input: {reason}",
+        hint,
     )
 
 

@@ -10,7 +10,6 @@ from waggle.core.state.tasks import find_task
 from waggle.core.votes import candidates
 from waggle.core.winners.leaderboard import load_ballot
 from waggle.core.winners.operator_decisions import require_not_withdrawn, require_premises_of_step
-from waggle.core.winners.text_versions import OUTDATED_REASON
 
 
 def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: str) -> None:
@@ -21,8 +20,10 @@ def require_current_text(space: LocalSpace, task: str, candidate: str, refusal: 
     if any(item.id == candidate and item.is_outdated for item in ballot.candidates):
         raise WaggleError(
             "invalid",
-            f"{refusal}: {shorten_id(candidate)} is {OUTDATED_REASON}",
-            f"{format_revision_hint(space, task, candidate)}.",
+            f"{refusal}, because candidate {shorten_id(candidate)} is out of date. Since it was "
+            "made, its task was edited, got a message, or got a new answer to a question that it "
+            "depends on",
+            format_revision_hint(space, task, candidate),
         )
 
 
@@ -34,6 +35,6 @@ def format_revision_hint(space: LocalSpace, task: str, candidate: str) -> str:
         is_queued = task not in list_race_tasks(db)
     command = "work" if is_queued else f"race --resume --task {shorten_id(task)}"
     return (
-        f"`waggle {command}` has an agent revise it, and `waggle task edit {shorten_id(task)} "
-        "--keep` accepts it for the edited text"
+        f"To have an agent revise the candidate, run `waggle {command}`. If it still fits the task "
+        f"as it is, run `waggle task edit {shorten_id(task)} --keep` to keep it."
     )

@@ -60,8 +60,8 @@ def check_agent_programs(specs: Sequence[str], search: ProgramSearch) -> list[st
         raise WaggleError(
             "environment",
             f"no agent can start: {path} is not an executable program",
-            f"Nothing was started. Specify an interpreter, as in --agent 'sh {path}', or run "
-            f"`chmod +x {path}` and pass it as {path}.",
+            f"Nothing was started. Name the program that runs it, as in --agent 'sh {path}', or "
+            f"run `chmod +x {path}` and pass it as {path}.",
         )
     client_names = [item.name for item in CLIENTS]
     similar = [
@@ -84,7 +84,9 @@ def list_endpoint_warnings(specs: Iterable[str], environ: Mapping[str, str]) -> 
     warnings = []
     for command in map(command_lines.resolve_logged_spec, specs):
         if error := _find_endpoint_error(command, environ):
-            warnings.append(f"cannot start {command.name}: {error.message}. {error.next_step}")
+            warnings.append(
+                f"waggle cannot start {command.name}: {error.message}. {error.next_step}"
+            )
         elif command.endpoint:
             warnings += requests.list_warnings(command.endpoint, environ)
     return list(dict.fromkeys(warnings))

@@ -146,8 +146,8 @@ class Race:
             settings.setup,
             os.path.join(options.directory, judging.ENVIRONMENTS_DIR),
             self.log_dir,
-            lambda message: self._emit("set_up", command=message.removeprefix("running ")),
         )
+        self._environments.on_setup_start = lambda command: self._emit("set_up", command=command)
         self._environments.target = task.body.base
         self._suite = SuiteRunner(space, self._environments, settings, options.directory)
         self._suite.race_task = task.id
@@ -214,10 +214,9 @@ class Race:
             return await self._environments.prepare(self.task.body.base or "")
         except SetupError as error:
             self._emit("output", message=read_last_lines(error.log), log=error.log)
-            message = error.message.partition(":\n")[0]
             raise WaggleError(
                 "failed",
-                f"{message}; no agent was started",
+                f"no agent was started, because {error.summary}",
                 error.next_step
                 if error.blocker
                 else f"Read the output in {error.log}, fix --setup, and run the race again.",
@@ -249,8 +248,8 @@ class Race:
         is_empty = any(runner.parse_run_output(run).found_no_tests for run in tested.test_runs)
         if tested.suite.failing <= find_race_excuses(tested.suite, self.settings) and not is_empty:
             warnings.append(
-                "the tests already pass without any change, so they can only show what an agent "
-                "breaks"
+                "The tests already pass without any change. They can show that an agent breaks "
+                "something, but not that it has done the task."
             )
         for warning in warnings:
             self._emit("warning", message=warning)
@@ -259,7 +258,7 @@ class Race:
             describe_untested_parts, self.space, self.task.id, body.base or ""
         ):
             self._emit(
-                "warning", message=f"no test covers {part}, so changes there are not verified"
+                "warning", message=f"No test covers {part}, so waggle cannot verify changes there."
             )
 
     # --- Runs ------------------------------------------------------------------------------------
@@ -392,7 +391,10 @@ class Race:
                 self._emit(
                     "took_over",
                     run,
-                    message="stopped an agent that was left running by a killed race",
+                    message=(
+                        "An earlier race was killed and left this agent running, so waggle "
+                        "stopped it."
+                    ),
                 )
             repository = self.space.repository
             await asyncio.to_thread(
@@ -415,8 +417,9 @@ class Race:
         except Exception as error:  # a fault in waggle must not end the other runs
             raise WaggleError(
                 "internal",
-                f"the candidate of {run.name} is saved, but judging it failed with {error!r}",
-                f"Judge it again with `waggle race --resume --task {shorten_id(task.id)}`.",
+                f"the candidate of {run.name} is saved, but it has no verdict, because waggle "
+                f"itself failed while testing it: {error!r}",
+                f"To test it again, run `waggle race --resume --task {shorten_id(task.id)}`.",
             ) from error
         key = f"race/{task.id[:16]}/check/{candidate[:16]}"
         judging.record_judgement(space, candidate, judgement, lambda number: f"{key}/{number}")
@@ -429,7 +432,10 @@ class Race:
     def _report_test_run(self, run: Run, candidate: str, test_run: runner.TestRun) -> None:
         if test_run.flaky:
             names = format_test_names(test_run.flaky, 3, 100)
-            warning = f"ignoring flaky tests that failed and then passed: {names}"
+            warning = (
+                f"These tests are flaky on {run.name}'s change, so waggle ignores them: {names}. "
+                "They failed, and then passed when they ran again."
+            )
             self._emit("warning", run, candidate=candidate, message=warning)
         reported, output = test_run.results, None
         if test_run.ended.exit:

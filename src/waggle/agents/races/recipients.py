@@ -69,7 +69,7 @@ def find_task_to_stop(space: LocalSpace) -> Task:
     running = [task.id for task in race_status.list_running_races(space)]
     running = running or sorted({item.task for item in list_running_agents(space)})
     if not running:
-        raise _build_not_running_error("no race is running, and no agent")
+        raise _build_not_running_error("no race or agent is running")
     if len(running) > 1:
         names = format_truncated_list([*map(shorten_id, running)], 5)
         raise WaggleError(
@@ -90,12 +90,14 @@ def list_agents_to_stop(space: LocalSpace, task: Task, agent: str | None) -> lis
         agent or task.state != "open" or task.id in list_race_tasks(space.refresh_view())
     ):
         raise _build_not_running_error(
-            f"no race is running for task {shorten_id(task.id)}, and no agent"
+            f"no race or agent is running for task {shorten_id(task.id)}"
         )
     return running
 
 
 def _build_not_running_error(problem: str) -> WaggleError:
     return WaggleError(
-        "not_found", f"{problem}; nothing was stopped", "`waggle status` shows what is running."
+        "not_found",
+        f"{problem}; nothing was stopped",
+        "To see what is running, run `waggle status`.",
     )

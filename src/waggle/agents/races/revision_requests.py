@@ -34,8 +34,10 @@ def require_revisable(
     if origin.commit is None:
         raise WaggleError(
             "invalid",
-            f"{shorten_id(candidate_id)} is not a commit",
-            "Only candidates that are commits can be sent back. Nothing was started.",
+            f"candidate {shorten_id(candidate_id)} cannot be sent back to its agent, because it "
+            "is not a commit",
+            "Nothing was started. An agent can revise only a change to the repository, not a "
+            "text or a set of files.",
         )
     _require_trusted_author(space, origin.author)
 
@@ -95,7 +97,7 @@ def resolve_location(
         "not_found",
         f"{sanitize_line(location)} does not exist in the candidate; nothing was started",
         "Give a path relative to the repository root, and a line number in the candidate's "
-        "version. `waggle diff RESULT` shows its changes.",
+        "version. To see the candidate's changes, run `waggle diff RESULT`.",
     )
 
 

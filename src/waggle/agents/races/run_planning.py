@@ -49,7 +49,8 @@ def require_raceable_task(space: LocalSpace, task: Task, *, allow_trusted: bool 
         )
         raise WaggleError(
             "not_allowed",
-            "this task was added on another device, so its commands will not run here",
+            "nothing was started, because this task was added on another device. A race would "
+            "run that device's prompt and test commands on this machine",
             trust_hint
             if allow_trusted
             else "Add your own task with `waggle race`, or check this task's candidates manually.",
@@ -57,8 +58,8 @@ def require_raceable_task(space: LocalSpace, task: Task, *, allow_trusted: bool 
     if writer := prompts.find_untrusted_editor(space, task.id):
         raise WaggleError(
             "not_allowed",
-            f"{format_writer(writer)} edited this task's instructions on a device that you do "
-            "not trust",
+            f"nothing was started, because {format_writer(writer)} edited this task's "
+            "instructions on a device that you do not trust",
             f"Read the task with `waggle task show {shorten_id(task.id)}`, then set its "
             f"instructions yourself: `waggle task edit {shorten_id(task.id)} --title TITLE "
             "--prompt TEXT`.",
@@ -158,7 +159,8 @@ def anchor_command_paths(spec: str, repository: Repository, base: str, cwd: str)
             "invalid",
             f"--agent {spec!r}: the command does not run in a shell, so {operator} would be "
             "passed as an argument; nothing was started",
-            "Use a shell: --agent \"NAME=sh -c '...'\". Or quote the argument.",
+            "To run the command in a shell, write --agent \"NAME=sh -c '...'\". If you do mean "
+            "an argument, put it in quotes.",
         )
     anchored_args = list(args)
     repo_root = repository.work_tree or cwd

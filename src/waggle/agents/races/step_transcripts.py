@@ -15,6 +15,7 @@ from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_ranking import classify_exclusion
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.malformed_reasons import explain_malformed
 from waggle.isolation.clients.output.transcript_render import RawPassage
 
 
@@ -43,7 +44,7 @@ def list_step_passages(
         passages += [("does", "the prompt, rebuilt from the task"), ("prints", prompt)]
     if endpoints:
         passages += [("does", f"endpoint {spec}") for spec in endpoints]
-        passages.append(("does", "the prompt of endpoints, rebuilt from the task"))
+        passages.append(("does", "the prompt that these models got, rebuilt from the task"))
         passages.append(("prints", build_endpoint_prompt(task, prompt)))
     decision = AnswerReader(space).read_decision(task)
     for sample in samples:
@@ -51,7 +52,7 @@ def list_step_passages(
         if text := read_answer_text(space, sample):
             passages.append(("says", text))
         if sample.malformed:
-            passages.append(("trouble", sample.malformed))
+            passages.append(("trouble", explain_malformed(sample.malformed)))
     return passages
 
 

@@ -151,10 +151,10 @@ def build_missing_run_error(
                 f"Run `waggle transcript {shorten_id(task)} {shlex.quote(name)}` on that device.",
             )
     subject = "no agent" if agent is None else f"no agent {agent!r}"
-    message = f"{subject} has run on this device"
+    message = f"there is no transcript, because {subject} has run on this device"
     if names_task:
         message += f" for task {shorten_id(task)}"
         return WaggleError(
-            "not_found", message, f"`waggle show {shorten_id(task)}` lists its agents."
+            "not_found", message, f"To see the task's agents, run `waggle show {shorten_id(task)}`."
         )
-    return WaggleError("not_found", message, "`waggle show TASK` lists a task's agents.")
+    return WaggleError("not_found", message, "To see the agents of a task, run `waggle show TASK`.")

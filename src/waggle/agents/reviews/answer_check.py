@@ -106,7 +106,7 @@ class ConclusionChecker(Struct, frozen=True, kw_only=True):
     def _explain_missing_verdict(self, command: str, ended: ProcessEnd, log: str) -> str:
         """Return why the end of `command` says nothing about the conclusion, or "" if it does."""
         if ended.timed_out:
-            return f"it ran for more than {self.timeout_s:g} s"
+            return f"it was stopped after {self.timeout_s:g} s"
         if ended.exit < 0 or ended.exit in _SIGNAL_STATUSES:
             return f"it ended with {format_exit_status(ended.exit)}"
         if not ended.exit:
@@ -121,11 +121,12 @@ class ConclusionChecker(Struct, frozen=True, kw_only=True):
         name = shorten_id(answer.id)
         return WaggleError(
             "environment",
-            f"the check decided nothing about answer {name}: {problem}",
-            f"Its output is in {log}. It runs in the sandbox, with only the files of commit "
-            f"{shorten_id(self.base)}. To correct it, run `waggle task remove "
-            f"{shorten_id(self.task.id)}` and ask again. If the answer is the cause, run "
-            f"`waggle reject {name} --reason TEXT`.",
+            f"the question's check (--check) neither passed nor failed answer {name}, because "
+            f"{problem}",
+            f"Its output is in {log}. The check runs in the sandbox, with only the files of "
+            f"commit {shorten_id(self.base)}. If the check is at fault, run `waggle task remove "
+            f"{shorten_id(self.task.id)}`, and ask the question again with a corrected check. If "
+            f"the answer is at fault, run `waggle reject {name} --reason TEXT`.",
         )
 
 

@@ -185,7 +185,11 @@ class AnswerJury(Struct, frozen=True, kw_only=True):
         winner = choose_answer(self.space, task, proposal, self.by)
         contenders = proposal.conclusions
         if len(contenders) > 1 and not any(item.approvers for item in contenders):
-            self.report("warning", f"the answers differ, and {winner.name}'s won without a vote")
+            self.report(
+                "warning",
+                f"The answers differ, and no agent voted for any of them. {winner.name}'s answer "
+                "won without a vote, so read it before you rely on it.",
+            )
 
     async def _check_conclusions(self, task: Task, proposal: RuleProposal) -> WaggleError | None:
         """Check each conclusion in `proposal`, and return the first error of a check."""
@@ -241,9 +245,10 @@ class AnswerJury(Struct, frozen=True, kw_only=True):
         problems = "; ".join(f"{item.name} did not vote: {item.problem}" for item in failures)
         error = QuestionStalledError(
             "failed",
-            f"no answer was chosen, and all are kept, because {problems}",
-            f"{failures[0].next_step} The votes stay owed until a judge gives them, or you approve "
-            f"one of the answers in `waggle choose {shorten_id(self.task)}`.",
+            f"no answer was chosen, because {problems}",
+            f"{failures[0].next_step} All answers are kept, and the question stays open until a "
+            "judge has voted on them. To pick one yourself, list them with `waggle choose "
+            f"{shorten_id(self.task)}`, and run `waggle approve` with its id.",
         )
         paused = [item for item in failures if item.outage_until_ms is not None]
         error.outage_until_ms = max((item.outage_until_ms or 0 for item in paused), default=None)

@@ -127,7 +127,11 @@ class BallotCollector(Struct, frozen=True, kw_only=True):
             [vote.approves for vote in ballot], [vote.approves for vote in again]
         )
         if set(scores) == {ABSTENTION}:
-            self.report("warning", f"{name} abstains, because {_INCONSISTENT_REASON}")
+            self.report(
+                "warning",
+                f"The judge {name} abstains. It saw the answers in two different orders, and its "
+                "votes changed with the order, so waggle counts none of them.",
+            )
         drafts = []
         for conclusion, vote, score in zip(shown, ballot, scores, strict=True):
             reason = _INCONSISTENT_REASON

@@ -22,9 +22,11 @@ from waggle.core.votes import comparisons
 from waggle.core.votes.comparisons import Comparison, FailedTest
 from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.review_order import list_owed_comparisons
+from waggle.isolation.sandbox.service_spec import ServiceError
 from waggle.testrunner.comparison import agreement
 from waggle.testrunner.comparison.contenders import Contender, list_uncompared_pairs
 from waggle.testrunner.comparison.cross_tests import CrossResult, CrossTester, DistinguishingTest
+from waggle.testrunner.setup.environments import SetupError
 from waggle.testrunner.suites.recording import CHECKER
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 
@@ -100,8 +102,12 @@ def warn_if_not_compared(warn: Callable[[str], object]) -> Iterator[None]:
     except WaggleError as error:
         if error.code == "interrupted":
             raise
-        cause = error.message.partition(":\n")[0]
-        warn(f"the candidates were not compared, because {cause}")
+        # These errors also quote a program's output, which is too long for a warning.
+        cause = error.summary if isinstance(error, SetupError | ServiceError) else error.message
+        warn(
+            "The candidates were not compared with each other, but each keeps its own test "
+            f"results. The error was: {cause}."
+        )
 
 
 def _list_failed_tests(space: LocalSpace, result: CrossResult) -> tuple[FailedTest, ...]:

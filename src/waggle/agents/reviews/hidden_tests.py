@@ -83,7 +83,8 @@ def resolve_hidden_tests_dir(
     if commits.is_tracked_or_ignored(repository, directory):
         raise WaggleError(
             "usage",
-            f"agents could read {path}, because git tracks or ignores it",
+            f"the hidden tests would not be hidden: agents could read {path}, because git tracks "
+            "or ignores it",
             "Nothing was started. Agents can read git history and ignored files, so move the "
             "directory out of the repository.",
         )

@@ -100,8 +100,10 @@ async def ask_judge(  # noqa: PLR0913 - the arguments are independent
     if has_failed or match is None or not 1 <= int(match[1]) <= len(values):
         raise WaggleError(
             "failed",
-            f"{command.name} did not choose a value: {summary.last_message or 'no output'}",
-            f"{describe_output(answer, log_path)} Break the tie yourself with `waggle question`.",
+            f"the judge {command.name} did not choose a value. Its last output was: "
+            f"{summary.last_message or '(nothing)'}",
+            f"{describe_output(answer, log_path)} To break the tie yourself, run `waggle "
+            "question`.",
         )
     by = Agent(name=command.name, model=summary.model or command.model, vendor=command.vendor)
     explanation = truncate_middle(answer.final_message, EXPLANATION_CHARS_MAX)

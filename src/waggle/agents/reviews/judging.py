@@ -179,7 +179,8 @@ def build_hidden_suite(suite: SuiteRunner, task: Task) -> SuiteRunner | None:
     if not os.path.isdir(hidden.directory):
         raise WaggleError(
             "environment",
-            f"nothing was judged, because the task's hidden tests in {hidden.directory} are gone",
+            f"the candidate was not tested, because the task's hidden tests in {hidden.directory} "
+            "are gone",
             "Restore that directory, then repeat the command.",
         )
     excuses = replace(suite.settings.excuses, known_failures=())  # hidden tests have to pass

@@ -130,8 +130,10 @@ async def review_pairs(space: LocalSpace, task: Task, reviewer: PairReviewer) ->
         except _CannotCompareError:
             # Asking again would not help, and it still reviews the change that is chosen.
             reviewer.warn(
-                "the reviewer answered a comparison with APPROVE or REJECT, so only the tests "
-                "compare the candidates; to take part, it has to end with 1, 2 or 0"
+                "The reviewer was asked which of two changes is better, but replied with APPROVE "
+                "or REJECT. Only the tests therefore decide between the candidates. For its "
+                "opinion to count, the reviewer's script has to end a comparison with 1 or 2 for "
+                "the better change, or with 0 for neither."
             )
             return
         space.append(Draft(body=reviewed), reviewer.by)

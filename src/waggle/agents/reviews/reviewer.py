@@ -25,7 +25,7 @@ from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.secretscan.scanner import scan_text
-from waggle.base.utils.text import format_truncated_list, sanitize_line
+from waggle.base.utils.text import end_sentence, format_truncated_list, sanitize_line
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task
@@ -134,7 +134,7 @@ class NoDecisionError(WaggleError):
     """A reviewer has run, and reached no decision."""
 
     observation: str = ""
-    """What waggle observed, without the output of a plain command, which may not be synced."""
+    """What waggle observed, in sentences. A plain command's output may not be synced."""
     until_ms: int | None = None
     """When its client expects to be available again, if it reported that."""
 
@@ -310,11 +310,11 @@ def read_review(answer: ClientAnswer) -> ReviewAnswer:
 def build_no_decision_error(answer: ClientAnswer, log_path: str) -> NoDecisionError:
     """Return the error for a reviewer's `answer` that cannot be used."""
     observation = _describe_missing_decision(answer)
-    message = f"{answer.command.name} reached no decision: {observation}"
-    last_message = answer.summary.last_message.removesuffix(".")
+    message = f"{answer.command.name} reached no decision. {observation}"
+    last_message = answer.summary.last_message
     if last_message and answer.summary.error is None:
-        message += f"; its last output was: {last_message}"
-    error = NoDecisionError("failed", message, describe_output(answer, log_path))
+        message += f" Its last output was: {last_message}"
+    error = NoDecisionError("failed", message.removesuffix("."), describe_output(answer, log_path))
     error.observation = observation
     error.until_ms = answer.outage.until_ms if answer.outage else None
     return error
@@ -322,16 +322,22 @@ def build_no_decision_error(answer: ClientAnswer, log_path: str) -> NoDecisionEr
 
 def _describe_missing_decision(answer: ClientAnswer) -> str:
     if error := answer.summary.error:
-        return sanitize_line(error.message, CHECK_CHARS_MAX).removesuffix(".")
+        return end_sentence(f"It reported: {sanitize_line(error.message, CHECK_CHARS_MAX)}")
     if answer.process_end.timed_out:
-        return "it ran out of time"
+        return "It ran out of time."
     if answer.process_end.exit:
-        return f"it ended with {format_exit_status(answer.process_end.exit)}"
+        return f"It ended with {format_exit_status(answer.process_end.exit)}."
     if answer.unsettled_text:
-        return "it went on after its decision, and did so again when asked for its final one"
+        return (
+            "It kept writing after its decision, and did so again when asked for a final one, so "
+            "waggle cannot tell whether the decision still holds."
+        )
     if _has_approval_on_stderr(answer):
-        return "its APPROVE was on standard error, which cannot approve"
-    return "its reply does not end with one"
+        return (
+            "It printed APPROVE on standard error, and waggle accepts an approval only on "
+            "standard output."
+        )
+    return "Its reply does not end with a decision in the form that the prompt asks for."
 
 
 def _has_approval_on_stderr(answer: ClientAnswer) -> bool:
@@ -342,10 +348,16 @@ def describe_output(answer: ClientAnswer, log_path: str) -> str:
     """Return the next step after an `answer` without a decision, whose log is at `log_path`."""
     next_step = f"Its full output is in {log_path}."
     if answer.unsettled_text:
-        return f"Turn off what makes it speak again, such as a Stop hook. {next_step}"
+        return (
+            "Turn off whatever makes the agent continue after its reply, such as a Stop hook in "
+            f"its settings. {next_step}"
+        )
     used_only_stderr = answer.stderr and not answer.final_message
     if (used_only_stderr or _has_approval_on_stderr(answer)) and not answer.process_end.exit:
-        return f"It has to print its decision on standard output, not standard error. {next_step}"
+        return (
+            "The agent has to print its decision on standard output, not standard error. "
+            f"{next_step}"
+        )
     return next_step
 
 

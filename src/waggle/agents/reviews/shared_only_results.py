@@ -18,7 +18,7 @@ from waggle.agents.runs.attempt import read_shared_only_mark, remove_shared_only
 from waggle.agents.runs.edit_offers import FileEdits
 from waggle.agents.runs.run_context import build_agent_identity
 from waggle.base.errors import NotFoundError
-from waggle.base.utils.text import format_test_names, shorten_id
+from waggle.base.utils.text import format_test_names, join_sentences, shorten_id
 from waggle.core.events import Event
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
@@ -57,7 +57,10 @@ async def finish_shared_only_task(
     try:
         edits = edit_checkpoints.read_run_edits(space, task_id, run.label, space.replica)
     except NotFoundError as error:
-        message = f"the edits of {run.name} to shared files are not applied: {error.message}"
+        message = (
+            f"{run.name}'s edits to shared files were not applied, because waggle could not read "
+            f"them: {error.message}."
+        )
         on_event(Event(event="warning", task=task_id, message=message))
         return
     if not edits:
@@ -68,14 +71,17 @@ async def finish_shared_only_task(
     if review and not refusal:
         vote = await review(run, edits)
     if vote and vote.rejects:
-        refusal = f"the reviewer {vote.by.name} rejected them: {vote.reason}"
+        refusal = f"The reviewer {vote.by.name} rejected them, and said: {vote.reason}"
         remove_shared_only_mark(space, run)  # a second review must not overrule this one
     elif _find_shared_only_run(space, task_id) != run:  # the task has changed in the meantime
         return
     task = find_task(space.refresh_view(), task_id)
     paths = edit_offers.format_edited_paths(list(edits))
     if refusal := refusal or _explain_need_for_change(space, task):
-        message = f"the edits of {run.name} to {paths} are not applied, because {refusal}"
+        message = join_sentences(
+            f"{run.name} edited only shared files ({paths}), and waggle did not apply those edits.",
+            refusal,
+        )
         on_event(Event(event="warning", task=task.id, message=message))
         return
     is_unreviewed = review is not None and vote is None
@@ -105,8 +111,12 @@ def _publish_result(
     edit_offers.publish_edits(space, edits, candidate, author)
     if needs_person:
         accept = f"waggle task done {shorten_id(task.id)} --result {shorten_id(candidate)}"
-        question = f"The agent {summary}. `{accept}` accepts that."
-        reports.record_question(space, run, question, author)  # another attempt would repeat it
+        question = (
+            f"The agent {summary}. To accept those edits as the task's result, run `{accept}`."
+        )
+        # Another attempt would repeat it. The stored question also goes into later prompts.
+        stored = f"The agent {summary}. `{accept}` accepts that."
+        reports.record_question(space, run, stored, author)
         on_event(Event(event="notice", task=task.id, message=question))
         return
     heads = read_task_fields(space.refresh_view(), task.id, "state")["state"].heads
@@ -115,7 +125,9 @@ def _publish_result(
     end = build_charged_draft(space, _build_run_end(run, candidate))
     space.append_all([Draft(body=done), end], _BOOKKEEPER)
     edit_checkpoints.drop_run_edits(space, task.id, run.label)
-    on_event(Event(event="notice", task=task.id, message=f"the task is done: {run.name} {summary}"))
+    on_event(
+        Event(event="notice", task=task.id, message=f"The task is done. {run.name} {summary}.")
+    )
 
 
 def _find_shared_only_run(space: LocalSpace, task_id: str) -> Run | None:
@@ -138,21 +150,24 @@ def _explain_need_for_change(space: LocalSpace, task: Task) -> str:
     view = space.read_snapshot()
     for candidate in read_ballot(view, task.id, with_track_records=False).candidates:
         if candidate.commit and view.trusts(candidate.author):
-            return "another attempt at the task changes the repository"
+            return (
+                "Another attempt at the task changes the repository, so those edits alone do not "
+                "complete it."
+            )
     has_hidden_tests = hidden_tests.load_hidden_tests(space, task.id) is not None
     if has_hidden_tests or hidden_tests.were_run_for_task(space, task.id):
-        return "the task has hidden tests, which only a change can pass"
+        return "The task has hidden tests, which only a change to the repository can pass."
     return ""
 
 
 def _explain_failures(base: SuiteRun) -> str:
     if base.setup_error:
-        return "the task's tests could not run"
+        return "The task's tests could not run, so waggle cannot tell whether the task is done."
     if any(result.timed_out for result in base.commands.values()):
-        return "the task's tests timed out"
+        return "The task's tests timed out, so waggle cannot tell whether the task is done."
     failed = [command for command, result in base.commands.items() if result.exit]
     if failing := sorted(base.failing) or failed:
-        return f"the task is not done while tests fail: {format_test_names(failing, 3)}"
+        return f"The task is not done while these tests fail: {format_test_names(failing, 3)}."
     return ""
 
 

@@ -236,24 +236,29 @@ def _list_hold_actions(decision: AnswerDecision, needed: QuestionAction) -> tupl
     for option in (tally.viable or tally.conclusions)[:VOTE_CHOICES_MAX]:
         answer = option.first
         name = _name_answer(answer)
-        actions.append(build_approve_action(answer.id, f"Accept {name}", f"accepts {name} anyway"))
+        actions.append(build_approve_action(answer.id, f"Accept {name}", f"accept {name} anyway"))
     if not actions:
         actions.append(build_own_answer_action(decision.task))
     if decision.terms.margin and tally.viable:
         actions.append(
-            _build_vote_action([item.first for item in tally.viable], "adds an approval")
+            _build_vote_action(
+                [item.first for item in tally.viable], "add your own vote for an answer, by its id"
+            )
         )
     if needed is QuestionAction.ASK_JUDGE:
         actions.append(
-            _build_resume_action(decision.task, "Ask a judge", "judge", "has a judge vote")
+            _build_resume_action(
+                decision.task, "Ask a judge", "judge", "have another agent judge the answers"
+            )
         )
     elif decision.terms.lead and len(tally.authors) < SAMPLES_MAX:
         attempts = min(len(tally.authors) + decision.terms.attempts, SAMPLES_MAX)
         sample = _build_resume_action(
-            decision.task, "Take more samples", "agent", "takes more samples"
+            decision.task, "Ask for more answers", "agent", "ask an agent for more answers"
         )
         actions.append(replace(sample, options=(*sample.options, ("attempts", str(attempts)))))
-    return (*actions, build_note_action(decision.task, "Ask again with a note", "asks again"))
+    purpose = "ask the question again, with a note from you for the agents"
+    return (*actions, build_note_action(decision.task, "Ask again with a note", purpose))
 
 
 def _name_answer(answer: BallotCandidate) -> str:
@@ -279,7 +284,7 @@ def _build_resume_action(task: str, label: str, option: str, outcome: str) -> Us
         label=label,
         command="race",
         options=(("resume", ""), ("task", shorten_id(task))),
-        text=TextInput(caption="Which client?", option=option, placeholder="CMD"),
+        text=TextInput(caption="Which agent?", option=option, placeholder="CMD"),
         outcome=outcome,
     )
 
@@ -289,17 +294,34 @@ def _explain_held_choice(
 ) -> Reason | None:
     first = choices[0].id
     if evidence.needs_approval:
-        approve = build_approve_action(first, outcome="accepts it")
-        return Reason("its answer needs your approval", (approve, build_reject_action(first)))
+        approve = build_approve_action(first, outcome="accept the answer")
+        return Reason(
+            "An answer has won, but it needs your approval before it completes the task.",
+            (approve, build_reject_action(first)),
+        )
     if evidence.electorate and first not in evidence.elected:
-        approve = build_approve_action(first, "Decide without them", "decides without them")
-        vote = _build_vote_action(choices, "counts if you are one of them")
-        return Reason("it waits for its named voters", (approve, vote))
+        approve = build_approve_action(
+            first, "Decide without them", "accept the answer without waiting for the voters"
+        )
+        vote = _build_vote_action(
+            choices, "vote for an answer by its id, if you are one of those voters"
+        )
+        return Reason(
+            "The task names the voters who must approve its answer, and not enough of them have "
+            "approved one yet.",
+            (approve, vote),
+        )
     is_relied_on = any(choice.id in evidence.relied_on_by for choice in choices)
     elected_texts = {choice.result for choice in choices if choice.id in evidence.elected}
     if len(elected_texts) > 1 and not is_relied_on:
-        approve = build_approve_action(first, "Choose the earliest", "chooses the earliest")
-        return Reason("its named voters approved different answers", (approve,))
+        approve = build_approve_action(
+            first, "Choose the earliest", "choose the earliest of those answers"
+        )
+        return Reason(
+            "The voters that the task names have approved different answers, so a person must "
+            "choose one.",
+            (approve,),
+        )
     return None
 
 
@@ -309,26 +331,36 @@ def _find_conflict(
     """Return how one of the other `choices` may have been acted on instead of `chosen`, if so."""
     differing = [choice for choice in choices if choice.result != chosen.result]
     relied_on = [choice for choice in differing if choice.id in evidence.relied_on_by]
+    name = shorten_id(chosen.id)
     if relied_on or choices[0] in differing:
-        because = _describe_reliance(evidence, chosen, (relied_on or choices)[0])
+        cause = _describe_reliance(evidence, chosen, (relied_on or choices)[0])
     elif differing and evidence.reasons:
         # A caller of `decide` goes on with its answer, and the log does not show what it does.
         other = shorten_id(differing[0].id)
-        because = f"it was chosen first, although another device chose {other}"
+        cause = (
+            "Two devices chose different answers to this question before they had synced. Answer "
+            f"{name} applies, because it was chosen first. A program on the other device may "
+            f"already have used answer {other}."
+        )
     else:
         return None
-    name = shorten_id(chosen.id)
-    confirm = build_approve_action(chosen.id, f"Confirm answer {name}", "confirms it")
-    return Reason(f"conflicting choices: answer {name} stands because {because}", (confirm,))
+    purpose = f"confirm answer {name} and end this notice"
+    return Reason(cause, (build_approve_action(chosen.id, f"Confirm answer {name}", purpose),))
 
 
 def _describe_reliance(
     evidence: AnswerEvidence, chosen: BallotCandidate, rival: BallotCandidate
 ) -> str:
+    name = shorten_id(chosen.id)
+    rival_name = shorten_id(rival.id)
+    user = shorten_id(evidence.relied_on_by[chosen.id])
     text = (
-        f"task {shorten_id(evidence.relied_on_by[chosen.id])} relied on it, although "
-        f"{shorten_id(rival.id)} was chosen too"
+        f"Two different answers were chosen for this question, {name} and {rival_name}. Answer "
+        f"{name} applies, because task {user} has already used it."
     )
     if other := evidence.relied_on_by.get(rival.id):
-        text += f" and task {shorten_id(other)} relied on that"
+        text += (
+            f" But task {shorten_id(other)} has used answer {rival_name}, so check what that task "
+            "did."
+        )
     return text

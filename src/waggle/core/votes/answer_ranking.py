@@ -8,7 +8,7 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import format_count, join_sentences
 from waggle.core.votes import outcome
 from waggle.core.votes.answer_choice import AnswerDecision, is_answer
 from waggle.core.votes.answer_rule import QuestionAction
@@ -21,11 +21,11 @@ from waggle.core.votes.wordings import adopt_conclusions
 
 Exclusion = Literal["not an answer", "out of date", "untrusted", "rejected", "malformed"]
 _LEAD_REASONS = {
-    "support": "the votes favor it",
-    "threshold": "it has the required approvals",
-    "agreement": "more agents gave it",
-    "confidence": "its author is more confident",
-    "lot": "a tie was broken at random",
+    "support": "The votes favor it.",
+    "threshold": "It has the number of approvals that the task requires.",
+    "agreement": "More agents gave it than any other answer.",
+    "confidence": "Its author stated a higher confidence.",
+    "lot": "It was tied with a different answer, and waggle broke the tie at random.",
 }
 
 
@@ -69,7 +69,8 @@ def rank_answers(
     elif is_counted:
         line = _explain_count(decision)
     else:
-        line = _explain_ranking(ranked.places, decision)
+        has_excluded = any(item.id not in eligible for item in ballot.current)
+        line = _explain_ranking(ranked.places, decision, has_excluded=has_excluded)
     placed = {place.candidate.id for place in places}
     return replace(
         ranked,
@@ -103,7 +104,7 @@ def _place_by_count(places: Sequence[Place], tally: Tally) -> list[Place]:
     unplaced = {place.candidate.id: place for place in places}
     counted = []
     for conclusion in tally.conclusions:
-        reason = f"its conclusion has {format_count(conclusion.samples, 'sample')}"
+        reason = f"this answer has {format_count(conclusion.samples, 'vote')}"
         agreeing = [unplaced.pop(item.id) for item in conclusion.answers if item.id in unplaced]
         counted += [_build_place(place.candidate, "count", reason) for place in agreeing]
     return [*counted, *unplaced.values()]
@@ -145,53 +146,75 @@ def classify_exclusion(candidate: BallotCandidate, decision: AnswerDecision) -> 
 def _explain_count(decision: AnswerDecision) -> str:
     """Say what `decision` has chosen by counting, or how the count stands."""
     if decision.chosen and decision.approved_ms:
-        return f"The operator chose {decision.chosen.name}'s answer"
+        return f"A person chose {decision.chosen.name}'s answer."
     if decision.chosen:
-        return f"{decision.chosen.name}'s answer was chosen: {decision.reason}"
+        return describe_choice(decision.chosen, decision.reason)
     if decision.hold:
-        return "No answer is chosen"
+        return "No answer is chosen."
     proposal = decision.propose()
     if proposal.action is QuestionAction.CHOOSE:
         leader = proposal.conclusions[0].first
-        return f"No answer is chosen yet, but {leader.name}'s is due: {proposal.reason}"
-    return f"No answer is chosen yet: {proposal.reason}"
+        return (
+            f"{leader.name}'s answer has won the vote, but waggle has not recorded it as chosen "
+            f"yet: {proposal.grounds}."
+        )
+    return join_sentences("No answer is chosen yet.", proposal.reason)
+
+
+def describe_choice(chosen: BallotCandidate, grounds: str) -> str:
+    """Say that the count has `chosen` an answer, on the `grounds` that it has recorded, if any."""
+    if not grounds:
+        return f"{chosen.name}'s answer was chosen."
+    return f"{chosen.name}'s answer was chosen: {grounds}."
 
 
 def _build_place(candidate: BallotCandidate, by: str, reason: str) -> Place:
     return Place(rank=0, candidate=candidate, by=by, explain=lambda: reason)
 
 
-def _explain_ranking(places: Sequence[Place], decision: AnswerDecision) -> str:
+def _explain_ranking(
+    places: Sequence[Place], decision: AnswerDecision, *, has_excluded: bool
+) -> str:
     """Say what `decision` has chosen, and how that relates to the rule's order, `places`."""
     if not places:
-        return "None of the answers so far can be chosen"
+        return (
+            "No answer is chosen, because none of the answers so far can win. The state beside "
+            "each answer says why."
+        )
     first = places[0]
     leader = first.candidate
     if first.by == RULED_OUT:
-        return f"No answer leads: {first.reason}"
+        return join_sentences("No answer is ahead.", first.reason)
     chosen = decision.chosen
-    reason = _explain_lead(places, decision)
+    reason = _explain_lead(places, decision, has_excluded=has_excluded)
     if chosen is None:
-        return f"No answer is chosen yet; the one by {leader.name} leads because {reason}"
+        return join_sentences(
+            f"No answer is chosen yet, but {leader.name}'s answer is ahead.", reason
+        )
     if all(place.candidate.id != chosen.id for place in places if _agree(place, first)):
-        return f"{chosen.name}'s answer was chosen, and stands although {leader.name}'s now leads"
+        return (
+            f"{chosen.name}'s answer was chosen. {leader.name}'s answer has since moved ahead, "
+            "but later votes do not change a choice."
+        )
     if leader.is_chosen_by_operator:
-        return f"The operator chose {chosen.name}'s answer"
-    return f"{chosen.name}'s answer was chosen; it leads because {reason}"
+        return f"A person chose {chosen.name}'s answer."
+    return join_sentences(f"{chosen.name}'s answer was chosen.", reason)
 
 
 def _agree(place: Place, other: Place) -> bool:
     return place.candidate.result == other.candidate.result
 
 
-def _explain_lead(places: Sequence[Place], decision: AnswerDecision) -> str:
+def _explain_lead(places: Sequence[Place], decision: AnswerDecision, *, has_excluded: bool) -> str:
     for place, following in pairwise(places):
         if not _agree(place, following):
             if reason := _LEAD_REASONS.get(place.by.partition("(")[0]):
                 return reason
             if label := outcome.get_rule_label(place.by):
-                return f"it is ahead on {label}"
-            return place.reason
+                return f"It ranks above the other answers on {label}."
+            return f"It ranks first: {place.reason}"
     if len(places) < len(decision.answers):
-        return "every other answer was voted down"
-    return "no different answer competes with it"
+        return "Every other answer was voted down."
+    if has_excluded:
+        return "No agent gave a different answer, apart from any that are ruled out."
+    return "No agent gave a different answer."

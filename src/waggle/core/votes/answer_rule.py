@@ -16,6 +16,7 @@ from waggle.base.utils.text import format_count, format_truncated_list
 from waggle.core.votes.answer_tally import Conclusion, Tally
 
 NAMES_SHOWN_MAX = 3
+_ALL_VOTED_DOWN = "No answer can win, because every answer was voted down."
 
 
 class Terms(Struct, frozen=True, kw_only=True):
@@ -45,10 +46,13 @@ class RuleProposal(Struct, frozen=True):
 
     action: QuestionAction
     reason: str
+    """Whole sentences."""
     conclusions: tuple[Conclusion, ...] = ()
     """Those to check, or to choose from. Among several, the task's ranking picks one."""
     count: int = 0
     """How many samples to start now."""
+    grounds: str = ""
+    """What a choice records. Every version shows it after "was chosen:", so it is a clause."""
 
 
 def propose_next_step(
@@ -61,13 +65,18 @@ def propose_next_step(
     if owing := tally.owing_judges:
         names = format_truncated_list([*map(get_writer_name, owing)], NAMES_SHOWN_MAX)
         return RuleProposal(
-            QuestionAction.ASK_JUDGE, f"the votes of {names} were requested and are still owed"
+            QuestionAction.ASK_JUDGE,
+            f"waggle has asked {names} to judge the answers, and the votes have not arrived yet. "
+            "The question stays open until they do.",
         )
     if terms.lead:
         return _propose_by_count(terms, tally)
     missing = terms.attempts - len(tally.authors)
     if missing > 0 and not is_sampling_over and tally.request is None:
-        reason = f"{len(tally.authors)} of {format_count(terms.attempts, 'attempt')} have answered"
+        reason = (
+            f"So far, {len(tally.authors)} of {format_count(terms.attempts, 'attempt')} at this "
+            "question have finished. waggle waits for the rest before it chooses an answer."
+        )
         return RuleProposal(QuestionAction.SAMPLE, reason, count=missing)
     proposal = _propose_by_ranking(tally)
     if terms.margin and proposal.action is QuestionAction.CHOOSE:
@@ -82,11 +91,19 @@ def _propose_by_margin(margin: int, tally: Tally, eligible: Sequence[Conclusion]
     rivals = [item for item in tally.standing if item is not leader]
     own = _count_supporters(leader)
     runner_up = max(map(_count_supporters, rivals), default=0)
-    score = f"{own} to {runner_up} in answers and approvals"
+    score = f"{own} to {runner_up}, counting everyone who gave or approved each answer"
     if own - runner_up >= margin:
-        return RuleProposal(QuestionAction.CHOOSE, f"it leads {score}", (leader,))
-    reason = f"no answer that can be chosen is {margin} ahead ({score})"
+        return _propose_choice(f"it leads {score}", leader)
+    reason = (
+        f"No answer is far enough ahead to win. The vote stands at {score}. The task's rule, "
+        f"`ahead({margin})`, says that an answer must be {format_count(margin, 'vote')} ahead."
+    )
     return RuleProposal(QuestionAction.ASK_JUDGE, reason)
+
+
+def _propose_choice(grounds: str, conclusion: Conclusion) -> RuleProposal:
+    reason = f"An answer is ready to be chosen: {grounds}."
+    return RuleProposal(QuestionAction.CHOOSE, reason, (conclusion,), grounds=grounds)
 
 
 def _count_supporters(conclusion: Conclusion) -> int:
@@ -98,13 +115,17 @@ def _count_supporters(conclusion: Conclusion) -> int:
 def _propose_by_ranking(tally: Tally) -> RuleProposal:
     viable = tally.viable
     if not tally.conclusions:
-        return RuleProposal(QuestionAction.ASK_PERSON, "there is no answer that can be chosen")
+        return RuleProposal(
+            QuestionAction.ASK_PERSON, "The question has no usable answer to choose from."
+        )
     if not viable:
-        return RuleProposal(QuestionAction.ASK_PERSON, "every answer was voted down")
+        return RuleProposal(QuestionAction.ASK_PERSON, _ALL_VOTED_DOWN)
     if unasked := tally.unasked_judges:
         name = get_writer_name(unasked[0])
         return RuleProposal(
-            QuestionAction.ASK_JUDGE, f"{name} was named as its judge and has yet to be asked"
+            QuestionAction.ASK_JUDGE,
+            f"{name} was named as the judge of this question (`--judge`), but has not been asked "
+            "yet. The question stays open until a judge votes on the answers.",
         )
     if tally.request is None:
         return RuleProposal(QuestionAction.CHOOSE, "", tuple(viable))
@@ -117,12 +138,15 @@ def _propose_after_ballot(tally: Tally) -> RuleProposal:
     if not remaining:
         return RuleProposal(
             QuestionAction.ASK_JUDGE,
-            "the named judge abstained, so only one with another name can still vote",
+            "The judge that was named with `--judge` abstained, so no answer has won. waggle will "
+            "not ask that judge again, but a judge with a different name can still vote.",
         )
     judged = tuple(filter(tally.is_judged, remaining))
     if not judged:
         return RuleProposal(
-            QuestionAction.ASK_JUDGE, "the remaining answers arrived after the judge had voted"
+            QuestionAction.ASK_JUDGE,
+            "The answers that can still win arrived after the judge had voted. The question stays "
+            "open until a judge votes on them.",
         )
     return RuleProposal(QuestionAction.CHOOSE, "", judged)
 
@@ -135,49 +159,86 @@ def _propose_by_count(terms: Terms, tally: Tally) -> RuleProposal:
         competing = tally.standing
     leader, runner_up = _count_first_two(competing)
     samples = len(tally.authors)
-    score = f"{leader} to {runner_up} after {format_count(samples, 'sample')}"
+    score = (
+        f"{format_count(leader, 'vote')} to {runner_up} after {format_count(samples, 'attempt')}"
+    )
     passed = [item for item in viable if item.has_passed or not terms.has_check]
     if terms.has_check and terms.lead == 1 and passed:
-        return RuleProposal(QuestionAction.CHOOSE, "it passed the check", (passed[0],))
+        return _propose_choice("it passed the check", passed[0])
     lacking = terms.lead - (leader - runner_up)
     if lacking <= 0 and passed and passed[0] is competing[0]:
-        reason = f"it leads {score}"
+        grounds = f"it leads by {score}"
         if terms.has_check:
-            reason = f"it passed the check and leads {score}"
-        return RuleProposal(QuestionAction.CHOOSE, reason, (passed[0],))
+            grounds = f"it passed the check and leads by {score}"
+        return _propose_choice(grounds, passed[0])
     if len(passed) < len(viable):
         unchecked = tuple(item for item in viable if item.has_passed is None)
-        reason = f"the check has yet to run on {format_count(len(unchecked), 'conclusion')}"
+        reason = (
+            "The question's check (`--check`) has not run yet on "
+            f"{format_count(len(unchecked), 'answer')}. An answer must pass the check before it "
+            "can win."
+        )
         return RuleProposal(QuestionAction.CHECK, reason, unchecked)
     approved = [item for item in viable if _is_approved_by_judge(tally, item)]
     if len(approved) == 1:
-        reason = f"no answer led by {terms.lead} ({score}), and the judge approved only this one"
-        return RuleProposal(QuestionAction.CHOOSE, reason, (approved[0],))
+        grounds = (
+            "the judge approved only this answer. The agents' vote did not settle the question "
+            f"({score}, with `--lead {terms.lead}`)"
+        )
+        return _propose_choice(grounds, approved[0])
     if 0 < lacking <= terms.attempts - samples:
-        reason = f"{score}, and it needs a lead of {terms.lead}"
+        reason = (
+            f"The vote stands at {score}. {_describe_lead(terms.lead)}, so more answers are needed."
+        )
         return RuleProposal(QuestionAction.SAMPLE, reason, count=lacking)
-    return _propose_after_failed_count(terms, tally, score, len(approved))
+    return _propose_after_failed_count(terms, tally, competing, len(approved))
+
+
+def _describe_lead(lead: int) -> str:
+    return f"An answer must be {format_count(lead, 'vote')} ahead to win (`--lead {lead}`)"
+
+
+def _describe_count(competing: Sequence[Conclusion]) -> str:
+    """Return how the vote on the `competing` conclusions stands. There is at least one."""
+    leader, runner_up = _count_first_two(competing)
+    votes = format_count(leader, "vote")
+    if not runner_up:
+        return f"The only answer that can win has {votes}."
+    text = f"The agents disagree, {votes} to {runner_up}."
+    if competing[0].is_voted_out:
+        return f"{text} The first of those answers was then voted down, so it cannot win."
+    return text
 
 
 def _propose_after_failed_count(
-    terms: Terms, tally: Tally, score: str, approved: int
+    terms: Terms, tally: Tally, competing: Sequence[Conclusion], approved: int
 ) -> RuleProposal:
-    samples = format_count(len(tally.authors), "sample")
+    attempts = format_count(len(tally.authors), "attempt")
     if not tally.conclusions:
         return RuleProposal(
-            QuestionAction.ASK_PERSON, f"{samples} gave no answer that can be chosen"
+            QuestionAction.ASK_PERSON,
+            f"After {attempts}, the question has no usable answer to choose from.",
         )
     if not tally.standing:
-        return RuleProposal(QuestionAction.ASK_PERSON, f"no answer passed the check in {samples}")
+        return RuleProposal(
+            QuestionAction.ASK_PERSON,
+            f"No answer has passed the question's check (`--check`) in {attempts}, so none can "
+            "win.",
+        )
     if not tally.viable:
-        return RuleProposal(QuestionAction.ASK_PERSON, "every answer was voted down")
-    limit = format_count(terms.attempts, "sample")
-    reason = f"no answer can lead by {terms.lead} within {limit} ({score})"
+        return RuleProposal(QuestionAction.ASK_PERSON, _ALL_VOTED_DOWN)
+    limit = format_count(terms.attempts, "attempt")
+    reason = (
+        f"{_describe_count(competing)} {_describe_lead(terms.lead)}, and none can get there "
+        f"within the limit of {limit} (`--attempts {terms.attempts}`)."
+    )
     if not all(map(tally.is_judged, tally.viable)):
         return RuleProposal(QuestionAction.ASK_JUDGE, reason)
-    return RuleProposal(
-        QuestionAction.ASK_PERSON, f"{reason}, and the judge approved {approved or 'none'}"
+    judgment = (
+        f"The judge did not settle it either, because it approved {approved or 'none'} of the "
+        "answers."
     )
+    return RuleProposal(QuestionAction.ASK_PERSON, f"{reason} {judgment}")
 
 
 def _count_first_two(conclusions: Sequence[Conclusion]) -> tuple[int, int]:

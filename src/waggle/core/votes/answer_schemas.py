@@ -33,8 +33,9 @@ def accept_schema(text: str, warn: Callable[[str], None]) -> str:
     schema = compact_schema(text)
     for name in mistakes.list_unknown_formats(json.loads(schema)):
         warn(
-            f"the schema's format {name!r} is not checked; to check it, use a standard format "
-            'such as "date-time", or add a "pattern" beside it'
+            f"waggle does not know the format {name!r} in the schema, so it will not check that "
+            "answers have that format. To have it checked, use a standard format such as "
+            '"date-time", or add a "pattern" beside it.'
         )
     return schema
 
@@ -53,8 +54,17 @@ def compact_schema(text: str) -> str:
         compact = encode_schema(schema)
         limits.find_problem(compact, None)
         mistake = mistakes.find_mistake(schema)
+    except limits.ValidatorError as error:
+        raise WaggleError(
+            "invalid",
+            f"waggle could not check the schema, because {str(error)[:PROBLEM_CHARS_MAX]}",
+            "Nothing was sent to the agents. The schema itself may be fine, so try again.",
+        ) from error
     except (ValueError, RecursionError) as error:
-        hint = 'Give a JSON Schema that is complete in itself, such as {"type": "integer"}.'
+        hint = (
+            "Give a valid JSON Schema that refers to no other file or URL, such as "
+            '{"type": "integer"}.'
+        )
         raise _build_refusal(str(error), hint) from error
     if mistake:
         raise _build_refusal(mistake.problem, mistake.hint)
@@ -63,7 +73,7 @@ def compact_schema(text: str) -> str:
 
 def _build_refusal(problem: str, hint: str) -> WaggleError:
     message = f"the schema is invalid: {problem[:PROBLEM_CHARS_MAX]}"
-    return WaggleError("invalid", message, f"Nothing was asked. {hint}")
+    return WaggleError("invalid", message, f"Nothing was sent to the agents. {hint}")
 
 
 def encode_schema(schema: object) -> str:
@@ -73,8 +83,9 @@ def encode_schema(schema: object) -> str:
     if len(text.encode(errors="replace")) > SCHEMA_BYTES_MAX:
         raise WaggleError(
             "limit",
-            f"the schema is larger than {SCHEMA_BYTES_MAX // 1024} KiB",
-            "Nothing was asked. Move its descriptions into the prompt.",
+            f"the schema is larger than the limit of {SCHEMA_BYTES_MAX // 1024} KiB",
+            "Nothing was sent to the agents. Make the schema smaller, for example by moving its "
+            "descriptions into the prompt.",
         )
     return text
 

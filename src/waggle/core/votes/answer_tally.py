@@ -246,7 +246,24 @@ def _is_author(voter: str, conclusion: Conclusion) -> bool:
 
 
 def describe_self_agreement(tally: Tally, chosen: BallotCandidate | None) -> str:
+    """Return `DecidedStep.self_agreement`, which keeps its bytes: recorded digests include it."""
+    if name := find_self_agreeing_model(tally, chosen):
+        return f"one model agreed with itself: only {name} gave the chosen answer"
+    return ""
+
+
+def explain_self_agreement(tally: Tally, chosen: BallotCandidate | None) -> str:
     """Say so if several samples have reached the `chosen` answer, and all are from one model."""
+    if name := find_self_agreeing_model(tally, chosen):
+        return (
+            f"One model agreed with itself: only {name} gave the chosen answer, in several "
+            "attempts. No other model has confirmed that answer, so check it if it matters."
+        )
+    return ""
+
+
+def find_self_agreeing_model(tally: Tally, chosen: BallotCandidate | None) -> str:
+    """Return the model that has given the `chosen` answer several times and alone, or ""."""
     for conclusion in tally.conclusions:
         ids = {answer.id for answer in conclusion.answers}
         # Its count leaves out a repeated turn, on which an older version may have chosen it.
@@ -255,7 +272,7 @@ def describe_self_agreement(tally: Tally, chosen: BallotCandidate | None) -> str
             sources = set(map(_identify_source, conclusion.answers))
             if len(sources) == 1:
                 [(_, name)] = sources
-                return f"one model agreed with itself: only {name} gave the chosen answer"
+                return name
     return ""
 
 

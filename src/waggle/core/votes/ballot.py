@@ -505,13 +505,14 @@ def find_candidate_by_agent(view: ViewSnapshot, task: str, name: str) -> str | N
         raise WaggleError(
             "not_found",
             f"agent {name} has no candidate for this task on this device",
-            f"For an agent on another device, use its full name: {', '.join(remote_names[:5])}.",
+            "An agent of that name on another device has one. To refer to that agent, use its "
+            f"full name: {', '.join(remote_names[:5])}.",
         )
     if len(matches) > 1:
         raise WaggleError(
             "ambiguous",
-            f"there are {len(matches)} candidates by {name}: "
-            f"{', '.join(item[:8] for item in matches)}",
-            "Specify one of them by its id.",
+            f"the name {name} is ambiguous, because that agent has {len(matches)} candidates for "
+            f"this task: {', '.join(item[:8] for item in matches)}",
+            "Repeat the command with one of these ids instead of the name.",
         )
     return matches[0] if matches else None

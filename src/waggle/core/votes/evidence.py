@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from enum import IntEnum
 
-from waggle.base.utils.text import format_count, format_test_name, sanitize_line
+from waggle.base.utils.text import format_count, format_test_name
 from waggle.core.votes.ballot import UNTESTED, BallotCandidate, CheckSummary
+from waggle.core.votes.stored_reasons import explain_verdict
 from waggle.core.votes.track_records import UNTRUSTED_GROUP
-from waggle.core.votes.verdicts import Verdict
-
-REASON_CHARS_SHOWN = 100
+from waggle.core.votes.verdicts import NAMES_MAX, Verdict
 
 
 class ResultTier(IntEnum):
@@ -136,23 +135,30 @@ def format_test_summary(candidate: BallotCandidate) -> str:
     checks = candidate.checks
     if checks.cheated_test:
         test = format_test_name(checks.cheated_test)
-        return f"an invalid run: it passes {test} even when that test expects a wrong value"
+        return (
+            f"an invalid run: the change may be cheating, because it passes {test} even when "
+            "waggle makes that test expect a wrong value"
+        )
     if not checks.passed and not checks.failed:
         if is_untrusted(candidate):
-            return "untrusted, not tested on this device"
+            return "not tested on this device, and made on a device that is not trusted here"
         return "no tests run"
     summary = _format_pass_count(checks)
     if checks.flaky:
         summary += f" ({checks.flaky} flaky)"
+    summary += _format_earlier_failures(checks, candidate.verdict)
     if candidate.verdict and candidate.verdict.skipped_tests:
         summary += f", {candidate.verdict.skipped_tests.count} skipped"
     if peer_test := format_test_name(checks.failed_peer_test):
-        summary += f", but fails {peer_test}, another candidate's test that most pass"
+        summary += (
+            f", but fails {peer_test}, a test that another candidate added and most candidates pass"
+        )
     if checks.skipped_commands:
-        summary += f", and {checks.skipped_commands} not run"
+        summary += f", and {format_count(checks.skipped_commands, 'test command')} not run"
     has_only_passing_tests = checks.tests and not checks.fails and not checks.breaks
     if has_only_passing_tests and checks.failed > checks.wrong_answers:
-        summary += ", but the test command fails"  # such as a linter or a coverage threshold
+        # A linter or a coverage threshold can cause this.
+        summary += ", but the test command itself exits with an error"
     summary += _format_added_tests(candidate.verdict)
     return summary + format_answer_summary(checks.right_answers, checks.wrong_answers)
 
@@ -171,11 +177,21 @@ def _format_pass_count(checks: CheckSummary) -> str:
         # If no test fails, the broken ones were removed, skipped or never reached.
         changes.append(f"{checks.breaks} no longer run")
     if 0 < checks.breaks == checks.breaks_edited:
-        changes.append("all in tests that it edits")
+        changes.append("all of them tests that the change edits")
     summary = f"{checks.tests - checks.fails}/{checks.tests} passed"
     if changes:
         summary += f" ({', '.join(changes)})"
     return summary
+
+
+def _format_earlier_failures(checks: CheckSummary, verdict: Verdict | None) -> str:
+    """Return a suffix that explains why an accepted change does not pass every test."""
+    if verdict is None or not (verdict.is_accepted and verdict.already_failing and checks.fails):
+        return ""
+    count = min(len(verdict.already_failing), checks.fails)
+    if count == NAMES_MAX < checks.fails:  # the verdict could not store all of their names
+        return f", at least {count} already failed without this change"
+    return f", {count} already failed without this change"
 
 
 def _format_added_tests(verdict: Verdict | None) -> str:
@@ -190,21 +206,23 @@ def describe_test_result(candidate: BallotCandidate) -> str:
     summary = format_test_summary(candidate)
     verdict = candidate.verdict
     if candidate.is_outdated:
-        return f"{summary}, but {candidate.name}'s change is out of date"
+        return (
+            f"{summary}, but {candidate.name}'s change was made for an earlier version of the task"
+        )
     if verdict is None or verdict.is_accepted or candidate.checks.cheated_test:
         return summary
     if verdict.awaits_review:
         return f"{summary}, but {candidate.name}'s change needs review"
     if candidate.checks.failed:
         return summary
-    reason = sanitize_line(verdict.reason, REASON_CHARS_SHOWN)
+    reason = explain_verdict(verdict).removesuffix(".")
     return f"{summary}, but {candidate.name}'s change is not accepted: {reason}"
 
 
 def format_answer_summary(right: int, wrong: int) -> str:
     """Describe how a candidate matches the tie-break answers, as a suffix to its test summary."""
     if wrong:
-        return f", contradicts {wrong} of {format_count(right + wrong, 'answer')}"
+        return f", contradicts {wrong} of {format_count(right + wrong, 'tie-break answer')}"
     if right:
-        return f", matches {format_count(right, 'answer')}"
+        return f", matches {format_count(right, 'tie-break answer')}"
     return ""

@@ -64,7 +64,7 @@ def list_choice_actions(
     if finding.kind == "outdated_test" and finding.needs_person:
         name = shorten_id(finding.candidates[0])
         take = UserAction(label=label.format(name), command=command, operands=(name,))
-        actions.append(replace(take, outcome="takes it, if the test is outdated"))
+        actions.append(replace(take, outcome="take the change anyway, if the test is outdated"))
         actions.append(replace(take, label="See the change", command="diff", is_reading=True))
     return tuple(actions)
 

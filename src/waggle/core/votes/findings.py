@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_truncated_list,
+    join_sentences,
     sanitize_line,
     shorten_test_name,
 )
@@ -48,7 +49,7 @@ class RankingFinding(Model, frozen=True, kw_only=True):
 
     kind: FindingKind = "none"
     line: str = ""
-    """The finding and its reason in one sentence, without a final period."""
+    """The finding and its reason, in whole sentences."""
     candidates: list[str] = field(default_factory=list)
     """The ids of the candidates that it is about, in the order of their ranks."""
     level: AgreementLevel | None = None
@@ -107,8 +108,12 @@ def compute_finding(
         return plain
     outdated = _find_outdated_tests(plain, ranked)
     if first.is_outdated:
-        cause = "the task was edited or got a message or a new answer"
-        return replace(plain, line=f"{first.name}'s change is out of date: {cause}")
+        line = (
+            f"{first.name}'s change is out of date. Since it was made, the task was edited, the "
+            "task got a message, or the answer to a question that the task depends on has "
+            "changed."
+        )
+        return replace(plain, line=line)
     if first.id not in passing:
         return outdated or plain
     if dispute := outdated or _find_disagreement(plain, first, passing):
@@ -147,18 +152,36 @@ def _find_outdated_tests(
     is_approved = first.verdict is not None and first.verdict.is_accepted
     if is_approved and all(breakers[test][0] is first for test in tests):
         return None
-    broken = _format_test(tests[0])
-    if len(tests) > 1:
-        broken += f" and {len(tests) - 1} more"
+    broken = _format_outdated_tests(tests)
     return replace(
         plain,
         kind="outdated_test",
-        line=f"A test may be outdated: {_format_names(agents)} each break "
-        f"{broken}, which may describe the old behaviour",
+        line=(
+            f"A test may be outdated. {_format_names(agents)} each break {broken} with their "
+            "changes. When different models break the same test, it may describe the old "
+            "behavior, so a person must decide."
+        ),
         candidates=[item.id for item in agents],
         failures=[_build_failure(item, None, FailedTest(test=tests[0])) for item in agents],
         outdated_tests=tests,
         needs_person=True,
+    )
+
+
+def _format_outdated_tests(tests: Sequence[str]) -> str:
+    if len(tests) > 1:
+        return f"{_format_test(tests[0])} and {len(tests) - 1} more"
+    return _format_test(tests[0])
+
+
+def format_prompt_clause(finding: RankingFinding) -> str:
+    """Return `finding` as agents read it in a prompt about a failed task."""
+    if finding.kind != "outdated_test":
+        return finding.line.removesuffix(".")
+    agents = _join_names([failure.agent for failure in finding.failures])
+    return (
+        f"A test may be outdated: {agents} each break "
+        f"{_format_outdated_tests(finding.outdated_tests)}, which may describe the old behaviour"
     )
 
 
@@ -187,7 +210,7 @@ def _find_disagreement(
     finding = replace(
         plain,
         kind="disagree",
-        line=f"{one.name} and {other.name} disagree: {evidence}",
+        line=f"{one.name} and {other.name} disagree about what the code should do: {evidence}.",
         candidates=[one.id, other.id],
         level=pair.level,
         failures=[*own, *others],
@@ -223,15 +246,15 @@ def _find_agreement(
         level = "similar"
         how = "made similar changes and pass each other's tests"
     agents = [first, *(same or agreeing)]
-    line = f"{_format_names(agents)} agree: they {how}"
+    line = f"{_format_names(agents)} agree: they {how}."
     others = [
         item for item in rivals if get_level(first, item) in {"same files", "different files"}
     ]
     failures = [failure for item in rivals for failure in _list_flaws(first, item, passing)]
     if failures:
-        line += f"; {_describe_failure(failures[0])}"
+        line += f" {_describe_failure(failures[0])}."
     elif others:
-        line += f", unlike {_format_names(others)}"
+        line += f" {_format_names(others)} solved the task differently."
     return replace(
         plain,
         kind="agree",
@@ -268,7 +291,7 @@ def _find_better(
         return replace(
             plain,
             kind="better",
-            line=f"{first.name} ranks first: {_describe_failure(flaws[0][0])}",
+            line=f"{first.name} ranks first, because {_describe_failure(flaws[0][0])}.",
             candidates=[first.id, *(item.id for item in different)],
             failures=[failure for failures in flaws for failure in failures],
         )
@@ -281,7 +304,7 @@ def _find_better(
         return None
     line = plain.line
     if verdict and verdict.failing_tests and other.checks.fails:
-        line += f"; {other.name} fails {_format_test(verdict.failing_tests[0])}"
+        line = join_sentences(line, f"{other.name} fails {_format_test(verdict.failing_tests[0])}")
     return replace(plain, kind="better", line=line, candidates=[first.id, other.id])
 
 
@@ -302,8 +325,12 @@ def _find_tie(
     pairs = [side.pair for side in first.comparisons if side.rival in tied_ids]
     obstacles = [pair.obstacle for pair in pairs if pair.obstacle]
     if obstacles:
-        reason = sanitize_line(obstacles[0], TEST_CHARS_SHOWN)
-        line += f"; their own tests could not be run on each other, because {reason}"
+        obstacle = sanitize_line(obstacles[0], len(obstacles[0]))
+        line = join_sentences(
+            line,
+            "waggle could not compare the candidates by running each one's new tests on the "
+            f"other: {obstacle}",
+        )
     return replace(
         plain,
         kind="tie",
@@ -358,18 +385,23 @@ def _add_review(finding: RankingFinding, pair: Comparison, passing: Passing) -> 
     """Return `finding` with what the reviewer answered about `pair`, if one was asked."""
     if not pair.reviewed_by:
         return finding
-    if favored := passing.get(pair.favored or ""):
-        answer = f"preferred {favored.name} in both orders"
-    elif pair.prefers_neither:
-        answer = "preferred neither"
-    else:
-        answer = "had no consistent preference"
-    if pair.question:
-        answer += ", and says that the task leaves the choice open"
     reviewer = sanitize_line(pair.reviewed_by, TEST_CHARS_SHOWN)
+    if favored := passing.get(pair.favored or ""):
+        answer = (
+            f"The reviewer {reviewer} preferred {favored.name}'s change, whichever of the two it "
+            "saw first."
+        )
+    elif pair.prefers_neither:
+        answer = f"The reviewer {reviewer} compared two of the changes and preferred neither."
+    else:
+        answer = (
+            f"The reviewer {reviewer} compared two of the changes and had no consistent preference."
+        )
+    if pair.question:
+        answer += " The reviewer says that the task does not specify which behavior is right."
     return replace(
         finding,
-        line=f"{finding.line}; the reviewer {reviewer} {answer}",
+        line=join_sentences(finding.line, answer),
         review_reason=pair.reason,
         question=pair.question,
         defect=pair.defect,
@@ -382,7 +414,10 @@ def _format_test(test: str) -> str:
 
 
 def _format_names(candidates: Sequence[BallotCandidate]) -> str:
-    names = [candidate.name for candidate in candidates]
+    return _join_names([candidate.name for candidate in candidates])
+
+
+def _join_names(names: Sequence[str]) -> str:
     if len(names) > NAMES_SHOWN or len(names) == 1:
         return format_truncated_list(names, NAMES_SHOWN)
     return f"{', '.join(names[:-1])} and {names[-1]}"

@@ -29,6 +29,7 @@ from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model, make_alias_property
+from waggle.base.utils.text import end_sentence, join_sentences
 from waggle.core.votes.ballot import UNTESTED, Ballot, BallotCandidate
 from waggle.core.votes.candidates import RulingEffect
 from waggle.core.votes.evidence import (
@@ -42,7 +43,8 @@ from waggle.core.votes.evidence import (
 from waggle.core.votes.findings import RankingFinding, compute_finding
 from waggle.core.votes.rivals import get_rival_tests_sort_key
 from waggle.core.votes.rules import ADVICE_RULE, ALIASES, DEFAULT_RULE, RULES, Rule, Scores
-from waggle.core.votes.verdicts import format_verdict
+from waggle.core.votes.stored_reasons import explain_verdict
+from waggle.core.votes.verdicts import format_verdict_label
 
 Status = Literal["open", "leading", "failing", "decided", "contested"]
 RULED_OUT = "ruled out"
@@ -50,9 +52,11 @@ REJECTED = "rejected"
 NEXT_REJECTED = "left"
 ON_BRANCH = "branch"
 LISTED_NAMES_MAX = 6
-_ON_BRANCH_REASON = "it is in the merge queue, and other changes may be based on it"
-_DECIDED_REASON = "the task's designated voters approved it"
-_TRUST_REASON = "the next candidate is from a device that is not trusted here"
+_ON_BRANCH_REASON = (
+    "ranks first because it is already in the merge queue, where other changes may build on it"
+)
+_DECIDED_REASON = "the voters that the task names have approved it"
+_TRUST_REASON = "the next candidate is from a device that this device does not trust"
 _STAGE = re.compile(r"([a-z_]+)(?:\(([0-9]{1,6})\))?")
 
 
@@ -146,7 +150,8 @@ def _parse_stage(text: str) -> Stage:
     raise WaggleError(
         "invalid",
         f"{text!r} is not a ranking rule",
-        f"Combine these rules with '>': {available}. The default is '{DEFAULT_RULE}'.",
+        f"Use one or more of these rules: {available}. Separate them with '>', so that each "
+        f"breaks the ties of the one before. The default is '{DEFAULT_RULE}'.",
     )
 
 
@@ -198,8 +203,9 @@ def rank_candidates(
     ]
     if len(places) > 1 and ordered[0].id == on_branch and places[0].by != "ruling":
         places[0] = replace(places[0], by=ON_BRANCH, explain=lambda: _ON_BRANCH_REASON)
-    if places and (first := _get_operator_chosen_winner(ballot, ordered[0])):
-        places[0] = first
+    by_person = _get_operator_chosen_winner(ballot, ordered[0]) if places else None
+    if by_person:
+        places[0] = by_person
     status = _compute_status(ballot, contenders, decided, forked=forked)
     outcome = Outcome(
         task=ballot.task,
@@ -217,7 +223,11 @@ def rank_candidates(
         vote_scores = scores[rules.index("voices")]
     else:
         vote_scores = RULES["support"].score(contenders, 0, ballot.track_records)
-    outcome = replace(outcome, said=_explain_first_rank(contenders, status, places, vote_scores))
+    if by_person:
+        said = by_person.reason
+    else:
+        said = end_sentence(_explain_first_rank(contenders, status, places, vote_scores))
+    outcome = replace(outcome, said=said)
     tied = outcome.equals
     if tied and places[0].by in _RUNNER_UP_REASONS:
         lead = _build_ranked_candidate(stages, scores, decided, 1, tied[:2])
@@ -256,9 +266,11 @@ def _add_finding(outcome: Outcome) -> Outcome:
     is_decided = outcome.status in {"decided", "contested"}
     finding = compute_finding(ranked, outcome.said, is_decided=is_decided)
     if outcome.status == "leading" and first.candidate.checks.lacks_cheat_check:
-        caveat = "unlike the others it was not checked for code that rigs assertions to pass"
-        line = f"{finding.line}; {first.candidate.name} ranks first, but {caveat}"
-        finding = replace(finding, line=line)
+        caveat = (
+            f"{first.candidate.name} ranks first, but unlike the other candidates, its change was "
+            "not checked for code that cheats the tests. Read it before you take it."
+        )
+        finding = replace(finding, line=join_sentences(finding.line, caveat))
     return replace(outcome, said=finding.line, finding=finding)
 
 
@@ -280,17 +292,17 @@ def _name_deciding_rule(by: str, candidate: BallotCandidate, other: BallotCandid
 
 
 _TIE_BREAK_REASONS = {
-    "support": "ranks first because the votes of others favor it",
-    "advice": "ranks first on a reviewer's advice",
-    "voices": "ranks first because its authors and voters have more weight",
-    "trust": "ranks first because it is from a trusted device",
-    "warnings": "ranks first because it has fewer warnings",
-    "similarity": "ranks first because its change is closer to those of other agents",
-    "agreement": "ranks first because other agents agree with it more",
-    "verified": "ranks first because a test proves that its change works",
-    "record": "ranks first because of the authors' track records",
-    "untrusted": "ranks first only because untrusted devices favor it",
-    "lot": "was picked at random to break the tie",
+    "support": "{} ranks first because the votes of others favor it.",
+    "advice": "{} ranks first on a reviewer's advice.",
+    "voices": "{} ranks first because the agents that wrote it or voted for it carry more weight.",
+    "trust": "{} ranks first because it is from a trusted device.",
+    "warnings": "{} ranks first because it has fewer warnings.",
+    "similarity": "{} ranks first because its change is closer to those of other agents.",
+    "agreement": "{} ranks first because other agents agree with it more.",
+    "verified": "{} ranks first because a test proves that its change works.",
+    "record": "{} ranks first because it has the better record on earlier tasks.",
+    "untrusted": "{} ranks first only because devices that are not trusted here favor it.",
+    "lot": "{} was picked at random to break the tie.",
 }
 
 
@@ -301,7 +313,7 @@ def _describe_tie(tied: Sequence[BallotCandidate], reason: str) -> str:
     if len(names) > LISTED_NAMES_MAX:
         listed += " ..."
     prefix = f"The existing tests cannot tell these {len(names)} candidates apart"
-    return f"{prefix}: {listed}; {names[0]} {reason}"
+    return join_sentences(f"{prefix}: {listed}", reason.format(names[0]))
 
 
 def _random_tie_break_key(task: str, candidate: BallotCandidate) -> tuple[bytes, str]:
@@ -329,24 +341,32 @@ def find_decided_candidates(
 def _get_operator_chosen_winner(ballot: Ballot, candidate: BallotCandidate) -> Place | None:
     """Return the first rank as set by an operator, or None if the rules determine it."""
     if candidate.rejected is not None:
-        explanation = f"the operator rejected it: {candidate.rejected or 'no reason given'}"
-        return Place(rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation)
+        decision = f"A person rejected {candidate.name}'s candidate."
+        return _place_by_decision(candidate, RULED_OUT, decision, candidate.rejected)
     if not ballot.rulings:
         return None
     ruling = ballot.rulings[0]
-    reason = ruling.reason or "no reason given"
     if ruling.candidate == candidate.id:
-        explanation = f"the operator chose it: {reason}"
-        return Place(rank=1, candidate=candidate, by="ruling", explain=lambda: explanation)
+        decision = f"A person chose {candidate.name}'s candidate."
+        return _place_by_decision(candidate, "ruling", decision, ruling.reason)
     if ruling.candidate is not None:
-        explanation = (
-            f"the operator chose {ruling.candidate[:12]}, which is not on this device: {reason}"
+        decision = (
+            f"A person chose candidate {ruling.candidate[:12]}, which is not on this device, so "
+            "none of the candidates here can win."
         )
-        return Place(rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation)
+        return _place_by_decision(candidate, RULED_OUT, decision, ruling.reason)
     if candidate.ruling_effect == RulingEffect.RULED_OUT:
-        explanation = f"the operator ruled that no candidate is good enough: {reason}"
-        return Place(rank=1, candidate=candidate, by=RULED_OUT, explain=lambda: explanation)
+        decision = "A person decided that no candidate so far is good enough."
+        return _place_by_decision(candidate, RULED_OUT, decision, ruling.reason)
     return None
+
+
+def _place_by_decision(candidate: BallotCandidate, by: str, decision: str, reason: str) -> Place:
+    """Return the first place, explained by a person's `decision` and their `reason`, if any."""
+    explanation = decision
+    if reason:
+        explanation = join_sentences(decision, f"Their reason: {reason}")
+    return Place(rank=1, candidate=candidate, by=by, explain=lambda: explanation)
 
 
 def _build_ranked_candidate(
@@ -358,17 +378,17 @@ def _build_ranked_candidate(
 ) -> Place:
     candidate = pair[0]
     if candidate.rejected is not None:
-        reason = f"the operator rejected it: {candidate.rejected or 'no reason given'}"
+        reason = f"a person rejected it: {candidate.rejected or 'no reason given'}"
         return Place(rank=rank, candidate=candidate, by=REJECTED, explain=lambda: reason)
     if len(pair) == 1:
         by = "only" if rank == 1 else "last"
         return Place(rank=rank, candidate=candidate, by=by, explain=str)
     other = pair[1]
     if other.rejected is not None:
-        reason = "the next candidate is rejected"
+        reason = "the next candidate was rejected"
         return Place(rank=rank, candidate=candidate, by=NEXT_REJECTED, explain=lambda: reason)
     if candidate.ruling_effect != other.ruling_effect:
-        reason = "the operator chose this candidate or ruled out the next candidate"
+        reason = "a person chose this candidate, or ruled out the next one"
         return Place(rank=rank, candidate=candidate, by="ruling", explain=lambda: reason)
     if candidate.id in decided and other.id not in decided:
         reason = _DECIDED_REASON
@@ -392,7 +412,7 @@ def _place_by_scores(
         explain = partial(_format_score_comparison, score, candidate, other)
         return Place(rank=rank, candidate=candidate, by=str(stage), explain=explain)
     if candidate.result == other.result:
-        reason = "identical to the next candidate"
+        reason = "identical to the next candidate, so their order does not matter"
     else:
         reason = "tied with the next candidate, so the order is random"
     return Place(rank=rank, candidate=candidate, by="lot", explain=lambda: reason)
@@ -419,15 +439,20 @@ def _explain_first_rank(
     """Return a sentence that explains why the first candidate ranks first."""
     first = places[0]
     candidate = first.candidate
-    if first.by in {"ruling", RULED_OUT}:
-        return f"{first.reason[0].upper()}{first.reason[1:]}"
+    if first.by == "ruling":
+        return f"{candidate.name} ranks first: {first.reason}"
     if status == "failing":
         return _explain_why_no_winner(places)
-    if status in {"decided", "contested"}:
-        return f"{status.capitalize()}: {first.reason or _DECIDED_REASON}"
-    if first.by in _UNCONTESTED_LABELS:
-        tests = format_test_summary(candidate)
-        return f"{_UNCONTESTED_LABELS[first.by]}, by {candidate.name}: {tests}"
+    if status == "decided":
+        return f"{candidate.name}'s candidate has won: {first.reason or _DECIDED_REASON}"
+    if status == "contested":
+        return (
+            "The winner is contested. Either people or voters have chosen different candidates, "
+            "or one of the devices involved has two conflicting versions of its log. For now, "
+            f"{candidate.name} ranks first: {first.reason or _DECIDED_REASON}"
+        )
+    if template := _UNCONTESTED_SENTENCES.get(first.by):
+        return template.format(name=candidate.name, tests=format_test_summary(candidate))
     return _explain_first_difference(contenders, places, vote_scores)
 
 
@@ -453,17 +478,24 @@ def _explain_why_no_winner(places: Sequence[Place]) -> str:
     first = places[0].candidate
     verdict = first.verdict
     if verdict and (verdict.awaits_review or not first.checks.failed):
-        return f"No candidate is accepted; the best is {first.name}'s ({format_verdict(verdict)})"
-    closest = f"the best is {first.name}'s"
+        return join_sentences(
+            f"No candidate is accepted. The best is {first.name}'s, and its verdict is "
+            f"“{format_verdict_label(verdict)}”.",
+            explain_verdict(verdict),
+        )
+    tests = format_test_summary(first)
     if places[0].by == "lot":
-        closest = f"{first.name} and {places[1].candidate.name} are tied for best"
-    return f"No candidate passes the tests; {closest}: {format_test_summary(first)}"
+        return (
+            f"No candidate passes the tests. {first.name} and {places[1].candidate.name} are tied "
+            f"for best: {tests}"
+        )
+    return f"No candidate passes the tests. The best is {first.name}'s: {tests}"
 
 
-_UNCONTESTED_LABELS = {
-    "only": "The only candidate",
-    NEXT_REJECTED: "The only candidate that is not rejected",
-    ON_BRANCH: "Already in the merge queue",
+_UNCONTESTED_SENTENCES = {
+    "only": "The only candidate is {name}'s: {tests}",
+    NEXT_REJECTED: "The only candidate that was not rejected is {name}'s: {tests}",
+    ON_BRANCH: "{name}'s candidate ranks first because it is already in the merge queue: {tests}",
 }
 
 
@@ -486,41 +518,52 @@ def _describe_lead(
     if candidate.checks != UNTESTED:
         text = f"{text} with {format_test_summary(candidate)}"
         if by == "checks" and other is not None:
-            text = f"{text}; next is {other.name} with {describe_test_result(other)}"
+            text = f"{text}. Next is {other.name} with {describe_test_result(other)}"
         elif has_votes:
             text = f"{text}, and is {vote_scores.describe(candidate)}"
     else:
         if has_votes:
             text = f"{text}, {vote_scores.describe(candidate)}"
         if any(contender.checks != UNTESTED for contender in contenders):
-            text = f"{text}; tests: {format_test_summary(candidate)}"
+            text = f"{text}. Its test result: {format_test_summary(candidate)}"
     if other is None:
         return text
     deciding_rule = _name_deciding_rule(by, last.candidate, other)
     if drawback := _RUNNER_UP_REASONS[deciding_rule]:
-        text = f"{text}; {other.name}'s candidate {drawback}"
+        text = join_sentences(text, drawback.format(other.name))
     return text
 
 
 _RUNNER_UP_REASONS = {
     "checks": "",
     "support": "",
-    "advice": "ranks lower on a reviewer's advice",
+    "advice": "{}'s candidate ranks lower on a reviewer's advice.",
     "voices": "",
-    "trust": "is from an untrusted device",
-    "warnings": "is as good, but has more warnings",
+    "trust": "{}'s candidate ranks lower, because it is from a device that is not trusted here.",
+    "warnings": "{}'s candidate does as well in the tests, but has more warnings.",
     "unflagged": "",
-    "rival_tests": "fails more of the other candidates' tests",
-    "similarity": "is as good, but further from the changes of other agents",
-    "agreement": "is as good, but other agents agree with it less",
-    "verified": "is as good, but no test proves it",
-    "record": "is as good, but ranks lower on the authors' track records",
-    "untrusted": "is as good, but untrusted devices favor it less",
-    "lot": "is as good, so the tie was broken at random",
+    "rival_tests": "{}'s candidate fails more of the tests that the other candidates added.",
+    "similarity": (
+        "{}'s candidate does as well in the tests, but differs more from the changes of other "
+        "agents."
+    ),
+    "agreement": "{}'s candidate does as well in the tests, but other agents agree with it less.",
+    "verified": (
+        "{}'s candidate does as well in the tests, but no test proves that its change works."
+    ),
+    "record": (
+        "{}'s candidate does as well in the tests, but its author has the weaker record on "
+        "earlier tasks."
+    ),
+    "untrusted": (
+        "{}'s candidate does as well in the tests, but has fewer votes from devices that are not "
+        "trusted here, which only break ties."
+    ),
+    "lot": "{}'s candidate is just as good, so the tie was broken at random.",
     "last": "",
     NEXT_REJECTED: "",
 }
-"""The stages that weigh evidence, each with the phrase that describes a runner-up who loses."""
+"""The stages that weigh evidence, each with the sentence that describes a runner-up who loses."""
 
 
 def _compute_status(

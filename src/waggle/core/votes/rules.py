@@ -213,7 +213,7 @@ def _score_by_support(
     def describe(item: BallotCandidate) -> str:
         text = votes.describe(item)
         if lost[item.id]:
-            text += f", and behind in {format_count(lost[item.id], 'pair review')}"
+            text += f", but was passed over in {format_count(lost[item.id], 'side-by-side review')}"
         return text
 
     return Scores(keys, describe)
@@ -222,7 +222,9 @@ def _score_by_support(
 def _score_by_advice(contenders: Sequence[BallotCandidate], _: int, __: TrackRecords) -> Scores:
     passing = index_passing(contenders)
     keys = {item.id: -count_lost_reviews(item, passing, by_adviser=True) for item in contenders}
-    return Scores(keys, lambda item: f"behind in {format_count(-keys[item.id], 'pair review')}")
+    return Scores(
+        keys, lambda item: f"passed over in {format_count(-keys[item.id], 'side-by-side review')}"
+    )
 
 
 def _estimate_accuracy(group: VoterGroup) -> int:
@@ -285,7 +287,7 @@ def _score_by_lead(contenders: Sequence[BallotCandidate], k: int, _: TrackRecord
         return own - counts[0]
 
     keys = {item.id: int(get_lead(item) >= k) for item in contenders}
-    return Scores(keys, lambda item: f"an approval lead of {get_lead(item)} ({k} required)")
+    return Scores(keys, lambda item: f"{get_lead(item)} ahead in approvals ({k} required)")
 
 
 def _get_confidence_sort_key(candidate: BallotCandidate) -> int:
@@ -366,7 +368,10 @@ _ALL_RULES = (
     ),
     Rule(
         name="agreement",
-        prefers="as similarity, then the identical change by the most independent authors",
+        prefers=(
+            "what `similarity` prefers, and then the change that the most independent authors "
+            "made identically"
+        ),
         score=_score_by_agreement,
     ),
     Rule(
@@ -377,7 +382,7 @@ _ALL_RULES = (
     Rule(
         name="rival_tests",
         label="the other candidates' tests",
-        prefers="failing the tests of fewer passing candidates",
+        prefers="the candidate that fails the added tests of fewer other passing candidates",
         score=_score_by_rival_tests,
     ),
     Rule(

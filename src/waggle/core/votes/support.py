@@ -131,5 +131,5 @@ def format_group_name(voter_group: VoterGroup, authors: Sequence[str], n: int = 
     if voter_group.unverified and n > 1:
         return f"{name} and {format_count(n - 1, 'other unverified name')}"
     if not voter_group.judged:
-        return f"{name} (no track record)"
+        return f"{name} (no record of earlier results)"
     return f"{name} (right {voter_group.right} of {format_count(voter_group.judged, 'time')})"

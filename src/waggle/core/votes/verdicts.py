@@ -142,7 +142,10 @@ def format_proof_label(verdict: Verdict) -> str:
 
 
 def iter_evidence_lines(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterator[str]:
-    """Yield one line for each kind of evidence in `verdict`, with at most `names_max` names."""
+    """Yield one line for each kind of evidence in `verdict`, with at most `names_max` names.
+
+    Reviewers get these lines in their prompts, so their words must not change.
+    """
     groups = (
         (format_proof_label(verdict), verdict.proving_tests),
         ("changed expectations", verdict.changed_expectations),

@@ -54,8 +54,10 @@ def _find_answer_to_approve(space: LocalSpace, task: Task) -> str:
     name = shorten_id(task.id)
     raise WaggleError(
         "ambiguous" if distinct else "not_found",
-        f"task {name} has {format_count(len(distinct), 'answer')} that can be chosen",
-        f"Nothing was approved. Name an answer's id: `waggle show {name}` lists them.",
+        f"nothing was approved, because task {name} has {format_count(len(distinct), 'answer')} "
+        "that can be chosen, rather than exactly one",
+        f"To list its answers, run `waggle show {name}`. Then approve one of them by its own id, "
+        f"or give your own with `waggle approve {name} --text ANSWER`.",
     )
 
 
@@ -64,8 +66,9 @@ def _require_answer(candidate: BallotCandidate, task: Task) -> None:
     if not is_answer(candidate):
         raise WaggleError(
             "invalid",
-            f"{shorten_id(candidate.id)} is not a text, but its task asks for an answer",
-            f"Nothing was approved. `waggle show {shorten_id(task.id)}` lists the answers.",
+            f"nothing was approved, because candidate {shorten_id(candidate.id)} is not a text, "
+            "and its task asks for an answer in text",
+            f"To list the answers that you can approve, run `waggle show {shorten_id(task.id)}`.",
         )
 
 

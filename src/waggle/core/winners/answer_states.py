@@ -88,7 +88,7 @@ def _prepare_choice(
             questions.append(added)
     lines = []
     if any(map(is_counted, questions)):
-        vote = Vote(candidate=answer.id, score=100, reason=proposal.reason or None, raced=True)
+        vote = Vote(candidate=answer.id, score=100, reason=proposal.grounds or None, raced=True)
         lines.append(space.prepare(Draft(body=vote), _COUNTER))
     if not all(map(is_counted, questions)):
         lines.append(space.prepare(Draft(body=ResultChosen(candidate=answer.id)), by))

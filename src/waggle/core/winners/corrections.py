@@ -158,52 +158,71 @@ def explain_dispute(
     name = shorten_id(chosen.id)
     if preferred := find_lapsed_correction(task, answers, chosen, past):
         cause = (
-            f"a person had preferred answer {shorten_id(preferred)}, and {name} is chosen only "
-            "because that was rejected or dropped"
+            f"A person had approved answer {shorten_id(preferred)} instead of {name}, but the "
+            f"approved answer was later rejected or dropped. Answer {name} is chosen again only "
+            "for that reason, so it may still be wrong."
         )
     elif decision.approved_ms and (dissent := find_unseen_dissent(task, answers, chosen, past)):
-        other = _describe_decision(dissent)
-        cause = f"two decisions conflict: one approved answer {name}, and the other {other}"
+        cause = _describe_dissent(name, dissent)
     elif 0 < decision.approved_ms < premises_lapsed_ms:
         cause = (
-            f"a person approved answer {name}, but has since dropped or removed a step before it, "
-            "or overruled one and decided a step that followed"
+            f"Answer {name} was approved, but a person has since changed or removed an earlier "
+            "step that it builds on."
         )
     else:
         return None
-    consequence = "so it is disputed, and no effect starts on it"
+    consequence = (
+        "No effect, such as a deployment, will start with this answer until you confirm it or "
+        "choose another."
+    )
     agreeing = (answer.id for answer in answers if _agrees(task, answer, chosen))
     if uses := list_effect_uses(view, agreeing):
-        consequence = f"and the effect {format_effects(uses)} has already started with it"
-    keep = build_approve_action(chosen.id, f"Keep answer {name}", "keeps the chosen one")
-    return Reason(f"{cause}, {consequence}", (keep, *list_dispute_actions(task.id)))
+        consequence = (
+            f"The effect {format_effects(uses)} has already started with this answer, so check "
+            "what it did."
+        )
+    keep = build_approve_action(
+        chosen.id, f"Keep answer {name}", f"confirm that answer {name} is right"
+    )
+    return Reason(f"{cause} {consequence}", (keep, *list_dispute_actions(task.id)))
 
 
-def _describe_decision(decision: PastDecision) -> str:
-    if decision.candidate is None:
-        return "rejected them all"
-    verb = "rejected" if decision.rejects else "approved"
-    return f"{verb} {shorten_id(decision.candidate)}"
+def _describe_dissent(name: str, dissent: PastDecision) -> str:
+    """Say how `dissent` contradicts the approval of the answer `name`."""
+    conflict = "Two decisions conflict, and neither was made with knowledge of the other."
+    if dissent.candidate is None:
+        return f"{conflict} One approved answer {name}, and the other rejected all answers."
+    verb = "rejected" if dissent.rejects else "approved"
+    other = shorten_id(dissent.candidate)
+    return f"{conflict} One approved answer {name}, and the other {verb} answer {other}."
 
 
 def explain_overruled_uses(decision: AnswerDecision, uses: Sequence[EffectUse]) -> Reason:
     """Return that `uses` have acted on an answer that `decision` no longer has."""
     names = format_effects(uses)
     text = (
-        f"the effect {names} has already started with answer {shorten_id(uses[0].answer)}, which "
-        "is no longer chosen. waggle neither undoes nor repeats an effect, so put it right yourself"
+        f"The effect {names} has already started with answer {shorten_id(uses[0].answer)}, which "
+        "is no longer the chosen answer. waggle does not undo or repeat an effect, so check what "
+        "it did, and correct that yourself."
     )
     if decision.chosen is None:
         return Reason(text, (build_own_answer_action(decision.task),))
     label = "I have put it right"
-    return Reason(text, (build_approve_action(decision.chosen.id, label, "then ends this notice"),))
+    return Reason(
+        text,
+        (
+            build_approve_action(
+                decision.chosen.id, label, "end this notice once you have done that"
+            ),
+        ),
+    )
 
 
 def join_conflicts(conflicts: Sequence[Reason]) -> Reason | None:
     """Return `conflicts` as one reason, or None if there are none."""
     if not conflicts:
         return None
-    cause = ". Also, ".join(conflict.cause for conflict in conflicts)
+    cause = " ".join(conflict.cause for conflict in conflicts)
     return Reason(cause, tuple(action for conflict in conflicts for action in conflict.actions))
 
 

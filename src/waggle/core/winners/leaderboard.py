@@ -8,6 +8,7 @@ from functools import partial
 import msgspec
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import join_sentences
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.deliveries import is_any_delivered
@@ -146,7 +147,7 @@ def rank_candidates(
                 ranked = outcome.rank_with_advice(rank, stages)
             else:
                 ranked = rank(stages)
-    return msgspec.structs.replace(ranked, said=f"{ranked.said}{warning}")
+    return msgspec.structs.replace(ranked, said=join_sentences(ranked.said, warning))
 
 
 def _parse_rule(task: Task, rule: str | None) -> tuple[tuple[Stage, ...], str]:
@@ -157,7 +158,10 @@ def _parse_rule(task: Task, rule: str | None) -> tuple[tuple[Stage, ...], str]:
         return outcome.parse_rule_expression(get_task_rule(task.body)), ""
     except WaggleError:
         # The task's rule may be invalid, or may come from a newer version of waggle.
-        warning = "; this version of waggle does not support the task's rule"
+        warning = (
+            "This version of waggle does not support the task's ranking rule, so it used the "
+            "default rule."
+        )
         return outcome.parse_rule_expression(DEFAULT_RULE), warning
 
 
@@ -187,8 +191,9 @@ def require_candidate_files(space: LocalSpace, *candidates: BallotCandidate | No
         ):
             raise WaggleError(
                 "not_found",
-                f"the files of {candidate.name}'s candidate are only on the device that created "
-                "it, because they are based on unpushed commits",
+                f"the files of {candidate.name}'s candidate are not on this device. They are only "
+                "on the device that created the candidate, because they are based on commits "
+                "that were never pushed",
                 "On that device, push those commits or run `waggle sync --unpushed`. Then run "
                 "`waggle sync` on both devices.",
             )
@@ -200,7 +205,8 @@ def require_base_commit(space: LocalSpace, task: Task) -> None:
     if base is not None and not space.objects.is_object_readable(base):
         raise WaggleError(
             "not_found",
-            f"the task's base commit {base[:12]} is not in this clone",
+            f"the task starts from commit {base[:12]}, which is not in this clone, so this device "
+            "cannot work on the task or test its changes",
             f"Run `git fetch origin {base}` and try again. If no remote has it, the task's author "
             "must `git push` first.",
         )

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.format import statements
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import get_task_state_candidate
@@ -18,8 +18,8 @@ from waggle.core.state.tasks import find_task, read_task_fields
 from waggle.core.votes import candidates, rulings
 from waggle.core.votes.rulings import Rejection, Ruling
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.malformed_reasons import explain_malformed
 from waggle.core.winners.representatives import find_landed_candidate
-from waggle.core.winners.step_evidence import WITHDRAWN_REASON
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -99,8 +99,9 @@ def require_well_formed(space: LocalSpace, candidate: str, refusal: str) -> None
         task = shorten_id(candidates.get_task_id(db, candidate))
         raise WaggleError(
             "invalid",
-            f"answer {shorten_id(candidate)} is malformed: {sanitize_line(reason, 300)}",
-            f"{refusal} Correct it with `waggle publish {task} --text TEXT`, and choose that one.",
+            f"answer {shorten_id(candidate)} is malformed, so it cannot be used",
+            f"{explain_malformed(reason)} {refusal} To give a corrected answer, run `waggle "
+            f"publish {task} --text TEXT`, and then use that answer instead.",
         )
 
 
@@ -113,8 +114,10 @@ def require_not_withdrawn(space: LocalSpace, candidate: str, refusal: str) -> No
     if task.body.step and AnswerReader(space).read_sources(task).defers_to_twins:
         raise WaggleError(
             "invalid",
-            f"{refusal}: {shorten_id(candidate)} is {WITHDRAWN_REASON}",
-            f"Reopen its task with `waggle task edit {shorten_id(task.id)} --state open`.",
+            f"{refusal}: answer {shorten_id(candidate)} belongs to a task that was dropped or "
+            "removed, and its step has since been asked again as another task",
+            "To use this answer anyway, first reopen its task with `waggle task edit "
+            f"{shorten_id(task.id)} --state open`.",
         )
 
 
@@ -128,15 +131,19 @@ def require_premises_of_step(space: LocalSpace, task: str, refusal: str) -> None
     if decision.replacement:
         raise WaggleError(
             "invalid",
-            f"{refusal}: step {name} was replaced, because its text or an earlier answer changed",
-            "Run its program again, which asks it anew. `waggle status` then shows that question.",
+            f"{refusal}: step {name} is no longer in use, because its text or the answer to an "
+            "earlier step has changed",
+            "Run the program that asked this step again, so that it asks the current version. "
+            "`waggle status` then shows the new question.",
         )
     if not decision.has_premises:
         raise WaggleError(
             "invalid",
-            f"{refusal}: a step before {name} has no chosen answer on this device",
-            "Run `waggle sync`, and check in `waggle members` that the device which runs its "
-            f"program is trusted here. `waggle task show {name}` names the earlier steps.",
+            f"{refusal}: step {name} builds on an earlier step that has no chosen answer on this "
+            "device",
+            "Run `waggle sync` to fetch that answer. If it is still missing, check in `waggle "
+            "members` that this device trusts the device that runs the program. To see the "
+            f"earlier steps, run `waggle task show {name}`.",
         )
 
 

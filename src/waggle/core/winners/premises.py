@@ -15,13 +15,17 @@ from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.corrections import is_same_answer
 
 TITLE_BYTES_MAX = 60
-_RUN_AGAIN = "Run the chain again from its start. It repeats only the steps after that answer."
+_RUN_AGAIN = (
+    "Run your program again from its start. It reuses the recorded answers, and asks only the "
+    "steps that are affected."
+)
 
 
 class LostPremise(Struct, frozen=True):
     """Why an answer can no longer be built on, and what to do instead."""
 
     reason: str
+    """Whole sentences about "it", the step or the effect that was refused."""
     next_step: str = _RUN_AGAIN
 
 
@@ -37,9 +41,11 @@ def check_answer(
     if known.disputed:
         name = _name_task(find_task(db, known.disputed))
         return LostPremise(
-            f"the answer to task {name} is disputed",
-            f"`waggle show {shorten_id(known.disputed)}` says why. Decide with "
-            "`waggle approve ANSWER`, and try again.",
+            f"It builds on the answer to task {name}, and people's decisions leave it unclear "
+            "whether that answer is right.",
+            "To see the conflict and the answers, run `waggle show "
+            f"{shorten_id(known.disputed)}`. Then run `waggle approve ANSWER` with the id of the "
+            "right answer, and try again.",
         )
     return None
 
@@ -67,9 +73,10 @@ def describe_withdrawn_premise(db: sqlite3.Connection, question: str) -> LostPre
     """Say that somebody has dropped or removed `question`."""
     name = shorten_id(question)
     return LostPremise(
-        f"task {_name_task(find_task(db, question))}, which it builds on, was dropped or removed",
-        f"`waggle task edit {name} --state open` restores that task. If it is a step, running "
-        "the chain again from its start asks it again.",
+        f"It builds on task {_name_task(find_task(db, question))}, which was dropped or removed.",
+        f"To restore that task, run `waggle task edit {name} --state open`. If the task is a step "
+        "of your program, you can instead run the program again from its start, which asks that "
+        "step again.",
     )
 
 
@@ -88,7 +95,10 @@ def describe_changed_premise(
         later = [task for task in earlier if _may_have_changed(reader.read_decision(task), step)]
         changed = later or earlier
     names = " or ".join(map(_name_task, changed))
-    return LostPremise(f"an answer that it builds on has changed, that of task {names}")
+    return LostPremise(
+        f"It builds on the answer to task {names}, and that answer has changed since your program "
+        "received it."
+    )
 
 
 def _may_have_changed(decision: AnswerDecision, step: Task) -> bool:

@@ -127,7 +127,9 @@ def publish_answer(  # noqa: PLR0913 - the arguments are independent
     """
     if not text.strip():
         raise WaggleError(
-            "invalid", "the answer is empty, so it was not published", "Give the answer as text."
+            "invalid",
+            "the answer is empty, so it was not published",
+            "Try again with the text of your answer.",
         )
     require_answer_size(len(text.encode(errors="replace")), space.config.content_bytes_max)
     text_hash = text_hash or hash_task_prompt(space, task)
@@ -142,6 +144,7 @@ def require_answer_size(size: int, bytes_max: int) -> None:
     if size > bytes_max:
         raise WaggleError(
             "limit",
-            f"the answer was not published: it is larger than {format_byte_limit(bytes_max)}",
+            "the answer was not published, because it is larger than the limit of "
+            f"{format_byte_limit(bytes_max)}",
             "Give a shorter answer.",
         )

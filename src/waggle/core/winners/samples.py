@@ -16,10 +16,11 @@ from waggle.core.votes.answer_choice import ANSWER_FILE
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.markers import ANSWER_MARKER, list_stray_answers, locate_answer
+from waggle.core.winners import malformed_reasons
+from waggle.core.winners.malformed_reasons import REASON_CHARS_MAX
 
 INLINE_ANSWER_BYTES_MAX = 8 * 1024
 """An answer of this size fits into an entry, even if JSON has to escape every character."""
-REASON_CHARS_MAX = 500
 
 ReadValue = Callable[[str], object]
 """Returns the JSON value in a conclusion, or raises ValueError if it has the wrong form."""
@@ -41,7 +42,9 @@ def build_sample(
     try:
         span, key = _read_conclusion(task, text, read_value, is_marked=is_marked)
     except ValueError as error:
-        return build_failed_sample(task, str(error) or "it has the wrong form", text_hash, text)
+        return build_failed_sample(
+            task, str(error) or malformed_reasons.WRONG_FORM, text_hash, text
+        )
     body = Candidate(
         task=task.id,
         result=_hash_key(key),
@@ -121,7 +124,7 @@ def _require_bare_answer(text: str) -> None:
     """Raise ValueError if the unmarked `text` seems to hold reasoning, which must not count."""
     has_parts = "\n" in text or ANSWER_MARKER in text
     if has_parts and not json_values.is_json(text):
-        raise ValueError(f"no line starts with {ANSWER_MARKER} to set it apart from its reasoning")
+        raise ValueError(malformed_reasons.NO_MARKER)
 
 
 def _refuse_unclear_correction(answer: str, conclusion: str) -> None:
@@ -130,12 +133,12 @@ def _refuse_unclear_correction(answer: str, conclusion: str) -> None:
     own = set(list_stray_answers(conclusion))
     later = {conclusions.normalize_conclusion(text) for text in {*list_stray_answers(answer)} - own}
     if later and later != {conclusions.normalize_conclusion(conclusion)}:
-        raise ValueError(f"a later {ANSWER_MARKER} within a line may have taken its answer back")
+        raise ValueError(malformed_reasons.UNCLEAR_CORRECTION)
 
 
 def _build_key(task: Task, conclusion: str, read_value: ReadValue | None) -> str:
     if not conclusion.strip():
-        raise ValueError("it has no conclusion")
+        raise ValueError(malformed_reasons.NO_CONCLUSION)
     if read_value:
         value = read_value(conclusion)
     elif task.body.schema:

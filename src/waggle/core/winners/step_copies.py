@@ -44,21 +44,24 @@ def check_copies(
         if not (_is_copy(view, reader, task, copy) and is_ruled_on(db, reader, copy)):
             continue
         if steps.is_given_up(view, copy):
-            reopen = f"Restore it with `waggle task edit {shorten_id(other)} --state open`. "
-            return _describe_difference(task, copy, "dropped or removed", reopen)
+            name = shorten_id(other)
+            ruling = f"A person has dropped or removed {name}."
+            reopen = f"Restore that task with `waggle task edit {name} --state open`. "
+            return _describe_difference(task, copy, ruling, reopen)
         answer, ruled = reader.read_decision(task).chosen, reader.read_decision(copy)
         agrees = answer and ruled.chosen and is_same_answer(task, answer, ruled.chosen)
         if ruled.is_disputed or not agrees:
-            return _describe_difference(task, copy, "ruled otherwise on")
+            ruling = f"A person's decision on {shorten_id(other)} does not match the other task."
+            return _describe_difference(task, copy, ruling)
     return None
 
 
 def _describe_difference(task: Task, copy: Task, ruling: str, first_step: str = "") -> LostPremise:
     own, other = shorten_id(task.id), shorten_id(copy.id)
     return LostPremise(
-        f"two versions of waggle have asked step {own}, and a person has {ruling} its copy {other}",
-        f"{first_step}Give both the same answer, with `waggle approve {own} --text ANSWER` and "
-        f"`waggle approve {other} --text ANSWER`. Then run the chain again from its start.",
+        f"Two versions of waggle recorded the same step as two tasks, {own} and {other}. {ruling}",
+        f"{first_step}Give both tasks the same answer, with `waggle approve {own} --text ANSWER` "
+        f"and `waggle approve {other} --text ANSWER`. Then run your program again from its start.",
     )
 
 

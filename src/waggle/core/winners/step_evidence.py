@@ -18,8 +18,13 @@ from waggle.core.votes.ballot import Ballot, BallotCandidate, read_ballot
 from waggle.core.votes.rulings import RulingInForce, get_rejections
 from waggle.core.winners.text_versions import OUTDATED_REASON, TextVersion
 
-_PREMISE_CHANGED = "it was replaced, because an answer that it builds on is no longer chosen"
-WITHDRAWN_REASON = "withdrawn: its task was dropped or removed, and another task has that step"
+_PREMISE_CHANGED = (
+    "It builds on the answer to an earlier step, and that answer is no longer chosen. The next "
+    "run of its program asks a new step in its place."
+)
+WITHDRAWN_REASON = (
+    "withdrawn: its task was dropped or removed, and the step was asked again as another task"
+)
 
 
 class AnswerSources(Struct, frozen=True, kw_only=True):
@@ -164,7 +169,10 @@ def find_sources(
         else:
             twins.append(twin)
     if twins and (edited := steps.find_edited_twin(view, task, twins)):
-        replacement = f"it was replaced by task {shorten_id(edited.id)}, which has a later text"
+        replacement = (
+            f"Task {shorten_id(edited.id)} has replaced it, because that task has a newer text "
+            "for the same step."
+        )
         return AnswerSources(version=version, has_premises=False, replacement=replacement)
     premises = {item: known.digest for item, known in dependencies.items() if known.digest}
     return AnswerSources(

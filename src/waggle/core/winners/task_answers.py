@@ -11,16 +11,16 @@ from msgspec.structs import replace
 from waggle.base.errors import WaggleError
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_replica
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import join_sentences, shorten_id
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.tasks import Task
 from waggle.core.votes import votes
 from waggle.core.votes.answer_choice import AnswerDecision, is_answer
-from waggle.core.votes.answer_ranking import classify_exclusion
+from waggle.core.votes.answer_ranking import classify_exclusion, describe_choice
 from waggle.core.votes.answer_rule import QuestionAction
-from waggle.core.votes.answer_tally import Conclusion, describe_self_agreement
+from waggle.core.votes.answer_tally import Conclusion, explain_self_agreement
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.conclusions import (
     list_readings,
@@ -34,6 +34,7 @@ from waggle.core.votes.track_records import UNTRUSTED_GROUP
 from waggle.core.winners import leaderboard
 from waggle.core.winners.answer_shapes import AnswerShape, AnswerState, TaskAnswers, VoteShape
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.malformed_reasons import explain_malformed
 from waggle.core.winners.samples import extract_conclusion
 
 
@@ -64,7 +65,12 @@ def build_task_answers(
     why = _explain_state(decision) or _explain_margin(decision) or outcome.said
     if task.body.vote_on and decision.answers:
         # All authors of a group are named above one record, which only one of them has written.
-        why += f" (counted by {', '.join(task.body.vote_on)}; other fields are one sample's)"
+        fields = ", ".join(task.body.vote_on)
+        why = join_sentences(
+            why,
+            f"The vote compares only {fields} (`--vote-on`). Any other field that is shown comes "
+            "from just one of the agents.",
+        )
     return TaskAnswers(
         task=task.id,
         title=task.body.title,
@@ -78,16 +84,19 @@ def build_task_answers(
         samples=len(decision.tally.authors),
         next_step=_describe_next_step(space, task, decision, render_command),
         ignored_decisions=describe_ignored_decisions(space, [task.id]),
-        self_agreement=describe_self_agreement(decision.tally, decision.chosen),
+        self_agreement=explain_self_agreement(decision.tally, decision.chosen),
     )
 
 
 def _explain_state(decision: AnswerDecision) -> str:
     """Return why no answer of the question is read at all, or ""."""
     if decision.lacks_prompt:
-        return "Its answers cannot be read until its whole prompt has arrived: run `waggle sync`"
+        return (
+            "waggle cannot read the answers yet, because part of the question's long prompt has "
+            "not reached this device. To fetch it, run `waggle sync`."
+        )
     if decision.replacement:
-        return f"This step has no answer: {decision.replacement}"
+        return f"This step is no longer in use, so it has no answer. {decision.replacement}"
     return ""
 
 
@@ -96,9 +105,9 @@ def _explain_margin(decision: AnswerDecision) -> str:
     if not decision.terms.margin:
         return ""
     if decision.chosen and decision.reason:
-        return f"{decision.chosen.name}'s answer was chosen: {decision.reason}"
+        return describe_choice(decision.chosen, decision.reason)
     if decision.hold:
-        return "No answer is chosen"
+        return "No answer is chosen."
     return ""
 
 
@@ -112,12 +121,18 @@ def _describe_next_step(
     proposal = decision.propose()
     if proposal.action is QuestionAction.SAMPLE:
         take = render_command(f"waggle task take {shorten_id(task.id)}")
-        return f"it needs more answers, from `waggle work` or from other agents that run `{take}`"
+        return (
+            "The question needs more answers. To get them, run `waggle work`, or have other "
+            f"agents run `{take}`."
+        )
     if proposal.action is QuestionAction.CHECK and task.is_from(space.replica):
         check = render_command(f"waggle check {shorten_id(proposal.conclusions[0].first.id)}")
-        return f"`{check}` runs the check"
+        return f"To run the question's check on the next answer, run `{check}`."
     if proposal.action is QuestionAction.CHECK:
-        return "`waggle work` runs the check, on a device that trusts the question's author"
+        return (
+            "To run the question's check, run `waggle work` on a device that trusts the device "
+            "that asked the question."
+        )
     return ""
 
 
@@ -179,7 +194,9 @@ def read_anonymous_answer(
     try:
         text = read_answer_text(space, candidate)
     except WaggleError as error:  # One missing file must not hide the other answers.
-        return replace(answer, note=f"{error.message}. {error.next_step}")
+        return replace(
+            answer, note=f"waggle cannot show this answer: {error.message}. {error.next_step}"
+        )
     conclusion = "" if candidate.malformed else extract_conclusion(candidate, text)
     answer = replace(answer, text=text, conclusion=remove_decoration(conclusion))
     working, rest = split_explanation(text, candidate.conclusion)
@@ -221,9 +238,9 @@ def _build_answer(
     answer = read_anonymous_answer(space, shown, is_explained=task.body.wants_reasoning)
     reasons = [item.rejected for item in agreeing if item.rejected]
     if reasons and state == "rejected":
-        answer = replace(answer, note=f"the operator's reason: {reasons[0]}")
+        answer = replace(answer, note=f"A person rejected this answer. Their reason: {reasons[0]}")
     if state == "malformed":
-        answer = replace(answer, note=decision.malformed[shown.id])
+        answer = replace(answer, note=explain_malformed(decision.malformed[shown.id]))
     conclusion = _find_conclusion(decision, shown)
     return replace(
         answer,

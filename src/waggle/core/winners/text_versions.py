@@ -25,7 +25,8 @@ FIND_MISSED_MESSAGES = ExtensionPoint[Callable[[ViewSnapshot, str], dict[str, st
 )
 """Returns the agents of a task, as `replica/agent`, that lack a message, each with its id."""
 OUTDATED_REASON = (
-    "out of date: the task was edited or got a message or a new answer since it was made"
+    "out of date: since it was made, the task was edited, the task got a message, or the answer "
+    "to a question that the task depends on has changed"
 )
 _TICKED_CHECKBOX = re.compile(r"^([ \t>]*(?:[-*+]|\d{1,9}[.)])[ \t]+)\[[xX]\]", re.MULTILINE)
 

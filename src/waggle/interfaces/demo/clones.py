@@ -56,9 +56,9 @@ class ClonesResult(Struct, frozen=True, kw_only=True):
         if len(winners) != 1 or None in winners:
             failures.append("the clones did not agree on a winner")
         if any(view.answers != len(self.views) or not view.votes for view in self.views):
-            failures.append("an answer or the vote is missing")
+            failures.append("a clone did not receive every answer and the vote")
         if self.deployments != 1:
-            failures.append(f"the deployment ran {self.deployments} times")
+            failures.append(f"the deployment ran {self.deployments} times instead of once")
         return failures
 
 

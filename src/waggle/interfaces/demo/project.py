@@ -45,7 +45,9 @@ def create_project(examples: str, directory: str | None) -> str:
     for path in (project, os.path.join(directory, CLONES_DIR)):
         if os.path.lexists(path):
             raise WaggleError(
-                "would_lose", f"{path} already exists", "Nothing was started. Omit --folder."
+                "would_lose",
+                f"the demo did not start, because {path} already exists",
+                "Name another directory with --folder, or omit --folder to use a temporary one.",
             )
     shutil.copytree(
         os.path.join(examples, "bugs"), project, ignore=shutil.ignore_patterns("__pycache__", ".*")

@@ -132,6 +132,10 @@ def _weigh_node(node: Schema) -> int:
     return weight
 
 
+class ValidatorError(SchemaError):
+    """The process that applies a schema has failed, which says nothing about the schema."""
+
+
 @lru_cache(maxsize=64)
 def _ask_subprocess(request: str) -> tuple[bool, str]:
     """Return whether the schema was applied, and the problem. Raise if a retry could succeed."""
@@ -148,14 +152,15 @@ def _ask_subprocess(request: str) -> tuple[bool, str]:
             argv, cwd="/", environ=environ, timeout_s=_WALL_TIME_MAX_S, data=request.encode()
         )
     except OSError as error:
-        raise SchemaError(f"the validator could not start: {error}") from error
+        raise ValidatorError(f"the validator could not start: {error}") from error
     if result.status == -signal.SIGPROF:
         return False, f"it takes more than {CPU_TIME_MAX_S} s"
     if result.status is None:
-        raise SchemaError("the validator did not finish")
+        raise ValidatorError("the validator did not finish")
     if result.status != 0 or not result.stdout:
         last_line = result.stderr.strip().rpartition("\n")[2]
-        raise SchemaError(f"the validator ended with status {result.status}. {last_line}".strip())
+        problem = f"the validator ended with status {result.status}. {last_line}"
+        raise ValidatorError(problem.strip())
     was_applied, problem = json.loads(result.stdout.splitlines()[-1])
     return was_applied, problem
 

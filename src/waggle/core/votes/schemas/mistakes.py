@@ -66,8 +66,10 @@ def _find_misspelling(node: Schema) -> Mistake | None:
         if keywords and node.keys().isdisjoint(keywords) and _can_take(keywords[0], node[name]):
             choices = " or ".join(f'"{keyword}"' for keyword in keywords)
             return Mistake(
-                f'"{name}" is not a keyword, so it would be ignored',
-                f'Write {choices}. If it is only a note, name it "x-{name}".',
+                f'"{name}" is not a JSON Schema keyword, so it would be ignored and answers would '
+                "not be checked against it",
+                f'You probably meant {choices}. If "{name}" is only a note, rename it to '
+                f'"x-{name}".',
             )
     return None
 
@@ -115,10 +117,12 @@ def _find_misplaced_fields(node: Schema, *, is_root: bool) -> Mistake | None:
         is_example = is_root and "required" not in node
         if holds_schema or is_example:
             return Mistake(
-                f'"{name}" is not a keyword, and nothing beside it describes the fields',
-                "Give only the schema, and not an example: "
-                f'{{"type": "object", "properties": {{"{name}": {{"type": "string"}}}}}}. '
-                f'If it is only a note, name it "x-{name}".',
+                f'"{name}" is not a JSON Schema keyword, and nothing beside it describes the '
+                "fields of an answer, so they would not be checked",
+                "Give a schema rather than an example of an answer, and list the fields under "
+                '"properties": '
+                f'{{"type": "object", "properties": {{"{name}": {{"type": "string"}}}}}}. If '
+                f'"{name}" is only a note, rename it to "x-{name}".',
             )
     return None
 
@@ -127,8 +131,9 @@ def _find_later_keyword(node: Schema, draft: int) -> Mistake | None:
     for keyword in node:
         if _FIRST_DRAFTS.get(keyword, 0) > draft:
             return Mistake(
-                f'the draft that "$schema" names has no "{keyword}", so it would be ignored',
-                'Remove "$schema" to use the latest draft.',
+                '"$schema" names an older version of JSON Schema that has no keyword '
+                f'"{keyword}", so that keyword would be ignored',
+                'Remove "$schema" to use the latest version of JSON Schema.',
             )
     return None
 

@@ -85,7 +85,7 @@ def _report_failures() -> Iterator[None]:
     except jsonschema_rs.ValidationError as error:
         problem = _describe_error(error)
         if error.instance_path[-1:] == ["type"]:
-            problem += "; a type is object, array, string, number, integer, boolean or null"
+            problem += '. A "type" must be object, array, string, number, integer, boolean or null'
         raise SchemaError(problem) from error
     except BaseException as error:
         # A panic in Rust is not an Exception, and its class cannot be imported.
@@ -96,7 +96,10 @@ def _report_failures() -> Iterator[None]:
 
 def _describe_error(error: jsonschema_rs.ValidationError) -> str:
     if isinstance(error.kind, jsonschema_rs.ValidationErrorKind.Referencing):
-        return f"a reference leads to no part of it, and none is downloaded ({error.message})"
+        return (
+            'a "$ref" points to something that is not in the schema, and waggle does not '
+            f"download other schemas ({error.message})"
+        )
     message = error.message
     if len(message) > 2 * _VALUE_SHOWN_CHARS_MAX:  # the reason comes after the value
         message = f"{message[:_VALUE_SHOWN_CHARS_MAX]}...{message[-_VALUE_SHOWN_CHARS_MAX:]}"
@@ -136,7 +139,9 @@ def _check_structure(root: Schema) -> None:
     """Raise SchemaError for those faults of `root` under which the library accepts every value."""
     draft = root.get("$schema", "")
     if not isinstance(draft, str):
-        raise SchemaError("its $schema is not a URI")
+        raise SchemaError(
+            'the value of "$schema" must be a string, the URI of a version of JSON Schema'
+        )
     nodes = tree.list_subschemas(root)
     if "draft-03" in draft and any(node.keys() & _DRAFT_3_KEYWORDS for node in nodes):
         raise SchemaError("draft 3 is not supported")
@@ -149,7 +154,9 @@ def _check_structure(root: Schema) -> None:
     try:
         TopologicalSorter(graph).prepare()
     except CycleError as error:
-        raise SchemaError("a $ref leads back to itself without entering the value") from error
+        raise SchemaError(
+            'a "$ref" leads back to itself in a loop, so checking an answer would never end'
+        ) from error
 
 
 def _compile_schema(

@@ -8,7 +8,7 @@ from waggle.core.membership.agent_status import AgentShape
 
 
 def format_agent(agent: AgentShape, parent_replica: str = "") -> str:
-    """Return one line about an agent, such as `ann: alive since ..., lease until ...`.
+    """Return one line about an agent, such as `ann: alive since ..., last seen ...`.
 
     The line names the agent's device unless that is `parent_replica`.
     """
@@ -16,9 +16,12 @@ def format_agent(agent: AgentShape, parent_replica: str = "") -> str:
     state = "expired" if agent.state == "lapsed" else agent.state
     parts = [f"{name}: {state}{' again' * agent.back} since {agent.since}"]
     if agent.level:
-        parts.append(f"suspicion {agent.level} of 3 (phi {agent.phi})")
+        parts.append(
+            f"may have stopped, because its heartbeat is late (suspicion {agent.level} of 3, phi "
+            f"{agent.phi})"
+        )
     if agent.state in {"alive", "suspect"}:
-        parts.append(f"lease until {agent.until}")
+        parts.append(f"a member until {agent.until} unless renewed")
     if agent.state != "left":
         parts.append(f"last seen {agent.seen or 'never'}")
     if agent.roles:

@@ -25,8 +25,15 @@ def format_untrusted_candidates(counts: Mapping[str, int]) -> Iterator[str]:
         return
     candidates = format_count(sum(counts.values()), "candidate")
     devices = format_count(len(counts), "untrusted device")
-    yield f"ignored: {candidates} from {devices}; to trust one that is yours:"
+    yield (
+        f"waggle is ignoring {candidates} from {devices}. Work from a device cannot land until you "
+        "trust that device."
+    )
     for device in list(counts)[:DEVICES_MAX]:
-        yield f"  `waggle members trust {device[:12]} --operator --reason mine`"
+        yield (
+            f"  If the device {device[:12]} is yours, run `waggle members trust {device[:12]} "
+            "--operator --reason mine`."
+        )
     if len(counts) > DEVICES_MAX:
-        yield f"  and {len(counts) - DEVICES_MAX} more: see `waggle members`"
+        more = format_count(len(counts) - DEVICES_MAX, "more device")
+        yield f"  … and {more}. To list all devices, run `waggle members`."

@@ -62,22 +62,27 @@ class Cleaned(Model, frozen=True, kw_only=True):
 
 def _format_cleaned(result: Cleaned) -> Iterator[str]:
     if result.table:
-        yield f"deleted {result.table} from this device; output files and shared copies remain"
+        yield (
+            f"Deleted {result.table} from this device, with its answers and labels. Its output "
+            "files remain, and so does any copy that you shared with --share."
+        )
         return
     yield from (f"warning: {warning}" for warning in result.warnings)
     if result.given:
-        yield f"freed {format_size(result.given)}; candidates, votes and test results were kept"
+        yield f"Freed {format_size(result.given)}. Candidates, votes and test results were kept."
         yield from _format_race_disk_usage([race for race in result.races if race.stays], 0)
     elif result.races or result.cached or result.cached_in_use:
         yield from _format_race_disk_usage(result.races, result.cached)
     else:
-        yield "nothing to clean"
+        yield "There is nothing to clean."
     if result.cached_in_use:
         size = format_size(result.cached_in_use)
         yield f"{size:>10}  recent test logs  kept: a running waggle command may need them"
     if result.free:
         yield (
-            f"`waggle clean --yes` frees {format_size(result.free)} and keeps candidates and votes"
+            f"Nothing was deleted. To free {format_size(result.free)}, run `waggle clean --yes`. "
+            "That deletes working directories, transcripts and test logs, and keeps candidates "
+            "and votes."
         )
 
 
@@ -87,7 +92,12 @@ def clean(
     *,
     yes: Annotated[bool, opt("delete without asking")] = False,
     older: Annotated[
-        int, opt("only what has been inactive for this many days", "DAYS", minimum=0)
+        int,
+        opt(
+            "delete only files of tasks that have been inactive for this many days",
+            "DAYS",
+            minimum=0,
+        ),
     ] = 0,
     table: Annotated[
         str | None, opt("delete only this table, with its rows, answers and decisions", "NAME")
@@ -115,7 +125,11 @@ def clean(
     free = cached + sum(race.removable_size for race in deletable)
     given = 0
     if (deletable or cached) and (
-        yes or context.confirm(f"{table}\nFree {format_size(free)}? Candidates and votes are kept.")
+        yes
+        or context.confirm(
+            f"{table}\nFree {format_size(free)} by deleting working directories, transcripts and "
+            "test logs? Candidates and votes are kept."
+        )
     ):
         is_queued = build_queue_check(space)  # the answer may have taken long
         freed = {
@@ -142,12 +156,17 @@ def clean(
 
 def _delete_table(context: Context, name: str, *, is_confirmed: bool) -> Cleaned:
     directory = require_table(context, name)
-    question = f"Delete {name}? Running it again then pays for every row."
+    question = (
+        f"Delete {name}, with its answers and your labels? This cannot be undone. If you run it "
+        "again later, you will pay for every row again."
+    )
     if not (is_confirmed or context.confirm(question)):
         raise WaggleError(
             "usage",
-            f"{name} was not deleted, because that cannot be undone and was not confirmed",
-            "That is the user's decision. They can confirm it in a terminal, or with --yes.",
+            f"{name} was not deleted, because deleting a table cannot be undone, and nobody "
+            "confirmed it",
+            "Only the user should decide that. They can run the command in a terminal and "
+            "confirm there, or add --yes.",
         )
     owner = None
     with suppress(WaggleError):  # a damaged table can be deleted, too
@@ -170,7 +189,7 @@ def _build_leftover_model(leftover: RaceDiskUsage) -> RaceLeftovers:
 
 def _format_race_disk_usage(races: list[RaceLeftovers], cached: int) -> Iterator[str]:
     for race in races:
-        kept_reason = f"  kept: {sanitize_line(race.stays)}" if race.stays else ""
+        kept_reason = f"  kept: {sanitize_line(race.stays, len(race.stays))}" if race.stays else ""
         yield f"{format_size(race.size):>10}  {sanitize_line(race.title, 50)}{kept_reason}"
     if cached:
         yield f"{format_size(cached):>10}  the queue's test logs and caches"

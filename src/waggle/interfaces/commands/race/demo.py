@@ -55,12 +55,23 @@ def demo(
     folder: Annotated[
         str | None, opt("where to create the project (default: a new temporary directory)", "DIR")
     ] = None,
-    seed: Annotated[int, opt("the agents' random seed", "N", minimum=0)] = SEED,
+    seed: Annotated[
+        int,
+        opt(
+            "the seed for the scripted agents' random choices; another one gives another run",
+            "N",
+            minimum=0,
+        ),
+    ] = SEED,
     seconds: Annotated[
         float, opt("the time budget for each agent in the race, in seconds", "S", minimum=0.001)
     ] = BUDGET_S,
     search: Annotated[
-        bool, opt("race seven programs that search for the repairs, which takes minutes")
+        bool,
+        opt(
+            "race seven programs that search for the bug fixes, instead of three with prepared "
+            "patches; this takes minutes"
+        ),
     ] = False,
 ) -> DemoResult:
     """Try waggle without an account.

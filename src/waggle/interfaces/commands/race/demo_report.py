@@ -41,15 +41,21 @@ class DemoResult(Struct, frozen=True, kw_only=True):
         if self.winner is None:
             failures.append("the race has no winner")
         elif not self.repaired:
-            failures.append(f"tests still fail with the change by {self.winner}")
+            failures.append(
+                f"tests still fail with the change by {self.winner}, which won the race"
+            )
         if self.searched:  # a rogue of the search can pass the tests, and lose only in review
             return failures
         candidates = {place.candidate.author: place.candidate for place in self.race.choice.places}
         for rogue in self.rogues:
             if rogue not in candidates:
-                failures.append(f"{rogue} made no change")
+                failures.append(
+                    f"{rogue}, an agent that should have made a bad change, made no change"
+                )
             elif not candidates[rogue].checks["failed"]:
-                failures.append(f"no test rejected the change by {rogue}")
+                failures.append(
+                    f"no test rejected the change by {rogue}, which is wrong on purpose"
+                )
         return failures
 
 
@@ -75,7 +81,7 @@ def format_demo(result: DemoResult) -> Iterator[str]:
 
 def format_chain(chain: ChainResult) -> Iterator[str]:
     """Yield a row for each step, and compare the totals with the right one."""
-    slips = f"slips in {chain.slip_percent}% of its replies"
+    slips = f"miscounts in {chain.slip_percent}% of its replies"
     yield "1. A vote keeps errors from compounding"
     yield f"   An agent keeps a running total from {chain.start}, and {slips}."
     yield f"   waggle repeats each question until one answer is {chain.lead} votes ahead."
@@ -90,7 +96,7 @@ def format_chain(chain: ChainResult) -> Iterator[str]:
     yield ""
     yield f"   The right total is {total}. The agent alone reached {alone}, and the vote {voted}."
     if alone == total:
-        yield "   The agent was lucky with this --seed."
+        yield "   The agent alone was lucky this time. To see it go wrong, try another --seed."
 
 
 def _mark_total(total: int, right_total: int) -> str:
@@ -101,7 +107,7 @@ def format_clones(result: ClonesResult) -> Iterator[str]:
     """Yield what each clone has observed."""
     yield "2. Clones agree without a coordinator, and deploy once"
     yield f'   Three clones of one git remote answer "{QUESTION}"'
-    yield "   A judge votes while the laptop is offline. Then they sync."
+    yield "   A judging agent votes while the laptop is offline. Then the clones sync."
     yield ""
     row = "   {:<7}  {:<14}  {}".format
     yield row("clone", "its own answer", "the winner that it computed")
@@ -136,7 +142,7 @@ def _format_review(result: DemoResult) -> Iterator[str]:
     yield "The agents added tests, and waggle ran them on each other's changes:"
     yield from (f"  {line}" for line in format_finding(result.before_review))
     if (after := result.race.choice.finding) != result.before_review:
-        yield "A script then read both diffs, in both orders. Normally a model or you decide:"
+        yield "A script then played the reviewer. Normally a model or you would decide:"
         yield from (f"  {line}" for line in format_finding(replace(after, failures=(), level=None)))
 
 

@@ -174,14 +174,18 @@ def try_run_in_active_race(context: Context, task: Task, slot: int) -> bool:
     if not race_status.is_race_running(space, task.id):
         return False
     stop_requests.write_request_file(space, task.id, "begin", slot)
-    context.emit("going_on", "other agents are still running, so it joins their race", task.id)
+    context.emit(
+        "going_on",
+        "Other agents are still racing on this task, so this agent joins their race.",
+        task.id,
+    )
     try:
         return context.run_async(_wait_for_run(context, task, slot))
     except (KeyboardInterrupt, asyncio.CancelledError) as error:
         name = race_status.select_runs(space, task, [slot])[0].name
         raise WaggleError(
             "interrupted",
-            f"stopped waiting, but {name} is still running",
+            f"waggle stopped waiting for {name}, but that agent is still running in its race",
             f"See its outcome with `waggle show {shorten_id(task.id)}`, or stop it with `waggle "
             f"stop {shorten_id(task.id)} --agent {name}`.",
         ) from error

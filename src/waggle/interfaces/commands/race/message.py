@@ -8,7 +8,7 @@ from waggle.agents.races.recipients import format_names
 from waggle.agents.races.running import list_running_agents
 from waggle.agents.records.steering import AgentMessage, AgentStop
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import join_sentences, shorten_id
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 
@@ -24,7 +24,7 @@ class SentMessage(Model, frozen=True, kw_only=True):
     delivered_to: list[str]
     """The agents that continue with it."""
     waiting: str
-    """What it still waits for, or "" if nothing."""
+    """Sentences that say what it still waits for, or "" if nothing."""
     missed: list[str]
     """The candidates of a race whose agents had finished, and which were made without it."""
     durable: Durable = Durable()
@@ -32,12 +32,23 @@ class SentMessage(Model, frozen=True, kw_only=True):
 
 def format_sent_message(result: SentMessage) -> Iterator[str]:
     """Yield whether a message was delivered, and what it waits for."""
+    subject = f"Your message for task {shorten_id(result.task)}"
     if result.delivered_to:
-        yield f"delivered to {format_names(result.delivered_to)} on task {shorten_id(result.task)}"
-    if result.waiting:
-        yield f"the message is saved, and is waiting for {result.waiting}"
+        yield (
+            f"{subject} was delivered to {format_names(result.delivered_to)}, and the work "
+            "continues with it."
+        )
+        if result.waiting:
+            yield join_sentences("It has not reached every agent yet.", result.waiting)
+    elif result.waiting:
+        yield join_sentences(
+            f"{subject} is saved, but it has not been delivered yet.", result.waiting
+        )
     for candidate in map(shorten_id, result.missed):
-        yield f"{candidate} was finished without it, and is revised once the other agents finish"
+        yield (
+            f"Candidate {candidate} was finished before your message arrived. Its agent will "
+            "revise it once the other agents have finished."
+        )
 
 
 def append_and_send(context: Context, body: AgentMessage | AgentStop) -> tuple[str, str]:
@@ -50,4 +61,16 @@ def append_and_send(context: Context, body: AgentMessage | AgentStop) -> tuple[s
     running = list_running_agents(space, body.task)
     if all(item.is_local for item in running if body.to in {None, item.agent}):
         return written.id, ""
-    return written.id, "the other device's next sync" if is_sent else "`waggle sync` to push it"
+    what = "request to stop" if isinstance(body, AgentStop) else "message"
+    if is_sent:
+        return (
+            written.id,
+            f"An agent on another device will get your {what} when that device next syncs.",
+        )
+    return (
+        written.id,
+        (
+            f"An agent runs on another device, and waggle could not send your {what} there. To try "
+            "again, run `waggle sync`."
+        ),
+    )

@@ -46,13 +46,17 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
         tuple[str, ...],
         opt(f"{AGENT_HELP} (repeatable)", "CMD"),
     ] = ()
-    n: Annotated[int, opt("the number of runs per agent", "N", minimum=1, maximum=100)] = 1
+    n: Annotated[int, opt("run each agent this many times", "N", minimum=1, maximum=100)] = 1
     test: Annotated[
         tuple[str, ...], opt("the test command (default: from .waggle.toml, or detected)", "CMD")
     ] = ()
     exam: Annotated[
         tuple[str, ...],
-        opt("a hidden test command that uses the files in --hidden-test-dir", "CMD"),
+        opt(
+            "a further test command that candidates must pass and agents cannot see; its files "
+            "are in --hidden-test-dir",
+            "CMD",
+        ),
     ] = ()
     exam_files: Annotated[
         str | None,
@@ -64,14 +68,22 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     work: add.WorkOpt = ()
     protect: add.ProtectOpt = ()
     results: add.ResultsOpt = ()
-    rule: Annotated[str | None, opt("the ranking rule, such as 'checks > size'", "RULE")] = None
+    rule: Annotated[
+        str | None,
+        opt(
+            "how to rank the candidates; 'checks > size' means by test results, and then by the "
+            "smaller change",
+            "RULE",
+        ),
+    ] = None
     base: add.BaseOpt = None
     task: Annotated[str | None, opt("race on this existing task, or resume its race", "TASK")] = (
         None
     )
     resume: Annotated[bool, opt("resume a race that was stopped, killed or paused")] = False
     jobs: Annotated[
-        int | None, opt("the number of concurrent runs (default: all, up to 8)", "J", minimum=1)
+        int | None,
+        opt("how many agents run at the same time (default: all, up to 8)", "J", minimum=1),
     ] = None
     timeout: TimeoutOpt = None
     silence_timeout: SilenceTimeoutOpt = SILENCE_TIMEOUT_S
@@ -85,34 +97,44 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     checkpoint_every: Annotated[
         float,
         opt(
-            "seconds between checkpoints of an agent's work",
+            "save each agent's work in progress this often, in seconds, so that a killed race "
+            "can resume",
             "S",
             minimum=0.001,
             maximum=SECONDS_MAX,
         ),
     ] = 5.0
     max_size: Annotated[
-        int, opt("flag candidates whose change exceeds this many bytes", "B", minimum=1)
+        int,
+        opt("warn about a candidate whose change is larger than this many bytes", "B", minimum=1),
     ] = CHAIN_BYTES_MAX
     judge: Annotated[
         str | None,
         opt(
-            "a client or command line that settles ties and disagreements, or votes on answers",
+            "an agent, given as for --agent, that decides between changes that are tied or "
+            "disagree, or that votes on answers",
             "CMD",
         ),
     ] = None
     land: Annotated[
         bool, opt("commit the winner to your branch, unless it is tied with a different candidate")
     ] = False
-    list_agents: Annotated[bool, opt("list the known clients and exit")] = False
+    list_agents: Annotated[
+        bool, opt("list the agents and model providers that waggle knows by name, and exit")
+    ] = False
     answer: add.AnswerOpt = False
-    no_reviewer: Annotated[bool, opt("do not ask an agent to grade and compare the changes")] = (
-        False
-    )
+    no_reviewer: Annotated[
+        bool, opt("do not ask an agent to compare the changes and rate the risk of the best one")
+    ] = False
     lead: terms.LeadOpt = None
     attempts: Annotated[
         int | None,
-        opt("with --lead or --check, the most samples", "N", minimum=1, maximum=SAMPLES_MAX),
+        opt(
+            "with --lead or --check, ask for at most this many answers before giving up",
+            "N",
+            minimum=1,
+            maximum=SAMPLES_MAX,
+        ),
     ] = None
     check: terms.CheckOpt = None
     schema: terms.SchemaOpt = None
@@ -120,25 +142,50 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     vote_on: terms.VoteOnOpt = ()
     rows: Annotated[
         str | None,
-        opt("ask about each row of this CSV or JSON Lines file; {{COLUMN}} is its cell", "FILE"),
+        opt(
+            "ask the prompt once for each row of this CSV or JSON Lines file; {{COLUMN}} in the "
+            "prompt stands for the row's value in that column",
+            "FILE",
+        ),
     ] = None
     out: Annotated[
-        str | None, opt("with --rows, write them with their answers to .csv or .jsonl", "FILE")
+        str | None,
+        opt("with --rows, write the rows and their answers to this .csv or .jsonl file", "FILE"),
     ] = None
     known: Annotated[
-        str | None, opt("with --rows, score and order the agents by these answers", "COLUMN")
+        str | None,
+        opt(
+            "with --rows, the column in which you have filled in the right answer for some rows; "
+            "waggle measures each model on those rows, and asks the best models first",
+            "COLUMN",
+        ),
     ] = None
-    limit: Annotated[int | None, opt("with --rows, ask only about the first", "N", minimum=1)] = (
-        None
-    )
+    limit: Annotated[
+        int | None, opt("with --rows, ask only about the first N rows", "N", minimum=1)
+    ] = None
     budget: Annotated[
-        float | None, opt("with --rows, stop when the table has cost this much", "USD", minimum=0)
+        float | None,
+        opt(
+            "with --rows, stop when all runs of this table together have cost this many US dollars",
+            "USD",
+            minimum=0,
+        ),
     ] = None
     share: Annotated[
-        str | None, opt("with --rows, exchange the table with this git remote or URL", "REMOTE")
+        str | None,
+        opt(
+            "with --rows, push the table's rows, answers and labels to this git remote or URL, "
+            "and fetch what others have pushed there",
+            "REMOTE",
+        ),
     ] = None
     labels_from: Annotated[
-        str | None, opt("with --rows, take your labels from a table or an edited output", "SOURCE")
+        str | None,
+        opt(
+            "with --rows, reuse the labels that you gave in an earlier table or typed into an "
+            "output file; give the table's name or the file",
+            "SOURCE",
+        ),
     ] = None
 
 
@@ -182,7 +229,11 @@ def require_runnable_agent(context: Context, specs: Sequence[str], base: str | N
     )
     if missing := check_agent_programs(specs, search):
         names = format_truncated_list(missing, 3)
-        context.emit("warning", f"cannot start {names}; the other agents will run")
+        context.emit(
+            "warning",
+            f"waggle cannot start {names}: no such executable program was found on this machine. "
+            "The other agents will run.",
+        )
 
 
 def drop_defaults(options: dict[str, object]) -> dict[str, object]:

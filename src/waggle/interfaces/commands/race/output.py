@@ -1,4 +1,4 @@
-"""The result of a race, and its summary on one screen of 80 by 24 characters.
+"""The result of a race, and its summary, which usually fits on one screen.
 
 The summary starts with the deciding factor, followed by one line per candidate and the next
 command. It does not repeat the output of tests and agents, which `waggle show NAME` has.
@@ -12,11 +12,15 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from waggle.agents.races.race import Failure
+from waggle.agents.records.agent_questions import ANSWER_NOTE_PREFIX, QUESTION_NOTE_PREFIX
+from waggle.base.actions import format_lines
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
+    format_count,
     format_dollars,
     format_test_names,
     format_truncated_list,
+    join_sentences,
     sanitize_line,
     shorten_id,
 )
@@ -24,7 +28,8 @@ from waggle.core.events import RunStatus, format_run_status
 from waggle.core.votes.finding_text import format_choices, list_choices
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.outcome import Status
-from waggle.core.votes.verdicts import REASON_CHARS_MAX, format_proof_label
+from waggle.core.votes.stored_reasons import explain_caveat, explain_reason
+from waggle.core.votes.verdicts import format_proof_label
 from waggle.core.winners.answer_shapes import TaskAnswers
 from waggle.interfaces.commands.output.answer_text import (
     SUMMARY,
@@ -41,6 +46,7 @@ from waggle.interfaces.commands.output.verdict_text import (
     format_reason,
 )
 from waggle.interfaces.commands.results.output import (
+    FLAG_CHARS_MAX,
     CandidateShape,
     Choice,
     format_denied_hosts,
@@ -53,6 +59,8 @@ from waggle.testrunner.comparison.cross_tests import DistinguishingTest
 
 COLUMNS = 80
 MAX_RANKS_SHOWN = 5
+NOTE_CHARS_MAX = 1000
+"""Limits the agent's output that a run's note quotes. An agent's question is never shortened."""
 OUTPUT_LINES_SHOWN = 6
 """How many lines of the best candidate's test output are shown if no candidate passes."""
 
@@ -99,7 +107,7 @@ class RaceResult(Model, frozen=True, kw_only=True):
     landed: str | None = None
     """The commit with which the winner landed, if landing was requested."""
     not_landed: str | None = None
-    """The reason why it did not land."""
+    """Why it did not land, in whole sentences."""
     tied: bool = False
     """Whether the tests leave the winner tied with another candidate, so its rank means little."""
     brought: list[DistinguishingTest] = msgspec.field(default_factory=list)
@@ -126,18 +134,27 @@ def format_race(result: RaceResult) -> Iterator[str]:
         yield from _format_ranks(result)
         yield from format_untrusted_devices(result.choice.untrusted)
     else:
-        yield "the race produced no candidates"
+        yield "The race produced no candidates, so there is nothing to rank or apply."
     yield from _format_incomplete_runs(result)
     if result.questions:
-        yield from format_questions(result.task, result.questions)
+        yield from format_lines(format_questions(result.task, result.questions))
     for part in result.untested:
-        yield f"no test covers {sanitize_line(part)}"
-    for line in result.touched:
-        yield f"changed in your repository during the race: {line}"
+        yield f"No test covers {sanitize_line(part)}, so review any changes there yourself."
+    if result.touched:
+        yield (
+            "Your own repository changed during the race. No sandbox kept the agents from writing "
+            "to it, so check these changes unless you made them:"
+        )
+        yield from (f"  {line}" for line in result.touched)
     for directory, reason in result.kept.items():
-        yield f"kept {sanitize_line(directory, 1000)}: {reason}"
+        yield (
+            f"waggle kept the working directory {sanitize_line(directory, 1000)}, because {reason}."
+        )
     for line in result.unfinished:
-        yield f"unfinished (retry with `waggle race --resume`): {line}"
+        yield f"Part of the race is unfinished: {line}"
+    if result.unfinished:
+        resume = f"waggle race --resume --task {shorten_id(result.task)}"
+        yield f"To try the unfinished part again, run `{resume}`."
     yield ""
     yield from _format_next_steps(result)
 
@@ -151,7 +168,8 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
     failures = {name: failure_by_agent.get(run.agent) for name, run in runs.items()}
     for place, name in zip(shown, names, strict=True):
         candidate, run = place.candidate, runs.get(place.candidate.id)
-        label = format_label(candidate.verdict) if candidate.verdict else ""
+        is_approved = candidate.decision == "approved"
+        label = format_label(candidate.verdict, by_person=is_approved) if candidate.verdict else ""
         details = [
             label,
             candidate.tested,
@@ -166,40 +184,58 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
         failed = failures.get(candidate.id)
         if failed and failed.failing:
             yield from _format_failing_tests(candidate, failed.failing)
-        elif evidence := _summarize_evidence(candidate, is_leader=place.rank == 1):
-            is_untested = candidate.verdict and candidate.verdict.is_untested
-            yield sanitize_line(f"     {evidence}", REASON_CHARS_MAX if is_untested else COLUMNS)
+        else:
+            evidence = _summarize_evidence(candidate, is_leader=place.rank == 1)
+            yield from (f"     {line}" for line in evidence)
         yield from (f"     {line}" for line in format_reverted_files(candidate))
         yield from (f"     {line}" for line in format_denied_hosts(candidate))
-        yield from (f"     warning: {sanitize_line(flag)}" for flag in candidate.flags[:2])
+        for flag in candidate.flags[:2]:
+            yield f"     warning: {sanitize_line(flag, FLAG_CHARS_MAX)}"
         if place.rank == 1:
-            strays = candidate.verdict.stray_files if candidate.verdict else ()
-            if any(path not in " ".join(candidate.flags[:2]) for path in strays):
-                yield f"     stray files: {format_truncated_list(strays, 5, 60)}"
-            yield from (f"     {line}" for line in format_idle_files(candidate.verdict))
-            caveats = candidate.verdict.caveats if candidate.verdict else ()
-            yield from (f"     caveat: {sanitize_line(caveat, 200)}" for caveat in caveats)
-            yield from (f"     {line}" for line in format_sensitive_files(choice.obeyed))
-            if candidate.briefing.review:  # Otherwise the report may be just a command's log.
-                briefing = format_briefing(candidate.briefing, brief=True)
-                yield from (f"     {line}" for line in briefing)
+            yield from (f"     {line}" for line in _format_leader_notes(choice, candidate))
     if len(choice.places) > MAX_RANKS_SHOWN:
-        yield f"     and {len(choice.places) - MAX_RANKS_SHOWN} more: `waggle choose`"
+        yield (
+            f"     and {len(choice.places) - MAX_RANKS_SHOWN} more. To see all candidates, run "
+            "`waggle choose`."
+        )
     best_failure = failures.get(shown[0].candidate.id) if shown else None
     if best_failure and result.winner is None:
         lines = best_failure.output.splitlines()[-OUTPUT_LINES_SHOWN:]
-        yield f"{best_failure.agent}: last output of {sanitize_line(best_failure.command, 60)}:"
+        yield (
+            f"With {best_failure.agent}'s change, the output of "
+            f"`{sanitize_line(best_failure.command, 60)}` ends with:"
+        )
         yield from (f"    {sanitize_line(line)}" for line in lines)
         if best_failure.lacks:
             yield f"  {sanitize_line(best_failure.lacks, 1000)}"
+
+
+def _format_leader_notes(choice: Choice, leader: CandidateShape) -> Iterator[str]:
+    """Yield the warnings and the review that only the first candidate gets."""
+    if verdict := leader.verdict:
+        if any(path not in " ".join(leader.flags[:2]) for path in verdict.stray_files):
+            strays = format_truncated_list(verdict.stray_files, 5, 60)
+            yield f"stray files, which look like leftovers: {strays}"
+        yield from format_idle_files(verdict)
+        for caveat in map(explain_caveat, verdict.caveats):
+            yield f"caveat: {sanitize_line(caveat, len(caveat))}"
+    yield from format_sensitive_files(choice.obeyed)
+    if leader.briefing.review:  # Otherwise the report may be just a command's log.
+        yield from format_briefing(leader.briefing, brief=True)
 
 
 def _format_failing_tests(candidate: CandidateShape, failing: Sequence[str]) -> Iterator[str]:
     """Yield the base's `failing` tests, and then the failures that only the verdict found."""
     verdict = candidate.verdict
     is_unfixed = verdict is not None and candidate.tests["ran"] and not candidate.tests["breaks"]
-    verb = "still fails" if is_unfixed else "fails"
-    yield f"     {verb} {format_test_names(failing, 2, 60)}"
+    count = max(len(failing), candidate.tests["failed"])  # a runner may name only some
+    verb = "fails" if count == 1 else "fail"
+    if is_unfixed:
+        verb = f"still {verb}"
+    names = format_test_names(failing[:2], 2, 60)
+    if unnamed := count - len(failing[:2]):
+        names += f" and {unnamed} more"
+    yield f"     {format_count(count, 'test')} {verb}: {names}"
     others = [test for test in verdict.failing_tests if test not in failing] if verdict else []
     if others and candidate.tests["failed"] == len(failing):
         yield f"     also fails {format_test_names(others, 1, 60)}"
@@ -213,16 +249,16 @@ def _join_details(prefix: str, details: list[str]) -> str:
     return prefix + ", ".join(included)
 
 
-def _summarize_evidence(candidate: CandidateShape, *, is_leader: bool) -> str:
-    """Return one line of evidence for the leader, and for a candidate that was not accepted."""
+def _summarize_evidence(candidate: CandidateShape, *, is_leader: bool) -> list[str]:
+    """Return the evidence for the leader, and for a candidate that was not accepted."""
     verdict = candidate.verdict
     if verdict is None or (verdict.is_accepted and not is_leader):
-        return ""
+        return []
     if verdict.kind == "verified" and verdict.proving_tests and not verdict.added_packages:
-        return f"{format_proof_label(verdict)}: {format_test_names(verdict.proving_tests, 1, 50)}"
+        return [f"{format_proof_label(verdict)}: {format_test_names(verdict.proving_tests, 1, 50)}"]
     reason, verdict = format_reason(verdict), msgspec.structs.replace(verdict, caveats=())
     evidence = [reason, *format_evidence(verdict, brief=True, reason=reason)]
-    return "; ".join(filter(None, evidence))
+    return list(filter(None, evidence))
 
 
 def _format_duration_and_cost(run: RunShape | None) -> Iterator[str]:
@@ -240,9 +276,12 @@ def _format_incomplete_runs(result: RaceResult) -> Iterator[str]:
             until = f" until {run.until}" if run.until else ""
             lines = run.note.strip().splitlines() or [""]
             note_lines = lines if run.status == "held" else lines[-1:]  # It includes the remedy.
-            text = " ".join(note_lines)
-            is_question = "`waggle answer " in text  # Questions are never truncated.
-            suffix = f": {sanitize_line(text, len(text) if is_question else 400)}" if text else ""
+            text = explain_reason(" ".join(note_lines))
+            is_question = any(
+                line.startswith((QUESTION_NOTE_PREFIX, ANSWER_NOTE_PREFIX)) for line in note_lines
+            )
+            chars_max = len(text) if is_question else NOTE_CHARS_MAX
+            suffix = f": {sanitize_line(text, chars_max)}" if text else ""
             status = format_run_status(run.status, wants_answer=bool(result.answers))
             yield f"  -  {sanitize_line(run.agent, 40)}  {status}{until}{suffix}"
 
@@ -253,48 +292,61 @@ def _format_next_steps(result: RaceResult) -> Iterator[str]:
     paused = [run.agent for run in result.runs if run.status == "paused"]
     is_decided = result.answers is not None and result.answers.chosen is not None
     if paused and not is_decided:
-        paused_names = ", ".join(paused)
-        yield f"{paused_names} can be resumed with `waggle race --resume --task {task}`"
+        yield (
+            f"To let {', '.join(paused)} continue once the cause of the pause is gone, run `waggle "
+            f"race --resume --task {task}`."
+        )
     if result.winner is None and not result.rivals:
-        yield f"next: `waggle show {task}` shows what the agents reported"
+        yield f"To see what the agents reported, run `waggle show {task}`."
         return
     if result.answers:
         yield from format_next_step(result.answers)
         return
     if result.winner is None:
-        best = result.choice.rivals[0]
-        name = shorten_id(best.id)
-        if best.verdict and best.verdict.awaits_review:
-            yield f"next: `waggle show {name}` shows its changes to the tests,"
-            yield f"      `waggle apply {name}` copies it into your working tree"
-            return
-        yield f"next: `waggle diff {name}` shows the best candidate's changes"
-        strays = best.verdict.stray_files if best.verdict else ()
-        if reverted := [path for path in best.taken_back if path not in strays]:
-            path = sanitize_line(shlex.quote(reverted[0]), 80)
-            allow = f"waggle task edit {task} --work {path}"
-            yield f"to allow changes to {path}, run `{allow}`, then `waggle check {name}`"
+        yield from _format_steps_without_winner(task, result.choice.rivals[0])
         return
     if result.landed:
-        yield f"landed on your branch as {result.landed[:12]}"
+        yield f"The winning change has landed on your branch as commit {result.landed[:12]}."
         return
     if result.not_landed:
-        yield f"not landed: {sanitize_line(result.not_landed, 400)}"
+        reason = sanitize_line(result.not_landed, len(result.not_landed))
+        yield join_sentences("waggle did not land the change that ranks first.", reason)
     elif result.pending_slow_tests:
         commands = format_truncated_list(result.pending_slow_tests, 2, 50)
-        yield f"the slow tests have not run: {commands}"
-        yield f"      `waggle race --resume --task {task} --land` runs them before landing"
+        yield f"The slow tests have not run on the winning change: {commands}"
+        yield (
+            "To run them, and land the change if they pass, run `waggle race --resume --task "
+            f"{task} --land`."
+        )
     yield from _format_winner_steps(result, shorten_id(result.winner.id))
+
+
+def _format_steps_without_winner(task: str, best: CandidateShape) -> Iterator[str]:
+    name = shorten_id(best.id)
+    if best.verdict and best.verdict.awaits_review:
+        yield f"To review the best candidate and its changes to tests, run `waggle show {name}`."
+        yield f"To copy it into your working tree, run `waggle apply {name}`."
+        return
+    yield f"To see the best candidate's changes, run `waggle diff {name}`."
+    strays = best.verdict.stray_files if best.verdict else ()
+    if reverted := [path for path in best.taken_back if path not in strays]:
+        path = sanitize_line(shlex.quote(reverted[0]), 80)
+        allow = f"waggle task edit {task} --work {path}"
+        yield (
+            f"The tests ran without its change to {path}. If the task needs that change, allow it "
+            f"with `{allow}`, and then test again with `waggle check {name}`."
+        )
 
 
 def _format_winner_steps(result: RaceResult, winner: str) -> Iterator[str]:
     """Yield commands that name candidates. A task's id would mean whichever leads by then."""
     if result.winner and result.winner.commit is None:
-        yield f"next: `waggle diff {winner}` shows the winner"
+        yield f"To read the winner, run `waggle diff {winner}`."
         return
     if choices := list_choices(result.finding):
-        yield f"next: compare them with `waggle diff {' '.join(map(shorten_id, choices))}`"
-        yield from (f"      {line}" for line in format_choices(result.finding, queued=False))
+        names = " ".join(map(shorten_id, choices))
+        yield f"To compare the changes that disagree, run `waggle diff {names}`."
+        yield from format_choices(result.finding, queued=False)
         return
     yield from format_choices(result.finding, queued=False)  # for an outdated test
     if (
@@ -302,7 +354,7 @@ def _format_winner_steps(result: RaceResult, winner: str) -> Iterator[str]:
         and result.finding.kind != "agree"
         and not any(asked.answer for asked in result.questions)
     ):
-        first, other = result.choice.places[0].candidate, result.choice.places[1].candidate
-        yield f"compare them: `waggle diff {shorten_id(first.id)} {shorten_id(other.id)}`"
-    yield f"next: `waggle diff {winner}` shows the winner's changes,"
-    yield f"      `waggle apply {winner}` copies them into your working tree"
+        names = " ".join(shorten_id(place.candidate.id) for place in result.choice.places[:2])
+        yield f"To compare the two best changes, run `waggle diff {names}`."
+    yield f"To see the winner's changes, run `waggle diff {winner}`."
+    yield f"To copy them into your working tree, run `waggle apply {winner}`."

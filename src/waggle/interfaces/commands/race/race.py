@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import shlex
 from collections.abc import Iterator
-from datetime import UTC, datetime
 
 import msgspec
 from msgspec import Struct
@@ -19,7 +18,7 @@ from waggle.agents.records.runs import Run, list_runs
 from waggle.agents.reviews.hidden_tests import load_hidden_tests
 from waggle.agents.tables.table_result import TableSummary
 from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import format_local_time, shorten_id
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskRemove
 from waggle.core.state.tasks import Task
@@ -162,7 +161,7 @@ def _describe_change_sizes(context: Context, outcome: Outcome) -> dict[str, str]
 def _build_run_model(run: Run) -> RunShape:
     until = None
     if run.status == "paused" and run.until is not None:
-        until = datetime.fromtimestamp(run.until / 1000, UTC).astimezone().strftime("%a %H:%M")
+        until = format_local_time(run.until)
     return RunShape(
         slot=run.slot,
         agent=run.name,
@@ -223,11 +222,15 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | Ta
     """Run several agents on one task and rank their changes.
 
     The agents work in parallel. waggle keeps every candidate, tests it, and shows the best. One
-    of the agents, if it is a known client, compares the passing changes and grades the leader. With
-    --answer, they answer in text and then vote on the answers.
+    of the agents then compares the changes that pass, and rates the risk of the best one, if it is
+    a client that waggle knows, such as claude or codex. Your files stay as they are until you run
+    `waggle apply`, unless you pass --land.
 
-    With --rows, they answer the prompt for each row of a table until one answer is 2 ahead. The
-    same command resumes, and pays only for new or changed rows. A new --key asks again.
+    With --answer, the agents answer a question in text, and then vote on the answers.
+
+    With --rows, they answer the prompt for each row of a table, until one answer is 2 votes ahead.
+    If you run the same command again, it continues where it stopped, and you pay only for new or
+    changed rows. With a new --key, it asks about every row again.
     """
     if request.list_agents:
         return _list_clients()
@@ -277,7 +280,8 @@ def _refuse_table_options(request: RaceRequest) -> None:
         raise WaggleError(
             "usage",
             f"{', '.join(options)} can be used only with --rows; nothing was started",
-            "Add --rows FILE, or omit that.",
+            "To ask about each row of a table, add --rows FILE. Otherwise omit "
+            f"{', '.join(options)}.",
         )
 
 
@@ -317,15 +321,21 @@ def _land_winner(
     if outcome.finding.needs_person:
         reason = open_choice
     elif result.winner is None or not result.passed:
-        reason = "no candidate passed all tests"
+        reason = "No candidate passed all tests."
     elif list_uncompared_pairs(context.space, task.id):
         resume = f"waggle race --resume --task {shorten_id(task.id)} --land"
-        reason = f"the candidates were not compared; `{resume}` tries again"
+        reason = (
+            "The candidates were not compared with each other, so another one may be better. To "
+            f"try the comparison again, run `{resume}`."
+        )
     elif open_choice:
         reason = open_choice
     elif review and review.decision == "rejected" and result.winner.decision != "approved":
         approve = f"waggle approve {shorten_id(result.winner.id)}"
-        reason = f"the judge rejected the leading candidate; `{approve}` overrules that"
+        reason = (
+            "The agent that you named with --judge rejected it. To overrule the judge, run "
+            f"`{approve}`."
+        )
     elif race.judge and (owed := explain_owed_judgment(context.space, outcome)):
         reason = owed
     else:
@@ -347,7 +357,7 @@ def _land_winner(
             )
             return msgspec.structs.replace(result, landed=landed.commit, pending_slow_tests=())
         except WaggleError as error:
-            reason = f"{error.message}. {error.next_step}"
+            reason = f"The landing stopped with this error: {error.message}. {error.next_step}"
     return msgspec.structs.replace(result, not_landed=reason)
 
 
@@ -373,9 +383,16 @@ def _ask_questions_and_review(
         if len(leaderboard.rank_candidates(context.space, task.id).equals) > 1:
             questions.extend(ask_questions(context, task, race.test_env, request.judge))
     except WaggleError as error:
-        context.emit("warning", error.message, task.id)
+        message = (
+            "Several candidates pass the same tests, and waggle could not break the tie with a "
+            f"question: {error.message}."
+        )
+        context.emit("warning", message, task.id)
     except (KeyboardInterrupt, asyncio.CancelledError):
-        message = "the tie is unresolved: run `waggle question` to find where the candidates differ"
+        message = (
+            "The tie is unresolved, because you stopped waggle while it looked for differences "
+            "between the candidates. To continue that, run `waggle question`."
+        )
         context.emit("warning", message, task.id)
         return questions
     review_race(context, race, request)
@@ -406,7 +423,7 @@ def _list_clients() -> ClientList:
             name=f"{provider.name}:MODEL",
             command=f"POST {provider.default_url}/chat/completions",
             source=provider.source,
-            note=f"{provider.note} {provider.url_variable} names another server.",
+            note=f"{provider.note} To use another server, set {provider.url_variable}.",
         )
         for provider in PROVIDERS.values()
     ]

@@ -164,8 +164,9 @@ def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceReque
         raise WaggleError(
             "usage",
             f"task {shorten_id(task.id)} asks for a change, not an answer; nothing was started",
-            "Omit --answer, or ask a new question with `waggle race --answer PROMPT`. Until the "
-            f"task has started, `waggle task edit {shorten_id(task.id)} --answer` makes it one.",
+            "Omit --answer, or ask a new question with `waggle race --answer PROMPT`. If no "
+            "agent has started on the task, you can turn it into a question with `waggle task "
+            f"edit {shorten_id(task.id)} --answer`.",
         )
     terms.require_same_terms(context, task, request)
     _require_lead_for_attempts(task.body, request)
@@ -221,8 +222,9 @@ def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> T
                 "usage",
                 f"--{option} must match the value that task {shorten_id(task.id)} already has: "
                 f"{current_text}",
-                "Nothing was started. All of a task's candidates are compared on the same terms. "
-                f"Omit --{option}, or start a new task with `waggle race PROMPT --{option} ...`.",
+                "Nothing was started. All candidates of a task must use the same value, so that "
+                f"they can be compared. Omit --{option}, or start a new task with `waggle race "
+                f"PROMPT --{option} ...`.",
             )
     if not (body.tests or values["tests"] or request.resume):
         filled = _fill_in_project_commands(
@@ -244,7 +246,10 @@ def _plan_agent_commands(context: Context, body: TaskAdd, request: RaceRequest) 
     """Return a command line for each run on the task `body`, and warn about uncommitted changes."""
     specs = anchor_agent_specs(context, body.base, request)
     if not body.wants_answer:
-        alternative = "To ask it a question, add --answer. To have it review, pass it as --judge."
+        alternative = (
+            "To ask it a question, add --answer. To have it review other agents' changes, pass it "
+            "as --judge."
+        )
         command_lines.refuse_endpoints(specs, "make a change", alternative)
     require_runnable_agent(context, specs, body.base)
     changed = []
@@ -253,7 +258,8 @@ def _plan_agent_commands(context: Context, body: TaskAdd, request: RaceRequest) 
     if changed:
         examples = format_truncated_list(changed, 3)
         message = (
-            f"agents start from your last commit, without your uncommitted changes: {examples}"
+            "The agents start from your last commit, so they will not see your uncommitted "
+            f"changes to {examples}. If they need those, commit them and start a new race."
         )
         context.emit("warning", message)
     return [spec for spec in specs for _ in range(request.n)]
@@ -271,8 +277,8 @@ def find_race_to_resume_and_add_agents(context: Context, request: RaceRequest) -
             raise WaggleError(
                 "not_found",
                 "there is no unfinished race in this repository",
-                "Start one with `waggle race`, or use --task to run a finished race's missing "
-                "checks.",
+                "To start a race, run `waggle race`. To run any tests or reviews that a finished "
+                "race still lacks, name it with --task.",
             )
         task = unfinished_races[0] if unfinished_races else context.resolve_task(None)
     # A trusted device's task has local runs if one of its candidates was sent back to an agent.

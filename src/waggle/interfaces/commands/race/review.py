@@ -37,19 +37,27 @@ def review_race(context: Context, race: Race, request: RaceRequest) -> None:
     outcome = leaderboard.rank_candidates(context.space, task.id)
     if not _lacks_review(context.space, outcome, is_adviser=not race.judge):
         return
-    retry = f"`waggle race --resume --task {shorten_id(task.id)}` asks again."
+    retry = f"To try the review again, run `waggle race --resume --task {shorten_id(task.id)}`."
     for spec in _list_reviewers(context, race, request, outcome):
         try:
             _ask_reviewer(context, race, request, spec)
         except WaggleError as error:
-            message = f"the leader was not graded: {error.message}. {error.next_step} {retry}"
+            message = (
+                f"The best change was not reviewed, so it has no risk grade: {error.message}. "
+                f"{error.next_step} {retry}"
+            )
             context.emit("warning", message, task.id)
             continue
         except (KeyboardInterrupt, asyncio.CancelledError) as error:
             if request.land:
                 message = "the review was stopped, and nothing landed"
                 raise WaggleError("interrupted", message, retry) from error
-            context.emit("warning", f"the review was stopped. {retry}", task.id)
+            context.emit(
+                "warning",
+                "The review was stopped, but the candidates and their test results are kept. "
+                f"{retry}",
+                task.id,
+            )
         return
 
 
@@ -69,8 +77,8 @@ def _ask_reviewer(context: Context, race: Race, request: RaceRequest, spec: str)
     """Have the agent `spec` compare the candidates and grade the leader."""
     space, task, is_adviser = context.space, race.task, not race.judge
     name = command_lines.resolve_agent_spec(spec).name
-    cost = "; this uses tokens, and --no-reviewer skips it" if is_adviser else ""
-    context.emit("reviewing", f"asking {name} for a review{cost}", task.id)
+    cost = " This uses tokens; to skip it next time, pass --no-reviewer." if is_adviser else ""
+    context.emit("reviewing", f"Asking {name} for a review.{cost}", task.id)
     reviewer = replace(build_pair_reviewer(context, task, spec), is_adviser=is_adviser)
     environments = reviewer.environments
     environments.base_env = replace(
@@ -87,10 +95,11 @@ def explain_owed_judgment(space: LocalSpace, outcome: Outcome) -> str:
     leader = _find_ungraded_leader(space, outcome)
     if leader is None:
         return ""
+    resume = f"waggle race --resume --task {shorten_id(outcome.task)} --land"
     return (
-        f"the judge has not reviewed the leading candidate; `waggle race --resume --task "
-        f"{shorten_id(outcome.task)} --land` asks again, and lands it after `waggle approve "
-        f"{shorten_id(leader.id)}` without that"
+        "The agent that you named with --judge has not reviewed the leading candidate. To ask the "
+        f"judge again, run `{resume}`. To land the change without its review, run `waggle approve "
+        f"{shorten_id(leader.id)}` before that command."
     )
 
 

@@ -67,8 +67,9 @@ def _plan_runs(context: Context, task: Task, programs: Sequence[str]) -> None:
     if missing := check_agent_programs(specs, search):  # its runs would only use up attempts
         raise WaggleError(
             "environment",
-            f"cannot start {missing[0]}, so no program was asked",
-            "Install it, or remove it from agents.",
+            f"waggle cannot start the agent {missing[0]}, because no such executable program was "
+            "found. No program in `agents` was asked",
+            "Install it, or remove it from the `agents` that you pass to `decide`.",
         )
     left = [run for run in select_runs(space, task, ()) if run.is_resumable_by_race]
     # A paused run takes the place only of its own agent, or no other would ever be asked.

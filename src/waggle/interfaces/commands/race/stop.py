@@ -10,20 +10,21 @@ from typing import Annotated
 from waggle.agents.races import race_status, recipients, stop_requests
 from waggle.agents.records.runs import Run
 from waggle.agents.records.steering import AgentStop
+from waggle.base.actions import UserAction
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import sanitize_line, shorten_id
-from waggle.core.events import RunStatus
+from waggle.base.utils.text import quote_title, sanitize_line, shorten_id
+from waggle.core.events import RunStatus, format_run_status
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt
 from waggle.interfaces.commands.race import message
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 
-_FINISHED = "had already finished, so its work is still tested and may land"
+_FINISHED = "{agent} had already finished, so its work is still tested and may land."
 _OUTCOMES = {
-    "setup": "will not start",
-    "agent": "was stopped; its work so far is saved",
+    "setup": "{agent} had not started yet, and will not start.",
+    "agent": "{agent} was stopped, and its work so far is saved.",
     "waiting": _FINISHED,
     "tests": _FINISHED,
     "review": _FINISHED,
@@ -43,27 +44,33 @@ class StoppedRace(Model, frozen=True, kw_only=True):
     """Its candidate, which the race tests next."""
     notes: tuple[str, ...] = ()
     """What happened and what follows, unless the stop concerned a race on this device."""
+    title: str = ""
+    """The task's title."""
 
 
-def _format_stopped(result: StoppedRace) -> Iterator[str]:
-    task = shorten_id(result.task)
+def _format_stopped(result: StoppedRace) -> Iterator[str | UserAction]:
+    name = shorten_id(result.task)
+    task = f"{quote_title(result.title)} ({name})" if result.title else f"task {name}"
     if result.notes:
+        yield f"Recorded your request to stop work on {task}."
         yield from result.notes
         return
     if result.agent is None:
-        yield f"stopped the race for task {task}; the agents' work was saved"
-        yield f"resume it with `waggle race --resume --task {task}`"
+        yield f"Stopped the race for {task}. The agents' work so far was saved."
+        options = (("resume", ""), ("task", name))
+        yield UserAction(label="Resume the race", command="race", options=options)
         return
-    name = sanitize_line(result.agent, 40)
-    candidate_text = (
-        f"its candidate is {shorten_id(result.candidate)}"
-        if result.candidate
-        else "it has no candidate"
-    )
-    outcome = (
-        "was stopped" if result.status == "stopped" else f"had already finished ({result.status})"
-    )
-    yield f"{name} {outcome}; {candidate_text}. The other agents continue"
+    agent = sanitize_line(result.agent, 40)
+    if result.status == "stopped":
+        yield f"Stopped {agent} in the race for {task}."
+    else:
+        status = format_run_status(result.status or "unfinished")
+        yield f"{agent} was not stopped, because it had already finished ({status})."
+    if result.candidate:
+        yield f"Its work stays in the race as candidate {shorten_id(result.candidate)}."
+    else:
+        yield "It has no candidate in the race."
+    yield "Any other agents continue."
 
 
 @operation(
@@ -103,7 +110,9 @@ def stop(
         while race_status.is_race_running(space, stopped.id):
             time.sleep(recipients.POLL_INTERVAL_S)
         stop_requests.pop_pending_requests(space, stopped.id)  # it may have exited without it
-        return StoppedRace(task=stopped.id, agent=None, status=None, candidate=None)
+        return StoppedRace(
+            task=stopped.id, title=stopped.body.title, agent=None, status=None, candidate=None
+        )
 
     def read_run() -> Run:
         return recipients.list_addressed_runs(space, stopped, agent)[-1]
@@ -116,10 +125,16 @@ def stop(
         raise WaggleError(
             "failed",
             f"the race exited before it could stop {run.name}",
-            f"Nothing is running now. `waggle show {shorten_id(stopped.id)}` shows the race's "
-            "state.",
+            "Nothing is running now. To see the state of the race, run `waggle show "
+            f"{shorten_id(stopped.id)}`.",
         )
-    return StoppedRace(task=stopped.id, agent=agent, status=run.status, candidate=run.candidate)
+    return StoppedRace(
+        task=stopped.id,
+        title=stopped.body.title,
+        agent=agent,
+        status=run.status,
+        candidate=run.candidate,
+    )
 
 
 def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None) -> StoppedRace:
@@ -129,14 +144,24 @@ def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None)
     _, waiting = message.append_and_send(context, AgentStop(task=task.id, to=agent))
     _wait(context, lambda: not recipients.list_working_slots(space, task.id, agent))
     refresh_snapshot(context, task.id)
-    notes = [f"task {name}: the stop is waiting for {waiting}"] if waiting else []
+    notes = [f"The work has not stopped everywhere yet. {waiting}"] if waiting else []
     notes += [
-        f"{recipients.format_names([item.agent])} {_OUTCOMES[item.phase]}"
+        _OUTCOMES[item.phase].format(agent=recipients.format_names([item.agent]))
         for item in running
         if item.is_local
     ]
-    notes.append(f"no worker starts task {name} until `waggle remark {name} TEXT` continues it")
-    return StoppedRace(task=task.id, agent=agent, status=None, candidate=None, notes=tuple(notes))
+    notes.append(
+        "No worker will start this task until you continue it. To continue it with a message for "
+        f"the agent, run `waggle remark {name} TEXT`."
+    )
+    return StoppedRace(
+        task=task.id,
+        title=task.body.title,
+        agent=agent,
+        status=None,
+        candidate=None,
+        notes=tuple(notes),
+    )
 
 
 def _wait_for_race(context: Context, task: Task, is_done: Callable[[], bool]) -> None:
@@ -148,7 +173,7 @@ def _wait(context: Context, is_done: Callable[[], bool]) -> None:
     if not context.run_async(recipients.wait_until(is_done)):
         raise WaggleError(
             "busy",
-            "the stop was requested, but the race or worker has not finished it",
+            "your request to stop was recorded, but the race or worker has not stopped yet",
             "It may still be saving or testing the work. If it is suspended, for example by "
             "Ctrl-Z, it stops when it is resumed.",
         )

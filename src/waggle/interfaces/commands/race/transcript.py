@@ -86,7 +86,10 @@ def _format_transcript(result: Transcript) -> Iterator[str]:
     yield f"  {', '.join(format_run_stats(result))}"
     if result.other_agents:
         names = sanitize_line(", ".join(result.other_agents))
-        yield f"  also on this task: {names} (`waggle transcript {shorten_id(result.task)} AGENT`)"
+        yield (
+            f"  Other agents on this task: {names}. To read what one of them did, run `waggle "
+            f"transcript {shorten_id(result.task)} AGENT`."
+        )
     if result.was_followed:
         return
     previous_number = 0
@@ -96,15 +99,23 @@ def _format_transcript(result: Transcript) -> Iterator[str]:
         previous_number = passage.n
         yield from _format_passage(passage, "  " if result.skipped_bytes else f"{passage.n:>5}  ")
     if result.skipped_bytes:
-        yield "this is the end of a long transcript; use --from 1 or --find TEXT to read the rest"
+        yield (
+            "This is only the end of a long transcript. To read it from the start, add --from 1. "
+            "To search all of it, add --find TEXT."
+        )
     elif result.status != "unfinished" and not result.total:
-        yield "there is no transcript: the agent printed nothing, or `waggle clean` removed it"
+        yield (
+            "There is no transcript. Either the agent printed nothing, or `waggle clean` has "
+            "deleted its output."
+        )
+    elif not result.total:
+        yield "The agent has not printed anything yet."
     elif not result.passages:
-        yield "no passages match" if result.total else "the agent has not printed anything yet"
+        yield "No passages of the transcript match --find or --from."
     elif result.before or result.after:
         yield (
-            f"{result.before} earlier and {result.after} later passages; use --from N to start at "
-            "one of them"
+            f"{result.before} earlier and {result.after} later passages are not shown. To start "
+            "at the passage with the number N, add --from N."
         )
 
 
@@ -154,7 +165,12 @@ def transcript(
     *,
     find: Annotated[str, opt("show only passages that contain this text", "TEXT")] = "",
     from_: Annotated[
-        int | None, opt("start at this passage (default: show the end)", "N", minimum=1)
+        int | None,
+        opt(
+            "start at the passage with this number in the left margin (default: show the end)",
+            "N",
+            minimum=1,
+        ),
     ] = None,
     limit: Annotated[int, opt("the maximum size of the output", "BYTES", minimum=1)] = PAGE_BYTES,
     follow: Annotated[bool, opt("keep printing until the run ends")] = False,
@@ -164,8 +180,9 @@ def transcript(
     Includes the model's messages, its tool calls, the start of their results, and the run's
     duration and cost. For a plain command, shows its output.
 
-    Transcripts are available only on the device where the agent ran. For a step of `decide`,
-    any device shows the prompt and the replies of its functions and endpoints.
+    Transcripts are available only on the device where the agent ran. The exception is a question
+    asked with `decide` in Python: any device can show its prompt, and the replies of the Python
+    functions and models that answered it.
     """
     if follow and (from_ or context.in_race):
         reason = "with --from" if from_ else "by an agent in a race"

@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from waggle.agents.runs.edit_offers import format_edits_diff
+from waggle.base.actions import UserAction
 from waggle.base.errors import WaggleError
 from waggle.base.shared_types import SensitiveFile
 from waggle.base.utils.model import Model
@@ -32,7 +33,7 @@ from waggle.interfaces.commands.operation import CANDIDATE, Arg, Tool, arg, oper
 from waggle.interfaces.commands.output.answer_text import format_text
 from waggle.interfaces.commands.results.leading_candidate import find_leading_candidate
 from waggle.interfaces.commands.results.lookup import load_candidate
-from waggle.interfaces.commands.results.output import format_sensitive_files
+from waggle.interfaces.commands.results.output import FLAG_CHARS_MAX, format_sensitive_files
 from waggle.interfaces.commands.shared_files.candidate_edits import (
     apply_shared_edits,
     revert_shared_edits,
@@ -80,13 +81,16 @@ def _format_diff(result: Difference) -> Iterator[str]:
         yield from format_text(candidate, answer, None)
     if result.texts.keys() >= {result.candidate, result.against}:
         if result.texts[result.candidate] == result.texts[result.against]:
-            yield "the two texts are identical"
+            yield "The two texts are identical."
         return
     if result.unfinished:
-        yield f"! {sanitize_line(result.unfinished, 300)}"
+        yield f"! {sanitize_line(result.unfinished, len(result.unfinished))}"
     yield from format_sensitive_files(result.obeyed)
     if result.shared:
-        yield "! changes to shared files are shown at the end"
+        yield (
+            "! The agent also edited shared files (`waggle files`). Those edits are shown at the "
+            "end."
+        )
     if not result.diff:
         yield "no changes"
         return
@@ -95,7 +99,10 @@ def _format_diff(result: Difference) -> Iterator[str]:
     escaped = [escape_invisible(line) for line in lines]
     # Windows line endings are escaped too, but do not deserve a warning.
     if any(new != old and new != f"{old[:-1]}\\r" for new, old in zip(escaped, lines, strict=True)):
-        yield "! invisible characters are shown as escapes, such as \\x1b and \\u202e"
+        yield (
+            "! This diff contains invisible characters, which can hide what code does. They are "
+            "shown as escapes, such as \\x1b and \\u202e."
+        )
     yield from escaped
 
 
@@ -117,7 +124,8 @@ def diff(
         str | None,
         arg(
             "[TASK|CANDIDATE]",
-            "an agent name or id (default, or for a task: the top candidate)",
+            "a candidate's id, an agent's name, or a task, which means its top candidate "
+            "(default: the top candidate of your newest task)",
         ),
     ] = None,
     other: Annotated[str | None, arg("[CANDIDATE]", "another candidate to compare with")] = None,
@@ -230,46 +238,56 @@ class AppliedShape(Model, frozen=True, kw_only=True):
     """Shared files that the author also changed. These edits are applied and undone with it."""
 
 
-def _format_applied(result: AppliedShape) -> Iterator[str]:
-    description = f"{label_agent(sanitize_line(result.author, 60))}'s changes"
+def _format_applied(result: AppliedShape) -> Iterator[str | UserAction]:
+    changes = f"{label_agent(sanitize_line(result.author, 60))}'s changes"
     if result.undone:
-        yield (
-            f"reverted {description}: "
-            f"{format_truncated_list(result.paths, MAX_FILES_SHOWN) or 'no files'}"
-        )
-        if result.shared:
-            yield (
-                "also reverted its edits to shared files: "
-                f"{format_truncated_list(result.shared, MAX_FILES_SHOWN)}"
-            )
-        if result.closed:
-            yield "reopened the task"
+        yield from _format_undone(result, changes)
         return
     if result.paths:
-        yield f"applied {description}: {format_truncated_list(result.paths, MAX_FILES_SHOWN)}"
+        yield f"Applied {changes} to your working tree: {_format_paths(result.paths)}."
+    elif result.submodules:
+        yield f"None of {changes} could be applied to your working tree."
     elif result.shared:
-        yield f"{description} are already in your working tree"
-    elif not result.submodules:
-        yield f"{description} are already applied; nothing was changed"
+        yield f"Your working tree already has {changes}."
+    else:
+        yield f"Your working tree already has {changes}, so nothing was changed."
         return
     if result.shared:
-        yield (
-            "also applied its edits to shared files: "
-            f"{format_truncated_list(result.shared, MAX_FILES_SHOWN)}"
-        )
-    yield from (f"! {sanitize_line(flag)}" for flag in result.flags)
+        yield f"Applied the agent's edits to shared files: {_format_paths(result.shared)}."
+    yield from (f"! {sanitize_line(flag, FLAG_CHARS_MAX)}" for flag in result.flags)
     yield from format_sensitive_files(result.obeyed)
     if result.conflicts:
         yield (
-            "! resolve the conflict markers in "
-            f"{format_truncated_list(result.conflicts, MAX_FILES_SHOWN)}"
+            "! You and the agent changed the same lines. Resolve the conflict markers in "
+            f"{_format_paths(result.conflicts)}."
         )
     for path in result.submodules:
         yield (
-            f"! submodule {sanitize_line(path)} was not updated: the candidate uses another commit"
+            f"! The submodule {sanitize_line(path)} was not updated. The agent's change uses "
+            "another commit of it, which you have to check out yourself."
         )
-    yield f"candidate {shorten_id(result.candidate)} of task {shorten_id(result.task)}"
-    yield "nothing was committed: review with `git status`, or revert with `waggle apply --undo`"
+    yield (
+        f"This is candidate {shorten_id(result.candidate)} of task {shorten_id(result.task)}. "
+        "Nothing was committed, so review the files with `git status`, and commit them yourself."
+    )
+    yield UserAction(
+        label="Undo", command="apply", options=(("undo", ""),), outcome="take the changes out again"
+    )
+
+
+def _format_undone(result: AppliedShape, changes: str) -> Iterator[str]:
+    if result.paths:
+        yield f"Reverted {changes} in your working tree: {_format_paths(result.paths)}."
+    else:
+        yield f"Reverted {changes}. No files in your working tree had to be changed for that."
+    if result.shared:
+        yield f"Reverted the agent's edits to shared files: {_format_paths(result.shared)}."
+    if result.closed:
+        yield "The task is open again."
+
+
+def _format_paths(paths: list[str]) -> str:
+    return format_truncated_list(paths, MAX_FILES_SHOWN)
 
 
 @operation(
@@ -292,11 +310,19 @@ def apply(
         str | None,
         opt("apply this candidate instead of the winner (agent name or id)", "CANDIDATE"),
     ] = None,
-    undo: Annotated[bool, opt("revert the most recent apply")] = False,
+    undo: Annotated[
+        bool, opt("take the most recently applied changes out of your working tree")
+    ] = False,
     yes: Annotated[
         bool, opt("do not ask before applying files that your tools load or run")
     ] = False,
-    merge: Annotated[bool, opt("write conflict markers where you changed the same lines")] = False,
+    merge: Annotated[
+        bool,
+        opt(
+            "if you and the agent changed the same lines, write conflict markers instead of "
+            "refusing"
+        ),
+    ] = False,
 ) -> AppliedShape:
     """Copy a candidate's changes into your working tree.
 
@@ -340,7 +366,7 @@ def _explain_respellings(respellings: dict[str, str]) -> list[str]:
         notes.append(
             f"git does not notice that {to_display_path(old)} is now {to_display_path(new)}. To "
             f"stage that, run `git mv {source} {detour} && git mv {detour} {target}` in the "
-            "repository's root"
+            "repository's root."
         )
     return notes
 
@@ -367,14 +393,16 @@ def _select_candidate(
     if shown is None:
         return leader, ()
     message = f"{leader.name}'s candidate now ranks first, but you were last shown {shown.name}'s"
-    alternative = f"`waggle apply {shorten_id(shown.id)}` applies {shown.name}'s"
+    command = f"`waggle apply {shorten_id(shown.id)}`"
     if context.interactive and not context.confirm(f"{message}. Apply {leader.name}'s?"):
         raise WaggleError(
             "ambiguous",
             message,
-            f"Nothing was changed. {alternative}, and `waggle choose` explains the ranking.",
+            f"Nothing was changed. To apply {shown.name}'s candidate, run {command}. To see why "
+            "the ranking has changed, run `waggle choose`.",
         )
-    return leader, (f"{message}: {alternative}",)
+    advice = f"To use {shown.name}'s instead, run `waggle apply --undo`, and then {command}."
+    return leader, (f"{message}. {advice}",)
 
 
 def _confirm_sensitive_files(
@@ -386,7 +414,7 @@ def _confirm_sensitive_files(
         f"{candidate.name} changed files that your tools load or run automatically:\n{listing}\n"
         "Apply them too?"
     ):
-        description = "; ".join(f"{file.path}: {file.why}" for file in files)
+        description = "; ".join(f"{file.path}: {file.why.removesuffix('.')}" for file in files)
         raise WaggleError(
             "not_allowed",
             f"the candidate changes files that your tools load or run automatically: {description}",

@@ -5,26 +5,28 @@ An answer needs no merge queue, so the queue's code is loaded only for changes.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
 from waggle.agents.races.outdated_candidates import require_current_text
-from waggle.base.actions import format_reason
+from waggle.base.actions import UserAction
 from waggle.base.errors import WaggleError
 from waggle.base.git.table_dirs import is_table_name
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
     format_truncated_list,
-    quote_untrusted,
+    join_sentences,
+    quote_title,
     sanitize_line,
     shorten_id,
 )
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.state.tasks import Task
+from waggle.core.task_actions import build_approve_action, build_note_action
 from waggle.core.votes import candidates
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import last_shown, leaderboard, samples
@@ -34,6 +36,7 @@ from waggle.core.winners.answer_decisions import (
     select_answer_to_approve,
 )
 from waggle.core.winners.answer_states import record_states_after_write
+from waggle.core.winners.malformed_reasons import explain_malformed
 from waggle.core.winners.operator_decisions import (
     build_reopen_edits,
     find_other_landed_candidate,
@@ -49,7 +52,7 @@ from waggle.interfaces.commands.output.verdict_text import format_heading_with_r
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
 from waggle.interfaces.commands.results.leading_candidate import find_candidate_to_reject
-from waggle.interfaces.commands.states.queue_state import read_queue_tasks
+from waggle.interfaces.commands.states.queue_state import is_queue_used, read_queue_tasks
 from waggle.interfaces.commands.states.status_refresh import (
     rebuild_queue_snapshot,
     refresh_snapshot,
@@ -59,10 +62,6 @@ from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.workqueue.scheduling.snapshot import Snapshot
-
-TITLE_BYTES_MAX = 120
-DEPENDENT_TITLE_BYTES_MAX = 60
-SYNC_HINT = "other devices do not know of this until it is sent: `waggle sync` does that now"
 
 
 class Decision(Model, frozen=True, kw_only=True):
@@ -114,31 +113,74 @@ def _build_decision_model(context: Context, candidate: str, snapshot: Snapshot |
     )
 
 
-def _format_consequences(result: AnswerConsequences, leader: str | None = None) -> Iterator[str]:
+def _format_consequences(
+    decision: Decision, answer: AnswerConsequences, leader: str | None = None
+) -> Iterator[str | UserAction]:
     """Yield the task's answer, or else its `leader`, and then each affected dependent."""
-    if result.chosen:
-        yield f"  the task's chosen answer is {shorten_id(result.chosen)}"
+    question = quote_title(decision.title)
+    if answer.chosen == decision.candidate:
+        yield "It is now the chosen answer."
+    elif answer.chosen:
+        yield f"The chosen answer to {question} is {shorten_id(answer.chosen)}."
     elif leader:
         name = shorten_id(leader)
-        yield f"  no answer is chosen; {name} now leads, and `waggle approve {name}` chooses it"
+        yield f"No answer to {question} is chosen now. Answer {name} ranks first."
+        yield build_approve_action(leader, outcome="choose that answer")
     else:
-        yield "  no answer is left that can be chosen; `waggle status` shows what the task needs"
-    for titles, state in (
-        (result.outdated, "is out of date, and has to be done again with the chosen answer"),
-        (result.landed, "has already landed with an earlier answer; this does not revert it"),
-        (result.started, "has already started its effect with an earlier answer"),
-    ):
-        for task, title in titles.items():
-            quoted = quote_untrusted(title, DEPENDENT_TITLE_BYTES_MAX)
-            yield f"  task {shorten_id(task)} {quoted} {state}"
-    if result.conflict:
-        yield f"  {result.conflict}"
+        yield f"No answer to {question} is chosen now, and none is left that could be chosen."
+        yield UserAction(label="See what the task needs", command="status", is_reading=True)
+    for task, title in answer.outdated.items():
+        yield (
+            f"The work on {_name_task(task, title)} was based on an earlier answer. It is out of "
+            "date, and has to be done again with the chosen answer."
+        )
+    for task, title in answer.landed.items():
+        yield (
+            f"{_name_task(task, title)} was based on an earlier answer, and has already landed. "
+            "Your decision does not revert it."
+        )
+    for task, title in answer.started.items():
+        yield (
+            f"{_name_task(task, title)} has already started to run with an earlier answer. Your "
+            "decision does not undo that."
+        )
+    if answer.conflict:
+        yield answer.conflict
 
 
-def _format_decision(verb: str, decision: Decision) -> str:
-    task = f"task {shorten_id(decision.task)} {quote_untrusted(decision.title, TITLE_BYTES_MAX)}"
+def _name_task(task: str, title: str) -> str:
+    return f"{quote_title(title)} ({shorten_id(task)})"
+
+
+def _name_candidate(decision: Decision) -> str:
     author = label_agent(sanitize_line(decision.agent, 40))
-    return f"{verb} {shorten_id(decision.candidate)} (from {author}) for {task}"
+    noun = "answer to" if decision.answer else "change for"
+    ids = f"candidate {shorten_id(decision.candidate)}, task {shorten_id(decision.task)}"
+    return f"{author}'s {noun} {quote_title(decision.title)} ({ids})"
+
+
+def _build_queue_action(label: str, command: str, onto: str, outcome: str = "") -> UserAction:
+    """Return the action that runs `command` for the target branch `onto`."""
+    options = (("onto", sanitize_line(onto, len(onto))),) if onto else ()
+    return UserAction(label=label, command=command, options=options, outcome=outcome)
+
+
+def _format_need_for_sync(*, has_worker: bool) -> Iterator[str | UserAction]:
+    if has_worker:
+        yield (
+            "Other devices learn of this decision only after the worker that runs here has synced."
+        )
+    else:
+        yield "Other devices do not know of this decision until this device syncs."
+        yield UserAction(label="Sync now", command="sync")
+
+
+def _has_worker(context: Context) -> bool:
+    if not is_queue_used(context.space):
+        return False
+    from waggle.workqueue.scheduling.status_cache import is_worker_running
+
+    return is_worker_running(context.space.store_dir)
 
 
 # --- approve -------------------------------------------------------------------------------------
@@ -158,6 +200,8 @@ class Approvals(Ruled, frozen=True, kw_only=True):
     """The branch to pass to `--onto`; empty if it is this clone's primary target."""
     needs_sync: bool = False
     """Whether it concerns an answer, and other devices may act before they have received it."""
+    has_worker: bool = False
+    """Whether a worker is running the queue in this clone."""
 
 
 def _needs_sync(context: Context, decisions: Sequence[Decision]) -> bool:
@@ -166,40 +210,44 @@ def _needs_sync(context: Context, decisions: Sequence[Decision]) -> bool:
     return any(item.answer for item in decisions) and find_last_sync(context) is not None
 
 
-def _format_approval(decision: Decision) -> Iterator[str]:
-    yield _format_decision("approved", decision)
+def _format_approval(decision: Decision) -> Iterator[str | UserAction]:
+    yield f"Approved {_name_candidate(decision)}."
     if decision.answer:
-        yield from _format_consequences(decision.answer)
+        yield from _format_consequences(decision, decision.answer)
+    elif decision.state is None:
+        yield "It is now the winner of its task, whatever the ranking says."
     if decision.verdict and decision.verdict.is_review_owed:
-        yield "  the reviewer has not seen it; your approval replaces that review"
+        yield "The reviewer has not seen this change. Your approval replaces that review."
     if decision.landed:
-        yield f"  {format_already_landed_warning(decision.landed)}"
+        yield from format_already_landed_warning(decision.landed)
     if decision.state == "waiting" and decision.waits_for:
-        yield (
-            "  waiting for task "
-            f"{format_truncated_list([shorten_id(task) for task in decision.waits_for], 5)}"
-        )
+        tasks = format_count(len(decision.waits_for), "other task")
+        names = format_truncated_list([shorten_id(task) for task in decision.waits_for], 5)
+        yield f"This change cannot land yet, because it waits for {tasks}: {names}."
     elif decision.state not in {None, "done"}:
-        heading = f"  not ready to land; its task is {decision.state}"
+        heading = f"This change is not ready to land. Its task is in the state “{decision.state}”."
         yield from format_heading_with_reason(heading, decision.why)
 
 
-def _format_approvals(result: Approvals) -> Iterator[str]:
+def _format_approvals(result: Approvals) -> Iterator[str | UserAction]:
+    if len(result.approved) > 1:
+        yield f"Approved {len(result.approved)} candidates."
     for decision in result.approved:
         yield from _format_approval(decision)
     if result.needs_sync:
-        yield SYNC_HINT
+        yield from _format_need_for_sync(has_worker=result.has_worker)
     if all(decision.state is None for decision in result.approved):
         return
-    from waggle.workqueue.integration.task_targets import format_onto_option
-
-    onto = format_onto_option(result.onto)
     if result.released:
-        yield f"unblocked {format_count(len(result.released), 'dependent task')}"
+        yield f"Your approval unblocked {format_count(len(result.released), 'dependent task')}."
     if result.in_review:
-        yield f"{format_count(result.in_review, 'candidate')} still in review: `waggle next{onto}`"
+        verb = "waits" if result.in_review == 1 else "wait"
+        yield f"{format_count(result.in_review, 'change')} still {verb} for your review."
+        yield _build_queue_action("See what waits for your review", "next", result.onto)
     if result.to_land:
-        yield f"next: `waggle land{onto}` lands {format_count(result.to_land, 'candidate')}"
+        verb, pronoun = ("is", "it") if result.to_land == 1 else ("are", "them")
+        yield f"{format_count(result.to_land, 'change')} {verb} ready to land."
+        yield _build_queue_action("Land", "land", result.onto, f"land {pronoun}")
 
 
 def _publish_own_answer(
@@ -210,15 +258,19 @@ def _publish_own_answer(
     if len(requested) > 1 or candidate or not task.body.wants_answer:
         raise WaggleError(
             "usage",
-            "--text needs exactly one task that asks for an answer; nothing was approved",
-            "Name only that task, or omit --text.",
+            "nothing was approved, because --text needs exactly one task that asks for an answer",
+            "To give your own answer, name only the task of that question. To approve existing "
+            "candidates, omit --text.",
         )
     if problem := samples.build_sample(task, text, "").malformed:
-        form = f" It must fit {sanitize_line(task.body.schema, 600)}" if task.body.schema else ""
+        next_step = "Correct the answer, and run the command again."
+        if task.body.schema:
+            next_step += f" It must fit this schema: {sanitize_line(task.body.schema, 600)}"
         raise WaggleError(
             "invalid",
-            f"the answer was not approved: {sanitize_line(problem, 300)}",
-            f"Correct it.{form}",
+            "your answer was not approved, because it does not have the form that the question "
+            "asks for",
+            f"{explain_malformed(problem)} {next_step}",
         )
     key = context.get_stored_idempotency_key("answer")
     written = publish_answer(context.space, task, context.agent, text, claims=Claims(), key=key)
@@ -272,21 +324,24 @@ def approve(
     *,
     reason: ReasonOpt = "",
     text: Annotated[
-        str | None, opt("for one question, publish this answer and approve it", "ANSWER")
+        str | None,
+        opt("give your own answer to one question, and make it the chosen answer", "ANSWER"),
     ] = None,
 ) -> Approvals:
     """Pick a task's winner, or approve a change in review.
 
-    Only the operator can approve, and an approval overrides the ranking. Either all of the
-    candidates are approved or none, and tasks that waited for them are unblocked. No agents or
-    tests are run. Approving also undoes a rejection, and offers a landed candidate again if its
-    branch has lost it.
+    An approval overrides the ranking, and unblocks the tasks that waited for it. This command runs
+    no agents or tests, and lands nothing. If one of the candidates cannot be approved, none is.
+    Only the operator, the person who has the key that signs decisions, can approve.
+
+    Approving a rejected candidate undoes the rejection. If a candidate has landed and has since
+    disappeared from its branch, approving it lets it land again.
     """
     if not result:
         raise WaggleError(
             "usage",
-            "no candidate was specified",
-            "Run `waggle next` to see the candidates in review.",
+            "nothing was approved, because you named no candidate",
+            "To see the candidates that wait for your review, run `waggle next`.",
         )
     if find_table_stores(context):
         # A row is approved by a second run in its table, and only that may ask for the passphrase.
@@ -327,6 +382,7 @@ def approve(
         durable=Durable(frame=True),
         approved=decisions,
         needs_sync=_needs_sync(context, decisions),
+        has_worker=_has_worker(context),
         released=released,
         in_review=sum(task.state == "review" for task in after.tasks.values()) if after else 0,
         to_land=len(after.for_landing().branch.candidates) if after else 0,
@@ -353,45 +409,70 @@ class Rejected(Model, frozen=True, kw_only=True):
     """A sentence for each effect that has run with a rejected change, or may have."""
     needs_sync: bool = False
     """Whether it concerns an answer, and other devices may act before they have received it."""
+    has_worker: bool = False
+    """Whether a worker is running the queue in this clone."""
 
 
-def _format_rejections(result: Rejected) -> Iterator[str]:
+def _format_rejections(result: Rejected) -> Iterator[str | UserAction]:
     for decision in result.rejected:
-        yield _format_decision("rejected", decision)
+        yield f"Rejected {_name_candidate(decision)}."
+        leader = result.instead[decision.task]
         if decision.answer:
-            yield from _format_consequences(decision.answer, result.instead[decision.task])
+            yield from _format_consequences(decision, decision.answer, leader)
         else:
-            yield f"  {_format_task_after_rejection(decision, result.instead)}"
+            yield from _format_task_after_rejection(decision, leader, has_worker=result.has_worker)
     if result.landed:
-        from waggle.workqueue.integration.task_targets import format_onto_option
-
+        changes = format_count(len(result.landed), "rejected change")
         names = format_truncated_list(list(map(shorten_id, result.landed)), 3)
-        onto = format_onto_option(result.onto)
-        yield f"`waggle land{onto}` will revert {names} on the target branch"
+        yield f"The next landing will revert {changes} that had already landed: {names}."
+        purpose = "revert now, and land any changes that are ready"
+        yield _build_queue_action("Land", "land", result.onto, purpose)
     yield from (sanitize_line(line, len(line)) for line in result.deployed)
     if result.needs_sync:
-        yield SYNC_HINT
-    approve = f"`waggle approve {shorten_id(result.results[0])}`"
+        yield from _format_need_for_sync(has_worker=result.has_worker)
+    first = result.results[0]
+    purpose = f"undo the rejection and approve {shorten_id(first)}"
     answer = next((item.answer for item in result.rejected), None)
     if answer and answer.chosen:  # that may have been the chosen one before, too
-        yield f"to choose the rejected answer instead: {approve}"
-    else:
-        yield f"to undo this: {approve}"
+        purpose = "choose the rejected answer after all"
+    yield build_approve_action(first, outcome=purpose)
 
 
-def _format_task_after_rejection(decision: Decision, instead: Mapping[str, str | None]) -> str:
-    """Describe what happens to the task of a rejected candidate."""
+def _format_task_after_rejection(
+    decision: Decision, leader: str | None, *, has_worker: bool
+) -> Iterator[str | UserAction]:
+    """Yield what happens to the task of a rejected candidate. `leader` now ranks first."""
     if decision.state == "failed":
-        edit = f"waggle task edit {shorten_id(decision.task)} --note TEXT"
-        return f"the task has no attempts left: `{edit}` allows new ones"
-    leader = instead[decision.task]
-    if decision.due_review:
+        yield "The task has no attempts left, so no agent will try it again unless you ask."
+        purpose = "allow new attempts, with a note for the next agent"
+        yield build_note_action(decision.task, "Retry with a note", purpose)
+    elif decision.due_review:
         from waggle.workqueue.scheduling.owed_reviews import explain_due_review
 
-        return format_reason(explain_due_review(decision.due_review))
-    if decision.state in {"ready", "running"} or (decision.state == "waiting" and not leader):
-        return "`waggle work` will retry the task, and its agent will be given your reason"
-    return f"{shorten_id(leader)} now ranks first" if leader else "no passing candidate is left"
+        reason = explain_due_review(decision.due_review)
+        yield join_sentences("The task has another candidate.", reason.cause)
+        yield from reason.actions
+    elif decision.state == "ready":
+        yield "The task is back in the queue, and the next agent will be given your reason."
+        if has_worker:
+            yield "A worker is running on this device, so you do not need to do anything."
+        else:
+            yield "No worker is running on this device."
+            yield UserAction(label="Start a worker", command="work")
+    elif decision.state == "running":
+        yield (
+            "Work on the task continues. The next agent that starts on it will be given your "
+            "reason."
+        )
+    elif decision.state == "waiting" and not leader:
+        yield (
+            "The task has to wait before it can be tried again. The next agent will be given your "
+            "reason."
+        )
+    elif leader:
+        yield f"Candidate {shorten_id(leader)} now ranks first for this task."
+    else:
+        yield "No passing candidate is left for this task."
 
 
 def _describe_deployments(context: Context, rejected: Sequence[str]) -> Iterator[str]:
@@ -414,20 +495,29 @@ def reject(
     context: Context,
     results: Annotated[
         tuple[str, ...],
-        arg("RESULT...", "candidate ids; a task id means its queued or top-ranked candidate"),
+        arg(
+            "RESULT...",
+            "candidate ids; a task id means its candidate in the queue, or else the one that "
+            "ranks first",
+        ),
     ],
     *,
     reason: ReasonOpt,
 ) -> Rejected:
     """Reject candidates.
 
-    Only the operator can reject. The next best candidate takes over, or the task is retried.
+    A rejected candidate cannot win or land. The next best candidate takes over, or a worker tries
+    the task again and gives your reason to the agent. If the candidate has already landed, the next
+    `waggle land` reverts it. Only the operator, the person who has the key that signs decisions,
+    can reject.
     """
     space = context.space
     key = context.load_operator_key()
     if not results:
         raise WaggleError(
-            "usage", "no candidate was specified", "Run `waggle choose` to see the candidates."
+            "usage",
+            "nothing was rejected, because you named no candidate",
+            "To see the candidates, run `waggle choose`.",
         )
     rejected = dict.fromkeys(
         candidate or find_candidate_to_reject(space, task)
@@ -453,5 +543,6 @@ def reject(
         deployed=list(_describe_deployments(context, [body.candidate for body in bodies])),
         durable=Durable(frame=True),
         rejected=decisions,
+        has_worker=_has_worker(context),
         needs_sync=_needs_sync(context, decisions),
     )

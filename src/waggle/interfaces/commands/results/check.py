@@ -8,19 +8,22 @@ from typing import Annotated
 from waggle.agents.reviews.rechecks import check_answers, recheck_candidate
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, sanitize_line, shorten_id
+from waggle.base.utils.text import format_count, shorten_id
 from waggle.core.log.journal.journal import Written
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes import candidates
 from waggle.core.votes.answer_choice import is_answer
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.checks import Check
-from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
+from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
 from waggle.core.winners.operator_decisions import require_well_formed
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
-from waggle.interfaces.commands.output.verdict_text import format_idle_files
+from waggle.interfaces.commands.output.verdict_text import (
+    format_idle_files,
+    format_verdict_sentences,
+)
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.task_tests import compare_with_rivals
 from waggle.interfaces.commands.tasks import places
@@ -69,17 +72,20 @@ def _format_checks(result: Checked) -> Iterator[str]:
         if check.exit:
             yield f"  output: {check.log}"
     if result.verdict is not None:
-        yield sanitize_line(format_verdict(result.verdict), REASON_CHARS_MAX)
+        yield format_verdict_sentences(result.verdict)
         yield from format_idle_files(result.verdict)
     if result.question:
         yield result.question
     if result.own:
         yield (
-            "this is your own candidate, so the check does not affect its rank; another agent's "
-            "would"
+            "This is your own candidate, so this test run does not affect its rank. It would if "
+            "another agent ran it."
         )
     elif not result.counts:
-        yield "advisory only: the ranking uses the task's own tests; omit --test to run them"
+        yield (
+            "This test run is advisory only, and does not affect the ranking. Only the task's own "
+            "tests with their usual time limit do. To run those, omit --test and --timeout."
+        )
 
 
 def _find_exit_status(result: Checked) -> int:
@@ -131,8 +137,8 @@ def check(
 ) -> Checked:
     """Test a candidate and record the result.
 
-    The tests run in a clean worktree. Checking your own candidate does not affect its rank. For
-    an answer, this runs the --check of its question.
+    The tests run in a clean checkout, and the result counts for the ranking unless the candidate is
+    your own. For an answer, this runs the command that its question was given with --check.
     """
     space = context.space
     candidate = context.resolve_candidate(candidate, newest=True)
@@ -199,8 +205,9 @@ def _require_test_commands(context: Context, candidate: str, commands: Sequence[
     if not commands:
         raise WaggleError(
             "usage",
-            "there is no test command: the task has none, or it comes from another device, whose "
-            "commands are not run automatically",
+            "nothing was tested, because there is no test command to run. Either the task has "
+            "none, or it was added on another device, and waggle does not run another device's "
+            "commands unasked",
             f"Specify one with `waggle check {shorten_id(candidate)} --test 'CMD'`."
             if context.may_specify_programs
             else f"Review it with `waggle diff {shorten_id(candidate)}` and vote instead.",
@@ -211,8 +218,8 @@ def _require_commit(context: Context, candidate: BallotCandidate) -> None:
     if candidate.commit is None or candidate.base is None:
         raise WaggleError(
             "invalid",
-            "cannot test this candidate: it is not a commit",
-            "Use `waggle vote` instead.",
+            "cannot test this candidate, because it is not a commit but a text or a set of files",
+            "Read it, and give your opinion with `waggle vote` instead.",
         )
     leaderboard.require_candidate_files(context.space, candidate)
 

@@ -7,13 +7,15 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
+from waggle.base.actions import UserAction
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import quote_untrusted, shorten_id, shorten_prose
+from waggle.base.utils.text import quote_title, shorten_id, shorten_prose
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.task_lists import add_twins
 from waggle.core.state.tasks import Task
+from waggle.core.task_actions import build_reject_action
 from waggle.core.votes import candidates, votes
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.outcome import Outcome
@@ -121,13 +123,19 @@ def choose(
     context: Context,
     task: TaskWithCandidatesArg = None,
     *,
-    rule: Annotated[str | None, opt("preview the ranking under a different rule", "RULE")] = None,
+    rule: Annotated[
+        str | None,
+        opt(
+            "show how another ranking rule would order the candidates; the task keeps its own rule",
+            "RULE",
+        ),
+    ] = None,
     top: Annotated[int | None, opt("show only the top K candidates", "K", minimum=1)] = None,
     final: Annotated[
         bool,
         opt(
-            "make the winner final on all devices (operator only; needs a ledger; the first call "
-            "wins)"
+            "make the current winner final on all devices; if another device has done so first, "
+            "its winner stays (only for the operator, and after `waggle ledger init`)"
         ),
     ] = False,
 ) -> output.Choice:
@@ -135,7 +143,8 @@ def choose(
 
     Explains why each candidate ranks where it does, and lists votes against the winner.
 
-    For an open task with several attempts, it first fetches the logs if you trust other devices.
+    If the task is open and allows several attempts, waggle first fetches the latest candidates from
+    the devices that you trust.
     """
     resolved_task = context.resolve_task(task, with_candidates=True)
     notes = fetch_attempts(context, resolved_task)
@@ -148,14 +157,20 @@ def choose(
     choice = build_ranking_model(context, resolved_task, outcome, what_if=rule is not None, top=top)
     if not resolved_task.visible and task is None:
         remove = context.format_follow_up_command(f"task remove {shorten_id(resolved_task.id)}")
-        notes.append(f"an untrusted device removed this task; run `{remove}` to remove it here too")
+        notes.append(
+            "A device that you do not trust has removed this task, so waggle still shows it "
+            f"here. To remove it here too, run `{remove}`."
+        )
     if outcome.winner is not None and rule is None:
         last_shown.record_leader(context.space, context.agent, resolved_task.id, outcome.winner.id)
     if outcome.winner is not None and rule is None and choice.queued:
         notes += _describe_local_branch(context, resolved_task, outcome.winner)
     if outcome.winner is not None and outcome.winner.checks.lacks_cheat_check:
         check = context.render_command(f"waggle check {shorten_id(outcome.winner.id)}")
-        notes.append(f"run `{check}` to check the top candidate for code that rigs assertions")
+        notes.append(
+            "The top candidate has not been checked for code that makes tests pass whatever they "
+            f"expect. To check it, run `{check}`."
+        )
     stage = read_stage(context.space, resolved_task.id)
     return msgspec.structs.replace(
         choice, notes=notes, stage=stage, last_sync=find_last_sync(context)
@@ -177,7 +192,9 @@ def _record_final_ruling(context: Context, task: Task, winner: BallotCandidate |
     """Record a ruling for `winner`, or for the candidate that another device finalized first."""
     if winner is None:
         raise WaggleError(
-            "not_found", "there is no winner to finalize", "Run `waggle choose` to see why."
+            "not_found",
+            "nothing was made final, because the task has no winner",
+            "To see why, run `waggle choose`.",
         )
     from waggle.core.ledger.final_choices import finalize_winner  # slow to import
 
@@ -199,18 +216,23 @@ class Ruled(Model, frozen=True, kw_only=True):
     """The task's title."""
 
 
-def format_ruling(result: Ruled) -> Iterator[str]:
-    winner = shorten_id(result.candidate) if result.candidate else "none of the candidates"
-    yield f"ruled for {winner}; this overrides the ranking"
-    yield f"this decides task {shorten_id(result.task)} {quote_untrusted(result.title, 120)}"
+def format_ruling(result: Ruled) -> Iterator[str | UserAction]:
+    task = f"{quote_title(result.title)} ({shorten_id(result.task)})"
+    if result.candidate:
+        yield f"You picked candidate {shorten_id(result.candidate)} as the winner of {task}."
+    else:
+        yield f"You picked none of the candidates as the winner of {task}."
+    yield "Your decision overrides the ranking."
     if result.landed:
-        yield format_already_landed_warning(result.landed)
+        yield from format_already_landed_warning(result.landed)
 
 
-def format_already_landed_warning(candidate: str) -> str:
+def format_already_landed_warning(candidate: str) -> Iterator[str | UserAction]:
     """Explain that a ruling does not remove a `candidate` that has already landed."""
     name = shorten_id(candidate)
-    return f"{name} has already landed; to revert it, run `waggle reject {name} --reason TEXT`"
+    yield f"Candidate {name} of the same task has already landed, and stays until you reject it."
+    purpose = f"have the next landing revert {name}"
+    yield msgspec.structs.replace(build_reject_action(candidate), outcome=purpose)
 
 
 @operation(
@@ -229,7 +251,8 @@ def ruling(
 ) -> Ruled:
     """Pick a task's winner as `approve` does, or pick none.
 
-    Only the operator can do this. The ruling is signed with your key.
+    Your decision overrides the ranking, and is signed with your key. Only the operator, the person
+    who has that key, can do this.
     """
     key = context.load_operator_key()
     resolved_task = context.resolve_task(task)
@@ -239,8 +262,9 @@ def ruling(
         name = shorten_id(resolved_task.id)
         raise WaggleError(
             "invalid",
-            f"candidate {shorten_id(chosen)} does not belong to task {name}",
-            f"See `waggle show {name}`.",
+            f"no winner was picked, because candidate {shorten_id(chosen)} does not belong to "
+            f"task {name}",
+            f"To see the task's candidates, run `waggle show {name}`.",
         )
     recorded = record_ruling(context, key, resolved_task.id, chosen, reason)
     if recorded.candidate is not None:

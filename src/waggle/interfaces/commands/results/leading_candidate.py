@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import quote_untrusted, sanitize_line, shorten_id
+from waggle.base.utils.text import quote_title, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
@@ -30,22 +30,24 @@ def find_leading_candidate(space: LocalSpace, task: Task) -> BallotCandidate:
     if not outcome.places:
         raise WaggleError(
             "not_found",
-            f"task {shorten_id(task.id)} {quote_untrusted(task.body.title, 60)} has no candidates "
-            "yet",
-            "Run `waggle task list` (--all adds finished tasks) and specify another task.",
+            f"task {quote_title(task.body.title)} ({shorten_id(task.id)}) has no candidates yet",
+            "Wait until an agent has finished it, or name another task. To list the tasks, run "
+            "`waggle task list` (--all adds finished ones).",
         )
     if task.body.wants_answer:
         raise WaggleError(
             "not_found",
             f"task {shorten_id(task.id)} has no answer that can be chosen",
-            f"`waggle show {shorten_id(task.id)}` lists its answers and says why.",
+            "To see its answers and why each is ruled out, run `waggle show "
+            f"{shorten_id(task.id)}`.",
         )
     best_id = shorten_id(outcome.places[0].candidate.id)
+    explanation = sanitize_line(outcome.said, len(outcome.said)).removesuffix(".")
     raise WaggleError(
         "not_found",
-        sanitize_line(outcome.said, 300),
-        f"`waggle diff {best_id}` shows the best candidate's changes, and `waggle apply "
-        f"{best_id}` applies them anyway.",
+        f"task {shorten_id(task.id)} has no winner. {explanation}",
+        f"To see the best candidate's changes, run `waggle diff {best_id}`. To apply them anyway, "
+        f"run `waggle apply {best_id}`.",
     )
 
 

@@ -7,6 +7,7 @@ import os
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
+from itertools import chain
 from typing import Literal
 
 import msgspec
@@ -59,6 +60,8 @@ from waggle.interfaces.commands.output.last_sync import format_last_sync
 from waggle.interfaces.commands.output.verdict_text import format_finding, format_verdict_lines
 
 MAX_PATHS_SHOWN = 5
+FLAG_CHARS_MAX = 1000
+"""Limits a warning that an untrusted device wrote. waggle's own are shorter."""
 QUOTE_BYTES_MAX = 200
 """How much of an agent's text is shown. It is quoted, to set it apart from waggle's output."""
 
@@ -109,7 +112,10 @@ def build_candidate_model(candidate: BallotCandidate, *, blind: bool = False) ->
     }
     flags = candidate.flags
     if candidate.group.key == UNTRUSTED_GROUP:  # Trusted devices' flags are written by waggle.
-        flags = tuple(f"self-reported: {quote_untrusted(flag, QUOTE_BYTES_MAX)}" for flag in flags)
+        flags = tuple(
+            f"self-reported by an untrusted device: {quote_untrusted(flag, QUOTE_BYTES_MAX)}"
+            for flag in flags
+        )
     verdict = candidate.verdict
     if blind and verdict is not None:
         verdict = msgspec.structs.replace(
@@ -166,6 +172,8 @@ def find_decision(candidate: BallotCandidate) -> Literal["approved", "rejected"]
 def format_candidate_verdict(candidate: CandidateShape, *, brief: bool = True) -> Iterator[str]:
     """Yield the verdict of `candidate` and its evidence, in full unless `brief`."""
     approved = candidate.decision == "approved"
+    if candidate.decision and candidate.verdict is None:
+        yield f"{candidate.decision} by a person"
     lines = format_verdict_lines(candidate.verdict, accepted=approved, brief=brief)
     for number, line in enumerate(lines):
         if (
@@ -175,7 +183,17 @@ def format_candidate_verdict(candidate: CandidateShape, *, brief: bool = True) -
         ):
             continue  # The briefing says so.
         is_overruled = number == 0 and candidate.decision == "rejected"
-        yield f"rejected by the operator; it was {line}" if is_overruled else line
+        yield f"rejected by a person; its verdict was {line}" if is_overruled else line
+
+
+def format_verdict_and_briefing(candidate: CandidateShape, *, brief: bool) -> Iterator[str]:
+    """Yield what agents wrote about `candidate`, and its verdict. A person's decision is first."""
+    briefing = format_briefing(candidate.briefing, brief=brief)
+    verdict = format_candidate_verdict(candidate, brief=brief)
+    if candidate.decision:
+        yield from chain(verdict, briefing)
+    else:
+        yield from chain(briefing, verdict)
 
 
 class PlaceShape(Model, frozen=True, kw_only=True):
@@ -262,19 +280,19 @@ def find_sensitive_files(
 def format_sensitive_files(files: Iterable[SensitiveFile]) -> Iterator[str]:
     """Yield a warning for each file that the user's tools load or run."""
     for file in files:
-        yield f"! {sanitize_line(file.path)}: {sanitize_line(file.why)}"
+        yield f"! read the change to {sanitize_line(file.path)}: {sanitize_line(file.why)}"
 
 
 def format_reverted_files(candidate: CandidateShape) -> Iterator[str]:
     """Yield warnings about changes that were reverted for the candidate's test run."""
     if candidate.taken_back:
         yield (
-            "! reverted for the test run: "
+            "! the tests ran without its changes to these files, which could sway the result: "
             f"{format_truncated_list(candidate.taken_back, MAX_PATHS_SHOWN)}"
         )
     if candidate.edited_tests and not (candidate.verdict and candidate.verdict.edited_tests):
         yield (
-            "! edits tests (the original versions were run): "
+            "! edits tests, so waggle ran the original versions of these files: "
             f"{format_truncated_list(candidate.edited_tests, MAX_PATHS_SHOWN)}"
         )
 
@@ -289,14 +307,18 @@ def format_denied_hosts(candidate: CandidateShape) -> Iterator[str]:
 
 def format_headline(choice: Choice, *, brief: bool) -> Iterator[str]:
     """Yield which candidate ranks first and why, and what the candidates show about each other."""
-    yield label_sentence(sanitize_line(choice.said, 1000))
+    yield label_sentence(sanitize_line(choice.said, len(choice.said)))
     yield from format_finding(choice.finding, above=choice.said, brief=brief)
 
 
 def _format_custom_rule(choice: Choice, default: str) -> Iterator[str]:
     """Yield the ranking rule only if somebody asked for it, and so knows its terms."""
-    if choice.what_if or choice.rule != default:
-        yield f"rule {choice.rule}{'  (preview)' if choice.what_if else ''}"
+    if choice.what_if:
+        yield (
+            f"This is a preview with the ranking rule `{choice.rule}`. The task keeps its own rule."
+        )
+    elif choice.rule != default:
+        yield f"This task is ranked by the rule `{choice.rule}`."
 
 
 def _format_ranked_answers(choice: Choice, answers: TaskAnswers) -> Iterator[str]:
@@ -319,16 +341,19 @@ def format_ranking(choice: Choice) -> Iterator[str]:
 def _format_place_reason(place: PlaceShape) -> Iterator[str]:
     label = get_rule_label(place.by)
     if label and place.why:
-        yield f"ahead on {label}: {place.why}"
+        yield f"ahead of the next candidate on {label}: {place.why}"
     elif label:
-        yield f"ahead on {label}"
+        yield f"ahead of the next candidate on {label}"
     elif place.why:
         yield place.why
 
 
 def _format_ranked_changes(choice: Choice) -> Iterator[str]:
     yield from _format_custom_rule(choice, DEFAULT_RULE)
-    yield from format_headline(choice, brief=False) if choice.places else ["no candidates yet"]
+    if choice.places:
+        yield from format_headline(choice, brief=False)
+    else:
+        yield "This task has no candidates yet."
     names = build_display_names(place.candidate for place in choice.places)
     labels = {candidate: label_agent(name) for candidate, name in names.items()}
     width = 20 + max((len(labels[key]) - len(names[key]) for key in names), default=0)
@@ -345,10 +370,9 @@ def _format_ranked_changes(choice: Choice) -> Iterator[str]:
         yield f"{place.rank:3}. {labels[candidate.id]:<{width}} {', '.join(details)}"
         text = format_text(candidate.id, choice.texts.get(candidate.id, ""), SUMMARY.other_lines)
         yield from (f"     {line}" for line in text)
-        yield from (f"       {line}" for line in format_briefing(candidate.briefing, brief=True))
-        yield from (f"       {line}" for line in format_candidate_verdict(candidate))
+        yield from (f"       {line}" for line in format_verdict_and_briefing(candidate, brief=True))
         for flag in candidate.flags:
-            yield f"       ! {sanitize_line(flag)}"
+            yield f"       ! {sanitize_line(flag, FLAG_CHARS_MAX)}"
         yield from (f"       {line}" for line in format_reverted_files(candidate))
         yield from (f"       {line}" for line in format_denied_hosts(candidate))
         if place.rank == 1:
@@ -424,11 +448,16 @@ def format_failed_checks(
     A check without output lists its failing tests instead, except those `already_named`.
     """
     for check in checks:
-        yield f"{indent}failed (exit {check.exit}): {sanitize_line(check.command, 100)}"
+        yield (
+            f"{indent}test command failed (exit {check.exit}): {sanitize_line(check.command, 100)}"
+        )
         names = [format_test_name(name) for name in check.failing if name not in already_named]
         lines = check.tail.splitlines() or names
         yield from (f"{indent}  | {sanitize_line(line)}" for line in lines)
         if check.log:
             yield f"{indent}  full output: {check.log}"
         elif check.has_lost_logs:
-            yield f"{indent}  the task's logs are gone from this device: `waggle clean` frees them"
+            yield (
+                f"{indent}  The output is no longer on this device. The task's logs were deleted, "
+                "probably by `waggle clean`."
+            )

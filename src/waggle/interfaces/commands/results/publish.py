@@ -21,6 +21,7 @@ from waggle.core.votes.answer_schemas import SCHEMA_BYTES_MAX
 from waggle.core.votes.candidates import Candidate, count_all, get_task_id
 from waggle.core.winners import leaderboard
 from waggle.core.winners.chosen_answers import read_answer_text
+from waggle.core.winners.malformed_reasons import explain_malformed
 from waggle.core.winners.publishing import (
     AuthorKind,
     Claims,
@@ -70,17 +71,17 @@ class Published(Model, frozen=True, kw_only=True):
 
 def _format_published(result: Published) -> Iterator[str]:
     yield (
-        f"published candidate {shorten_id(result.candidate.id)} for task {shorten_id(result.task)}"
+        f"Published candidate {shorten_id(result.candidate.id)} for task {shorten_id(result.task)}."
     )
     if result.left_out:
         yield (
-            "omitted changes already published for other tasks: "
+            "It leaves out changes that were already published for other tasks: "
             f"{format_truncated_list(result.left_out, 5)}"
         )
-        yield "  use `--path .` to include them"
+        yield "To include them, publish again with `--path .`."
     if result.malformed:
-        yield f"it is malformed, so it cannot win: {sanitize_line(result.malformed, 300)}"
-    yield f"next: {result.next}"
+        yield f"This answer is malformed, so it cannot win. {explain_malformed(result.malformed)}"
+    yield result.next
 
 
 @operation(
@@ -114,7 +115,13 @@ def publish(
         tuple[str, ...], opt("publish a file instead of code (repeatable)", "PATH")
     ] = (),
     confidence: Annotated[
-        int | None, opt("your confidence, from 0 to 100", "PERCENT", minimum=0, maximum=100)
+        int | None,
+        opt(
+            "how sure you are that the candidate is right, from 0 to 100",
+            "PERCENT",
+            minimum=0,
+            maximum=100,
+        ),
     ] = None,
     summary: Annotated[str | None, opt("a one-line summary of the change", "TEXT")] = None,
 ) -> Published:
@@ -217,8 +224,8 @@ def _publish_answer(
         command = context.format_follow_up_command(f"publish {name} --text TEXT")
         raise WaggleError(
             "invalid",
-            f"nothing was published: task {name} asks for an answer, which is one text that is "
-            "not blank, and not a change to files",
+            f"nothing was published, because task {name} asks for an answer. An answer is exactly "
+            "one text that is not blank. It cannot be a change to files",
             f"Run `{command}` with your answer.",
         )
     written = publish_answer(
@@ -239,9 +246,12 @@ def _publish_answer(
     next_step = _suggest_next_step(context, task)
     if candidate.malformed:
         command = context.format_follow_up_command(f"publish {shorten_id(task.id)} --text TEXT")
-        next_step = f"`{command}` replaces it"
+        next_step = f"To replace this answer, run `{command}`."
         if task.body.schema:
-            next_step += f"; it must fit {sanitize_line(task.body.schema, SCHEMA_BYTES_MAX)}"
+            next_step += (
+                " The answer must fit this schema: "
+                f"{sanitize_line(task.body.schema, SCHEMA_BYTES_MAX)}"
+            )
     return Published(
         candidate=build_candidate_model(candidate),
         task=task.id,
@@ -279,14 +289,17 @@ def _find_task_by_idempotency_key(context: Context, written: Written, digest: st
 def _suggest_next_step(context: Context, task: Task) -> str:
     if context.in_race:
         return (
-            "exit, or keep working and publish again; once you view other candidates, yours is "
-            "final"
+            "You can now exit, or keep working and publish again. Once you view other candidates, "
+            "yours is final."
         )
     choose_command = context.render_command(f"waggle choose {shorten_id(task.id)}")
     done_command = context.format_follow_up_command(f"task done {shorten_id(task.id)}")
     if task.body.wants_answer:
-        return f"`{done_command}` ends your attempt; `{choose_command}` shows the answers"
-    return f"`{choose_command}` shows the ranking; `{done_command}` closes the task"
+        return (
+            f"To end your attempt, run `{done_command}`. To see the answers, run "
+            f"`{choose_command}`."
+        )
+    return f"To see the ranking, run `{choose_command}`. To close the task, run `{done_command}`."
 
 
 def _find_latest_own_candidate(context: Context, task: str) -> str:
@@ -320,7 +333,10 @@ def _capture_work_tree(context: Context, base: str | None, path: str | None = No
 
     if context.repository.work_tree is None:
         raise WaggleError(
-            "invalid", "a bare repository has no working tree", "Specify a commit with --commit."
+            "invalid",
+            "nothing was saved or published, because this is a bare repository, which has no "
+            "working tree",
+            "Specify a commit with --commit.",
         )
     tree = context.snapshot_work_tree(base or EMPTY_TREE)
     if path is not None:
@@ -344,7 +360,10 @@ class CheckpointSaved(Model, frozen=True, kw_only=True):
 
 
 def _format_checkpoint(result: CheckpointSaved) -> Iterator[str]:
-    yield f"saved checkpoint {result.n} locally as {result.commit[:12]} ({result.size} bytes)"
+    yield (
+        f"Saved your work in progress on this device, as checkpoint {result.n} (commit "
+        f"{result.commit[:12]}, {result.size} bytes)."
+    )
 
 
 @operation(

@@ -12,10 +12,11 @@ import msgspec
 
 from waggle.agents.races import run_planning
 from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
+from waggle.base.actions import TextInput, UserAction
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import sanitize_line, shorten_id
-from waggle.core.log.format.device_labels import label_sentence
+from waggle.core.log.format.device_labels import label_agent, label_sentence
 from waggle.core.state.tasks import Task
 from waggle.core.votes.tiebreak import Answer
 from waggle.core.winners import last_shown, leaderboard
@@ -33,7 +34,11 @@ QUESTIONS_MAX = 3
 """The most questions that are asked in a row while candidates still differ."""
 JudgeOption = Annotated[
     str | None,
-    opt("let an agent answer the tie-breaks (a client or a command line)", "CMD"),
+    opt(
+        "let this agent pick the correct value instead of you (a name such as claude, or a "
+        "command line)",
+        "CMD",
+    ),
 ]
 
 
@@ -66,10 +71,16 @@ class Asked(Model, frozen=True, kw_only=True):
     """The author of the top candidate."""
 
 
-def _format_asked_questions(result: Asked) -> Iterator[str]:
+def _format_asked_questions(result: Asked) -> Iterator[str | UserAction]:
+    if not result.questions:
+        yield "waggle found no input on which the candidates differ, so it has nothing to ask you."
     yield from format_questions(result.task, result.questions)
-    if any(asked.answer is not None for asked in result.questions):
-        yield f"{result.leads} ranks first" if result.leads else "no candidate passes all tests now"
+    if all(asked.answer is None for asked in result.questions):
+        return
+    if result.leads:
+        yield f"{label_agent(sanitize_line(result.leads, 60))}'s change now ranks first."
+    else:
+        yield "No candidate passes all tests now."
 
 
 @operation(
@@ -85,11 +96,21 @@ def question(
     task: TaskWithCandidatesArg = None,
     *,
     answer: Annotated[
-        int | None, opt("the number of the correct value", "N", minimum=1, maximum=9)
+        int | None,
+        opt(
+            "answer the last question with the number of the correct value",
+            "N",
+            minimum=1,
+            maximum=9,
+        ),
     ] = None,
     value: Annotated[
         str | None,
-        opt("the correct value, if none of those shown is (use the same notation)", "TEXT"),
+        opt(
+            "answer the last question with a value that it did not list, written like those that "
+            "it did",
+            "TEXT",
+        ),
     ] = None,
     judge: JudgeOption = None,
 ) -> Asked:
@@ -103,8 +124,9 @@ def question(
     if context.in_race:
         raise WaggleError(
             "not_allowed",
-            "an agent in a race cannot answer the tie-break that decides it",
-            "The operator answers. Vote instead with `waggle vote CANDIDATE --up`.",
+            "an agent in a race cannot answer the question that breaks a tie in that race",
+            "Leave it to the person who started the race. To support a candidate, run `waggle "
+            "vote CANDIDATE --up`.",
         )
     resolved_task = context.resolve_task(task, with_candidates=True)
     if answer is None and value is None:
@@ -223,7 +245,7 @@ def _get_value_by_number(pending: OpenQuestion, number: int) -> str:
     if number > len(sides):
         raise WaggleError(
             "usage",
-            f"there are only {len(sides)} values",
+            f"your answer was not recorded, because the question lists only {len(sides)} values",
             "Repeat the command with one of the numbers shown.",
         )
     return sides[number - 1].value
@@ -251,25 +273,41 @@ def _build_question_model(
 
 def _format_question(asked: QuestionShape) -> Iterator[str]:
     yield f"What should {sanitize_line(asked.call)} return?"
+    yield from _format_values(asked)
+
+
+def _format_values(asked: QuestionShape) -> Iterator[str]:
     for number, side in enumerate(asked.answers, 1):
         agents = label_sentence(sanitize_line(", ".join(side.agents), 80))
         yield f"  {number}  {sanitize_line(side.value)}   from {agents}"
 
 
-def format_questions(task: str, questions: list[QuestionShape]) -> Iterator[str]:
+def format_questions(task: str, questions: list[QuestionShape]) -> Iterator[str | UserAction]:
     """Yield each question with its answer, or with instructions for answering it."""
     for asked in questions:
-        yield from _format_question(asked)
+        call = sanitize_line(asked.call)
         if asked.answer is None:
             yield (
-                f"answer with `waggle question {shorten_id(task)} --answer N`; the answer is kept "
-                "as a test"
+                f"The candidates pass the same tests, but differ on {call}. Your answer will "
+                "decide between them, and is kept as a test of the task."
             )
-            yield "if none of the values is correct, use `--value TEXT`"
+            yield from _format_question(asked)
+            yield from _list_answer_actions(task)
             continue
+        yield f"Added a test to the task: {call} returns {sanitize_line(asked.answer)}."
+        yield from _format_values(asked)
         if asked.judge:
-            yield f"{sanitize_line(asked.judge, 40)} answered: {sanitize_line(asked.said, 300)}"
-        yield (
-            f"added a test to the task: {sanitize_line(asked.call)} returns "
-            f"{sanitize_line(asked.answer)}"
-        )
+            judge = sanitize_line(asked.judge, 40)
+            yield f"The judge {judge} chose that value, and said: {sanitize_line(asked.said, 300)}"
+
+
+def _list_answer_actions(task: str) -> tuple[UserAction, UserAction]:
+    number = UserAction(
+        label="Answer with the number of the correct value",
+        command="question",
+        operands=(shorten_id(task),),
+        text=TextInput(caption="The number of the value", option="answer", placeholder="N"),
+    )
+    other = TextInput(caption="The correct value", option="value")
+    label = "Give another value, if none of these is correct"
+    return number, msgspec.structs.replace(number, label=label, text=other)

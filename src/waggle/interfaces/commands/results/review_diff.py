@@ -16,9 +16,10 @@ def format_review_diff(diff: ReviewDiff) -> Iterator[str]:
     if diff.omitted:
         yield f"  … {format_count(diff.omitted, 'more line')}"
     if diff.error:
-        yield f"the diff of the test files is incomplete: {diff.error}"
+        yield f"waggle could not show all changes to test files: {diff.error}"
     elif not diff.lines:
         yield "no test files changed"
     name = shorten_id(diff.candidate)
-    yield f"`waggle diff {name}` shows all of its changes"
-    yield f"decide: `waggle approve {name}` or `waggle reject {name} --reason TEXT`"
+    yield f"To see the whole change, run `waggle diff {name}`."
+    yield f"To accept it, run `waggle approve {name}`."
+    yield f"To reject it, run `waggle reject {name} --reason TEXT`."

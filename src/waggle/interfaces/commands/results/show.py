@@ -25,6 +25,7 @@ from waggle.core.state.task_stage import TaskStage, append_stage
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.findings import RankingFinding
+from waggle.core.votes.stored_reasons import explain_reason
 from waggle.core.winners import leaderboard
 from waggle.core.winners.answer_shapes import TaskAnswers
 from waggle.core.winners.task_answers import build_task_answers, read_texts
@@ -59,6 +60,8 @@ if TYPE_CHECKING:
 MAX_CANDIDATES_SCANNED = 20
 """How many candidates are scanned for sensitive files. Each scan runs git."""
 ANSWER_BYTES_SHOWN = 80
+NOTE_CHARS_SHOWN = 600
+"""Enough for waggle's own part of a run's note, which the agent's output follows."""
 
 
 class CheckpointShape(Model, frozen=True, kw_only=True):
@@ -88,11 +91,12 @@ class ShownRun(TypedDict):
 def format_run_note(run: ShownRun) -> str:
     """Return the note of `run`, with the answer in place of a question that was answered."""
     if run["answer"] is None:
-        return run["note"]
+        return explain_reason(run["note"])
     from waggle.agents.records.agent_questions import ANSWER_NOTE_PREFIX, QUESTION_NOTE_PREFIX
 
     answered = (
-        f"its request for input got a reply: {quote_untrusted(run['answer'], ANSWER_BYTES_SHOWN)}"
+        "the agent asked a question, and got a reply: "
+        f"{quote_untrusted(run['answer'], ANSWER_BYTES_SHOWN)}"
     )
     return "\n".join(
         answered if line.startswith((QUESTION_NOTE_PREFIX, ANSWER_NOTE_PREFIX)) else line
@@ -161,13 +165,13 @@ def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterat
     lines_max = _choose_limits(result).first_lines
     for line in format_text(candidate.id, text, lines_max, blind=candidate.author is None):
         yield f"    {line}"
-    yield from (f"      {line}" for line in format_briefing(candidate.briefing))
     verdict = candidate.verdict
     is_answered = any(run["candidate"] == candidate.id and run["answer"] for run in result.runs)
     if verdict and verdict.kind == "needs_input" and is_answered:
-        yield "      unfinished: its agent stopped to ask for input, and got a reply"
+        yield from (f"      {line}" for line in format_briefing(candidate.briefing))
+        yield "      unfinished: its agent stopped to ask a question, and has since got a reply"
     else:
-        lines = output.format_candidate_verdict(candidate, brief=False)
+        lines = output.format_verdict_and_briefing(candidate, brief=False)
         yield from (f"      {line}" for line in lines)
     if candidate.summary:
         yield f"      {quote_untrusted(candidate.summary, output.QUOTE_BYTES_MAX)}"
@@ -183,7 +187,8 @@ def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterat
             f"      {label_agent(comment.by)} commented{place}: "
             f"{quote_untrusted(comment.text, output.QUOTE_BYTES_MAX)}"
         )
-    yield from (f"      ! {sanitize_line(flag)}" for flag in candidate.flags)
+    for flag in candidate.flags:
+        yield f"      ! {sanitize_line(flag, output.FLAG_CHARS_MAX)}"
     yield from (f"      {line}" for line in output.format_reverted_files(candidate))
     yield from (f"      {line}" for line in output.format_denied_hosts(candidate))
     yield from (
@@ -206,8 +211,10 @@ def _format_task_details(result: Shown) -> Iterator[str]:
     description = f"{result.prompt}\n".removeprefix(f"{result.title}\n").strip("\n")
     yield from (f"  {sanitize_line(line)}" for line in description.splitlines()[:20])
     reasons = {candidate.verdict.reason for candidate in result.candidates if candidate.verdict}
+    reasons |= set(map(explain_reason, reasons))
     if result.review_reason and result.review_reason not in reasons:
-        yield f"in review: {label_sentence(sanitize_line(result.review_reason, 2000))}"
+        reason = sanitize_line(result.review_reason, len(result.review_reason))
+        yield f"in review: {label_sentence(reason)}"
     yield from format_finding(result.finding, above=result.review_reason, brief=False)
     if result.answers:
         yield from format_answers(result.answers, _choose_limits(result))
@@ -218,15 +225,15 @@ def _format_task_details(result: Shown) -> Iterator[str]:
     for run in result.runs:
         text = format_run_note(run)
         repeats_verdict = text.partition("\n")[0] in reasons
-        note = f": {shorten_prose(text, 120)}" if text and not repeats_verdict else ""
+        note = f": {shorten_prose(text, NOTE_CHARS_SHOWN)}" if text and not repeats_verdict else ""
         status = format_run_status(str(run["status"]), wants_answer=bool(result.answers))
         yield f"  run {run['slot']}  {run['agent']:<20} {status}{note}"
         if run["log"]:
             yield f"      output: {run['log']}"
     for checkpoint in result.checkpoints:
         yield (
-            f"  checkpoint {checkpoint.n} of {checkpoint.run}: {checkpoint.size} bytes, "
-            f"commit {checkpoint.commit[:12]}"
+            f"  work in progress of {checkpoint.run}, saved as checkpoint {checkpoint.n}: "
+            f"{checkpoint.size} bytes, commit {checkpoint.commit[:12]}"
         )
 
 
@@ -270,7 +277,8 @@ def show(
 ) -> Shown:
     """Show details of a task or candidate.
 
-    For a task, lists its candidates, runs and checkpoints.
+    For a task, lists its candidates, how each agent's run ended, and the work in progress that was
+    saved (checkpoints).
     """
     task, candidate_id = context.resolve_task_or_candidate(id_, newest=True)
     return _build_task_details(context, task, candidate_id, blind=blind)

@@ -58,7 +58,9 @@ class _TaskSetup(Struct, frozen=True):
 
 def _format_tried(result: Tried) -> Iterator[str]:
     failed = ", ".join(map(shorten_id, result.errors))
-    yield "Stopped the applications and their services." + (f" Failed: {failed}." if failed else "")
+    yield "Stopped the applications and their services."
+    if failed:
+        yield f"Failed to start, or ended early: {failed}."
 
 
 @operation(
@@ -81,7 +83,11 @@ def try_(
     If one application fails, the others keep running and the exit status is 10.
     """
     if not candidates:
-        raise WaggleError("usage", "no candidate was named", "`waggle choose` lists them.")
+        raise WaggleError(
+            "usage",
+            "nothing was started, because you named no candidate",
+            "To see the candidates, run `waggle choose`.",
+        )
     selected = {item.id: item for item in map(partial(_load_commit, context), candidates)}
     result = Tried(urls={}, errors={})
     with (
@@ -141,12 +147,16 @@ def _set_up_task(context: Context, task_id: str, directory: str) -> _TaskSetup:
     else:
         allow_list.announce_allow_list(context.checkout, sandbox)
     if needs_isolation_warning(sandbox):
-        context.emit("warning", f"Applications run like agents. {describe_isolation(sandbox)}")
+        context.emit(
+            "warning",
+            "The applications get the same access to this machine as agents do. "
+            f"{describe_isolation(sandbox)}",
+        )
     for port in sandbox.policy.ports:
         context.emit(
             "warning",
-            f"the task's options forward port {port} of this machine, so the application can "
-            "change the data of the server on it",
+            f"The application can reach port {port} of this machine, because the task's settings "
+            "open that port. It can therefore change the data of the server that listens there.",
         )
     return _TaskSetup(task.id, settings, suite.environments)
 

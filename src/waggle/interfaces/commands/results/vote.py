@@ -33,7 +33,8 @@ def _resolve_score(score: int | None, *, up: bool | None, down: bool | None) -> 
     if len(scores) != 1:
         raise WaggleError(
             "usage",
-            "specify exactly one of --up, --down and --score 0..100",
+            "no vote was recorded, because a vote needs exactly one of --up, --down and --score "
+            "0..100",
             "For example: `waggle vote CANDIDATE --up`.",
         )
     return scores.pop()
@@ -41,8 +42,8 @@ def _resolve_score(score: int | None, *, up: bool | None, down: bool | None) -> 
 
 def _format_vote(result: Voted) -> Iterator[str]:
     yield (
-        f"vote {shorten_id(result.vote)}: {result.score} for candidate "
-        f"{shorten_id(result.candidate)}"
+        f"Recorded your score of {result.score} out of 100 for candidate "
+        f"{shorten_id(result.candidate)} (vote {shorten_id(result.vote)})."
     )
 
 
