@@ -51,7 +51,7 @@ OPEN: dict[str, dict[str, Any]] = {
 
 @pytest.mark.parametrize("name", OPEN)
 def test_unauthenticated_network_access_requires_opt_in(name: str) -> None:
-    with pytest.raises(WaggleError, match="anyone who can reach this daemon can write") as caught:
+    with pytest.raises(WaggleError, match="anyone who can reach this sync daemon") as caught:
         validate_settings(LiveSettings(**OPEN[name]))
     assert "open = true" in caught.value.next_step
     validate_settings(LiveSettings(**OPEN[name], open=True))

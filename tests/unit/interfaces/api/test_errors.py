@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 import waggle
-from waggle.interfaces.api.error_text import format_python_call
+from waggle.base.actions import UserAction, format_action
+from waggle.interfaces.api.error_text import format_python_call, rewrite_errors_in_python_syntax
 
 
 @pytest.mark.parametrize(
@@ -26,6 +27,13 @@ from waggle.interfaces.api.error_text import format_python_call
 )
 def test_command_line_is_translated_to_python_call(command: str, call: str) -> None:
     assert format_python_call(command) == call
+
+
+def test_an_action_in_an_error_becomes_a_python_call() -> None:
+    action = UserAction(label="Vote", command="vote", operands=("8c1d22aa",), options=(("up", ""),))
+    with pytest.raises(waggle.WaggleError) as raised, rewrite_errors_in_python_syntax():
+        raise waggle.WaggleError("invalid", "any wording", format_action(action))
+    assert raised.value.next_step == "To vote, run `space.vote('8c1d22aa', up=True)`."
 
 
 def test_errors_mention_python_arguments(space: waggle.Space, top: Path) -> None:
@@ -49,6 +57,7 @@ def test_hint_for_in_doubt_effect_is_runnable_python(space: waggle.Space) -> Non
     with pytest.raises(waggle.UndecidedError) as caught:
         space.once(key, ship)
     call, other = caught.value.next_step.split("`")[1::2]
-    assert (call, other) == (f"space.effects.resolve({key!r}, done=True)", "not_done=True")
+    assert call == f"space.effects.resolve({key!r}, done=True)"
+    assert other == f"space.effects.resolve({key!r}, not_done=True)"
     eval(call, {"space": space})  # noqa: S307 - waggle generated it
     assert space.once(key, ship) is None
