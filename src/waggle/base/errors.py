@@ -89,6 +89,8 @@ class WaggleError(Exception):
             self.__class__ = _CLASS_BY_CODE.get(code, WaggleError)
         self.code: ErrorCode = code  # type: ignore[assignment]  # a key of ERROR_KINDS
         self.message = message
+        self.problem = message
+        """What is wrong, for a caller that words the consequence itself."""
         self.next_step = next_step
         self.add_note(next_step)  # shown at the end of a traceback
 

@@ -44,7 +44,7 @@ def build_edit_action(
 
 def build_drop_action(task: str) -> UserAction:
     """Return the action that gives `task` up."""
-    return build_edit_action(task, "Give up", ("state", "dropped"), outcome="gives it up")
+    return build_edit_action(task, "Give up", ("state", "dropped"), outcome="give up the task")
 
 
 def build_note_action(task: str, label: str, outcome: str = "") -> UserAction:
@@ -55,8 +55,11 @@ def build_note_action(task: str, label: str, outcome: str = "") -> UserAction:
 
 def list_failure_actions(task: str) -> tuple[UserAction, ...]:
     """Return the ways out for the failed `task`."""
-    retry = build_note_action(task, "Retry with a note")
-    return retry, build_drop_action(task), build_show_action(task, "See why")
+    retry = build_note_action(
+        task, "Retry with a note", "let an agent try again with a hint from you"
+    )
+    show = build_show_action(task, "See why", "see what went wrong")
+    return retry, build_drop_action(task), show
 
 
 def build_depends_action(task: str, depends: Iterable[str], label: str, outcome: str) -> UserAction:
@@ -69,8 +72,9 @@ def build_rewire_action(task: str) -> UserAction:
     """Return the action for an effect that has lost a dependency. It must not run without one."""
     caption = "The id of the only task that it should need"
     other = TextInput(caption=caption, option="depends", placeholder="TASK")
+    outcome = f"make task {shorten_id(task)} depend on one task of your choice instead"
     return build_edit_action(
-        task, "Change what it needs", SUPERSEDE_ALL, outcome="changes what it needs", text=other
+        task, "Change what it needs", SUPERSEDE_ALL, outcome=outcome, text=other
     )
 
 
@@ -93,7 +97,7 @@ def build_done_action(task: str, label: str, outcome: str = "") -> UserAction:
 
 def build_accept_action(task: str, result: str | None) -> UserAction:
     """Return the action that completes `task` with the reply `result`, or without any."""
-    action = build_done_action(task, "Accept the answer")
+    action = build_done_action(task, "Accept the answer", "accept the reply and finish the task")
     if result:
         return replace(action, options=(("result", shorten_id(result)),))
     return action
@@ -107,7 +111,7 @@ def build_show_action(subject: str, label: str, outcome: str = "") -> UserAction
     )
 
 
-def build_choose_action(task: str, outcome: str = "") -> UserAction:
+def build_choose_action(task: str, outcome: str = "compare the candidates") -> UserAction:
     """Return the action that lists and ranks the candidates of `task`."""
     return replace(build_show_action(task, "Compare them", outcome), command="choose")
 
@@ -125,6 +129,7 @@ def build_reject_action(candidate: str) -> UserAction:
         command="reject",
         operands=(shorten_id(candidate),),
         text=TextInput(caption="Why? The next agent reads this.", option="reason"),
+        outcome="reject the candidate and say why",
     )
 
 
@@ -141,13 +146,17 @@ def build_remark_action(subject: str, label: str, caption: str, outcome: str = "
 
 def build_continue_action(task: str) -> UserAction:
     """Return the action that continues the stopped `task`."""
-    return build_remark_action(task, "Continue", "What should the agent do now?", "continues it")
+    caption = "What should the agent do now?"
+    return build_remark_action(
+        task, "Continue", caption, "let the task continue, with a message from you"
+    )
 
 
 def build_own_answer_action(question: str) -> UserAction:
     """Return the action with which a person answers `question` themselves."""
     answer = TextInput(caption="Your answer", option="text", placeholder="ANSWER")
-    return replace(build_approve_action(question, "Answer", "gives the answer"), text=answer)
+    action = build_approve_action(question, "Answer", "answer the question yourself")
+    return replace(action, text=answer)
 
 
 def list_dispute_actions(question: str) -> tuple[UserAction, ...]:
@@ -156,12 +165,12 @@ def list_dispute_actions(question: str) -> tuple[UserAction, ...]:
         label="Choose an answer",
         command="approve",
         text=TextInput(caption="The id of the right answer", placeholder="ANSWER"),
-        outcome="decides",
+        outcome="choose the right answer by its id",
     )
-    return decide, build_show_action(question, "See the answers", "lists the answers")
+    return decide, build_show_action(question, "See the answers", "see the answers and their ids")
 
 
-def build_goal_test_action(goal: str, outcome: str = "corrects its test") -> UserAction:
+def build_goal_test_action(goal: str, outcome: str = "correct the goal's test") -> UserAction:
     """Return the action that sets the test of `goal`."""
     test = TextInput(caption="The test's command", option="goal-test", placeholder="CMD")
     return build_edit_action(goal, "Correct the test", outcome=outcome, text=test)
@@ -176,12 +185,12 @@ def list_doubt_actions(key: str) -> tuple[UserAction, UserAction]:
         options=(("done", ""),),
         text=TextInput(caption="How did you check?", option="reason", is_optional=True),
         # Agents follow a hint literally, and a wrong guess repeats or loses the effect.
-        outcome="if you have checked that it happened",
+        outcome="record that it happened, once you have checked that",
     )
     did_not_happen = replace(
         happened,
         label="It did not happen",
         options=(("not-done", ""),),
-        outcome="if you have checked that it did not",
+        outcome="record that it did not happen and may run again, once you have checked that",
     )
     return happened, did_not_happen

@@ -28,9 +28,9 @@ def require_open_task(space: LocalSpace, task: Task) -> None:
     if landed or is_closed or not task.visible:
         raise WaggleError(
             "invalid",
-            f"task {shorten_id(task.id)} {'has landed' if landed else 'is closed'}, so no agent "
-            "would get the message; nothing was sent",
-            "Request the change with `waggle task add TITLE`.",
+            f"the message was not sent, because task {shorten_id(task.id)} "
+            f"{'has landed' if landed else 'is closed'} and no agent will work on it again",
+            "To request the change in a new task, run `waggle task add TITLE`.",
         )
 
 
@@ -42,12 +42,15 @@ def explain_text_change(space: LocalSpace, task: Task, holders: Sequence[claims.
     db = space.refresh_view()
     name = shorten_id(task.id)
     if find_landed_candidate(space, task.id):
-        return f"task {name} has landed, so the new text has no effect; add a new task"
+        return (
+            f"Task {name} has already landed, so its new text has no effect. To get another "
+            "change, add a new task."
+        )
     runs = (
         run for claim in holders for run in list_runs(db, task.id, get_writer_replica(claim.by))
     )
     if any(run.status is None for run in runs):
-        return f"task {name} is running; its work continues with the new text"
+        return f"An agent is working on task {name}, and its work will continue with the new text."
     outdated = [*find_outdated_candidates(space, task)]
     is_closed = find_task(db, task.id).state != "open"  # the refresh may have reopened it
     # Only the device that made a worker's candidate reopens its task, and that may be another.
@@ -58,9 +61,12 @@ def explain_text_change(space: LocalSpace, task: Task, holders: Sequence[claims.
         and candidates.get_origin(db, result).is_from_worker
     )
     if is_closed and not will_reopen:
-        return f"task {name} is done, so the new text has no effect"
+        return f"Task {name} is already done, so its new text has no effect."
     if outdated:
         hint = format_revision_hint(space, task.id, outdated[-1])
         outcome = "be chosen" if task.body.wants_answer else "land"
-        return f"the work on task {name} is out of date and cannot {outcome}; {hint}"
+        return (
+            f"The work on task {name} was done for its old text, so it is out of date and cannot "
+            f"{outcome}. {hint}"
+        )
     return ""

@@ -14,7 +14,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.answers import AnswersUsed, list_answers_of_effect, list_effect_uses
 from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.pauses import PAUSE_SUBJECT
-from waggle.core.state.start_gate import find_start_block
+from waggle.core.state.start_gate import build_block_error, find_start_block
 from waggle.core.state.task_lists import add_all_dependencies, has_former_steps
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.core.sync.catch_up import fetch_logs
@@ -44,13 +44,14 @@ def require_open_gate(space: LocalSpace, key: str, answers: Iterable[tuple[Task,
     The caller has just fetched the logs.
     """
     if block := find_start_block(space):
-        raise WaggleError("not_run", f"{key} was not run: {block.reason}", "Then try again.")
+        raise build_block_error(block, f"{key} was not run", "not_run")
     if device := find_device_with_held_decision(space):
         raise WaggleError(
             "not_run",
-            f"{key} was not run: a person's decision on device {format_device(device)} is ahead "
-            "of this device's clock, and is not applied yet",
-            "Correct the clock that is wrong. `waggle members` shows the held entries.",
+            f"{key} was not run, because a person's decision on device {format_device(device)} is "
+            "dated in the future, so this device has not applied it yet",
+            "One of the two devices has a wrong clock. Correct that clock, and then try again. To "
+            "see the entries that are not applied, run `waggle members`.",
         )
     reader = AnswerReader(space)
     view = space.read_snapshot()
@@ -59,15 +60,24 @@ def require_open_gate(space: LocalSpace, key: str, answers: Iterable[tuple[Task,
         if not lost and has_former_steps(view.db):
             lost = check_copies(view, reader, add_all_dependencies(view.db, [question.id]))
         if lost:
-            message = f"{key} was not run, because {lost.reason}"
-            raise WaggleError("not_run", message, f"{lost.next_step} Keep the effect's key.")
+            message = f"{key} was not run. {lost.reason}".removesuffix(".")
+            raise WaggleError(
+                "not_run",
+                message,
+                f"{lost.next_step} Use the same key for the effect when you try again.",
+            )
 
 
 def fetch_and_pass_gate(space: LocalSpace, key: str, names: Sequence[str]) -> GatePassage:
     """Fetch the logs, and raise `not_run` unless the effect `key` may use the answers `names`."""
     if reason := fetch_logs(space, FETCH_LIMIT_S):
-        message = f"{key} was not run, because a correction may be missing: {reason}"
-        raise WaggleError("not_run", message, "`waggle sync` shows why. Then try again.")
+        message = (
+            f"{key} was not run, because waggle could not check whether someone has corrected its "
+            f"answers on another device: {reason}"
+        )
+        raise WaggleError(
+            "not_run", message, "Run `waggle sync` to see the problem, fix it, and then try again."
+        )
     answers = [_find_answer(space, key, name) for name in names]
     require_open_gate(space, key, answers)
     return build_passage(space, key, names)
@@ -107,8 +117,9 @@ def describe_other_answers(space: LocalSpace, key: str, names: Sequence[str]) ->
         has_used_chosen = any(has_answer(question, decision, answer) for answer in used)
         if not (has_used_chosen and has_answer(question, decision, given)):
             return (
-                f"{key} is already done, but after other answers. It is not repeated, and a "
-                "correction of the present answers does not reach it. Check that it is still right"
+                f"The effect {key} has already run, but with different answers than the ones "
+                "given now. waggle does not run it again, and will not tell you about it if one "
+                "of the present answers is corrected. Check that what it did is still right."
             )
     return ""
 
@@ -116,14 +127,16 @@ def describe_other_answers(space: LocalSpace, key: str, names: Sequence[str]) ->
 def _find_answer(space: LocalSpace, key: str, name: str) -> tuple[Task, str]:
     """Return the question and the whole id of the answer whose id starts with `name`."""
     db = space.refresh_view()
-    advice = "Give the id of an answer, which `waggle choose TASK` shows for its question."
+    advice = "Give the id of an answer. To see the answers to a question, run `waggle choose TASK`."
     try:
         answer = candidates.resolve_id(db, name)
     except WaggleError as error:
         raise WaggleError("not_run", f"{key} was not run: {error.message}", advice) from error
     task = find_task(db, candidates.get_task_id(db, answer))
     if not task.body.wants_answer:
-        raise WaggleError("not_run", f"{key} was not run: {name} answers no question", advice)
+        raise WaggleError(
+            "not_run", f"{key} was not run, because {name} is not an answer to a question", advice
+        )
     return task, answer
 
 

@@ -26,37 +26,51 @@ class WriteConflictError(Exception):
 def validate_name(name: str) -> str:
     """Return the name of an effect or a lock, or raise `invalid` if it is not allowed."""
     if not (0 < len(name) <= KEY_CHARS_MAX and name.isprintable()):
-        raise WaggleError(
+        raise make_refusal(
             "invalid",
-            f"{name[:40]!r} is not a valid name for an effect or a lock; nothing was run",
-            f"Use 1 to {KEY_CHARS_MAX} printable characters. An invisible joiner is not one.",
+            f"{name[:40]!r} is not a valid name for an effect or a lock",
+            "nothing was run",
+            f"Use a name of 1 to {KEY_CHARS_MAX} printable characters, without invisible ones "
+            "such as a zero-width joiner.",
         )
     return name
 
 
+def make_refusal(code: str, problem: str, consequence: str, next_step: str) -> WaggleError:
+    """Return an error whose `consequence` a caller can replace, as `to_not_run_error` does."""
+    error = WaggleError(code, f"{problem}; {consequence}", next_step)
+    error.problem = problem
+    return error
+
+
 def make_moved_error(old: str, new: str) -> WaggleError:
     """Return the error for a ledger that was closed and moved to a new address."""
-    return WaggleError(
+    return make_refusal(
         "environment",
-        f"the ledger moved from {old} to {new}; nothing was written",
+        f"the ledger moved from {old} to {new}",
+        "nothing was written",
         f"Switch to the new address with `waggle ledger move {shlex.quote(new)}`.",
     )
 
 
 def make_closed_address_reuse_error(address: str) -> WaggleError:
     """Return the error for reusing a closed ledger's address, which could revive old values."""
-    return WaggleError(
+    return make_refusal(
         "environment",
-        f"{address} hosted this ledger before and is permanently closed; nothing was changed",
+        f"the ledger cannot be kept at {address} again, because it was moved away from there and "
+        "that copy is permanently closed",
+        "nothing was changed",
         "Choose a remote, repository or etcd cluster that has never hosted it.",
     )
 
 
 def make_missing_error(address: str, recovery_hint: str) -> WaggleError:
     """Return the error for an address with no ledger. `recovery_hint` says how to restore one."""
-    return WaggleError(
+    return make_refusal(
         "not_initialised",
-        f"there is no ledger at {address}; nothing was done",
+        f"there is no ledger at {address}",
+        "nothing was done",
+        "The ledger is the shared record of locks and of the effects that have run. "
         f"If there was one, {recovery_hint}. Otherwise run `waggle ledger init`, once for all "
         "devices.",
     )
@@ -67,14 +81,14 @@ def make_no_response_error(address: str, reason: str, code: str) -> WaggleError:
     return WaggleError(
         code,
         f"the ledger at {address} did not respond: {reason}",
-        "Repeat the command when the ledger is reachable. It checks what happened.",
+        "Repeat the command when the ledger is reachable. That is safe, because the command first "
+        "checks what has already happened.",
     )
 
 
 def to_not_run_error(error: WaggleError) -> WaggleError:
     """Return the `not_run` error for something that did not run because of a ledger error."""
-    reason = error.message.partition("; nothing was ")[0]
-    return WaggleError("not_run", f"{reason}; nothing was run", error.next_step)
+    return make_refusal("not_run", error.problem, "nothing was run", error.next_step)
 
 
 class Ledger(Protocol):

@@ -139,7 +139,8 @@ def _wait_for_runner(
     except KeyboardInterrupt:
         raise WaggleError(
             "interrupted",
-            f"{job.request.key} keeps running in the background",
+            f"you stopped waiting for {job.request.key}, but its command keeps running in the "
+            "background",
             "Run the same command again to see its outcome. `waggle effects` lists running "
             f"effects.{supplier.describe_lost_terminal()}",
         ) from None
@@ -200,8 +201,10 @@ def _follow_runner(
         if not chunk:
             raise UnknownOutcomeError(
                 "undecided",
-                "the runner process was killed; the command's outcome is not known yet",
-                "Repeat the command. It checks what happened and never runs anything twice.",
+                "the process that watched the command was killed, so the command's outcome is not "
+                "known yet",
+                "Repeat the same `waggle once` command. It checks what happened and never runs "
+                "anything twice.",
             )
         *lines, buffer = buffer.split(b"\n")
         for line in lines:

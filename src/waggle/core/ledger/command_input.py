@@ -134,8 +134,8 @@ class InputSupplier:
         if self._relay_fd is None or not self.command_pid:
             return ""
         return (
-            " It gets no more input from this terminal; if it is waiting for some, stop it with "
-            f"`kill -- -{self.command_pid}`."
+            " The command gets no more input from this terminal. If it is waiting for input, "
+            f"stop it with `kill -- -{self.command_pid}`."
         )
 
     def close_runner_fds(self) -> None:
@@ -243,7 +243,8 @@ class InputGuard:
         if self._has_ended_unconfirmed(current):
             raise WaggleError(
                 "not_run",
-                "the caller was stopped before its input ended; nothing was run",
+                "the command's input may be incomplete, because `waggle once` was stopped before "
+                "that input ended; nothing was run",
                 "Repeat the whole pipeline.",
             )
         if not os.path.exists(self._state_path):
@@ -253,8 +254,8 @@ class InputGuard:
         if may_have_lost_input(earlier, current):
             raise WaggleError(
                 "not_run",
-                "the last attempt had the same pipe as its input and may have read from it; "
-                "nothing was run",
+                "the command's input may be incomplete, because an earlier attempt had the same "
+                "pipe as its input and may have read from it; nothing was run",
                 "Repeat the whole pipeline, or redirect the input from a file. If the command "
                 "needs no input, pass --no-stdin.",
             )

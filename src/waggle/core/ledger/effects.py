@@ -29,10 +29,13 @@ CLOCK_SKEW_MS = 5 * 60 * 1000
 PREFIX = "effect/"
 EARLIER_RUNS_MAX = 16
 UNREPORTED_WARNING = (
-    "Its device has not reported an end, and may only be asleep: make sure that the command has "
-    "stopped there."
+    "The device that started the effect has not reported that it ended, and may only be asleep. "
+    "Make sure that the command has stopped there."
 )
-LOST_ATTEMPT = "a log shows this attempt, which the ledger has lost, as after a restore"
+LOST_ATTEMPT = (
+    "a device's log shows this attempt, but the ledger has no record of it, perhaps because the "
+    "ledger was restored"
+)
 
 
 class Effect(EffectOutcome, frozen=True, kw_only=True, omit_defaults=True):
@@ -61,8 +64,10 @@ class Effect(EffectOutcome, frozen=True, kw_only=True, omit_defaults=True):
 
 def format_resolve_commands(key: str, not_done_options: str = "") -> str:
     """Return the commands that resolve an effect as done or not done, for use in a hint."""
-    happened, _ = list_doubt_actions(key)
-    return f"`{format_command_line(happened)}`, or `--not-done{not_done_options}`"
+    happened, did_not_happen = map(format_command_line, list_doubt_actions(key))
+    if not_done_options:
+        did_not_happen = did_not_happen.replace("--not-done", f"--not-done{not_done_options}", 1)
+    return f"`{happened}` if it did, or `{did_not_happen}` if it did not"
 
 
 def classify_exit_status(exit_status: int) -> State:
@@ -172,7 +177,11 @@ def merge_effects(first: Effect, second: Effect) -> Effect:
         if effect.state == "done":
             return effect
     latest = max(first, second, key=lambda effect: (effect.attempt, effect.run))
-    return msgspec.structs.replace(latest, state="in doubt", said="two copies of the ledger differ")
+    return msgspec.structs.replace(
+        latest,
+        state="in doubt",
+        said="the ledger was restored from two copies that disagree about this effect",
+    )
 
 
 _decoder = msgspec.json.Decoder(prepare_type(Effect))

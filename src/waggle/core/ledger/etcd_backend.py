@@ -32,6 +32,7 @@ from waggle.core.ledger.base import (
     make_missing_error,
     make_moved_error,
     make_no_response_error,
+    make_refusal,
 )
 
 TIMEOUT_S = 5.0
@@ -120,9 +121,10 @@ class EtcdLedger(Ledger):
         if was_retried:
             raise WaggleError(
                 "in_doubt",
-                f"the ledger at {self.address} did not respond, and another write has happened "
-                "since",
-                "Repeat the command. It checks what happened.",
+                f"waggle cannot tell whether its write to the ledger at {self.address} was saved, "
+                "because the ledger did not respond, and another write has happened since",
+                "Repeat the command. That is safe, because it first checks what has already "
+                "happened.",
             )
         raise WriteConflictError(current)
 
@@ -153,13 +155,15 @@ class EtcdLedger(Ledger):
         """Raise the error that explains why the ledger does not accept writes."""
         if status is None:
             raise make_missing_error(
-                self.address, "its data is lost: restore etcd from its snapshot"
+                self.address, "etcd has lost its data, so restore etcd from a snapshot"
             )
         if status == _FILLING:
-            raise WaggleError(
+            raise make_refusal(
                 "busy",
-                f"a ledger is being moved to {self.address}; nothing was written",
-                f"If the move was interrupted, finish it with `waggle ledger move {self.address}`.",
+                f"a ledger is being moved to {self.address}",
+                "nothing was written",
+                "Try again after the move. If the move was interrupted, finish it with `waggle "
+                f"ledger move {self.address}`.",
             )
         raise make_moved_error(self.address, status.decode())
 
@@ -209,9 +213,10 @@ class EtcdLedger(Ledger):
         del resolve_conflict
         raise WaggleError(
             "usage",
-            f"{self.address} must be restored with etcd's own tools; nothing was changed",
-            "Restore its members from a snapshot (`etcdutl snapshot restore`), then review "
-            "`waggle effects`.",
+            f"waggle cannot restore the ledger at {self.address}, because that needs etcd's own "
+            "tools; nothing was changed",
+            "Restore the etcd cluster from a snapshot (`etcdutl snapshot restore`). Then run "
+            "`waggle effects` to check the state of each effect.",
         )
 
     # --- JSON gateway -----------------------------------------------------------------------------

@@ -59,8 +59,10 @@ def open_ledger(space: LocalSpace, address: str = "") -> Ledger:
     ):
         raise WaggleError(
             "environment",
-            f"the ledger is in this repository, where devices that use {remote.name} cannot see it",
-            f"Move it once with `waggle ledger move {remote.name}`.",
+            "the ledger, which records locks and the effects that have run, is only in this "
+            f"clone, so the other devices that use {remote.name} cannot see it",
+            f"Move it with `waggle ledger move {remote.name}`, and then try again. You need to do "
+            "that only once.",
         )
     return ledger
 
@@ -110,7 +112,7 @@ def init_ledger(space: LocalSpace, address: str = "") -> Ledger:
             raise
         # The next step is `ledger restore`, which acts on the saved address.
         _switch_to_ledger(space, ledger)
-        message = f"the address was saved, but {error.message}"
+        message = f"the ledger's address was saved, but {error.message}"
         raise WaggleError(error.code, message, error.next_step) from error
     if address:
         _switch_to_ledger(space, ledger)
@@ -124,9 +126,10 @@ def _warn_of_unfetched_logs(space: LocalSpace, ledger: Ledger) -> None:
     if distrusted and space.on_notice and not _fetch_effects(ledger):
         devices = ", ".join(map(format_device, sorted(distrusted)))
         space.on_notice(
-            f"this ledger has no effects, and the logs of distrusted devices ({devices}) are not "
-            "fetched. An effect of theirs that had not reached this device can run again, so "
-            "check what happened before you repeat an old key"
+            f"An effect that a distrusted device ({devices}) has already run could run again. "
+            "This ledger has no record of any effect, and waggle does not fetch the logs of "
+            "distrusted devices. Before you use an old key again, check whether its effect has "
+            "happened."
         )
 
 
@@ -149,14 +152,17 @@ def _describe_effects_left_behind(space: LocalSpace, new_ledger: Ledger) -> str:
             return ""
         count = len(old_effects.keys() - _fetch_effects(new_ledger).keys())
     except WaggleError as error:
-        return f"no earlier ledger was checked for effects: {error.message}"
+        return (
+            "waggle could not check whether the previous ledger has effects that this one lacks, "
+            f"and that could therefore run again. The error was: {error.message}"
+        )
     if not count:
         return ""
     return (
-        f"this ledger lacks {format_count(count, 'effect')} of the one at {old_ledger.address}, "
-        "which can now run again. To prevent that, run "
-        f"`waggle ledger init {shlex.quote(old_ledger.address)}` and then "
-        f"`waggle ledger move {shlex.quote(new_ledger.address)}`"
+        f"{format_count(count, 'effect')} can now run again, because this ledger lacks what the "
+        f"previous ledger at {old_ledger.address} has recorded. To prevent that, run `waggle "
+        f"ledger init {shlex.quote(old_ledger.address)}` and then `waggle ledger move "
+        f"{shlex.quote(new_ledger.address)}`."
     )
 
 
@@ -189,7 +195,7 @@ def move_ledger(space: LocalSpace, new_address: str) -> int:
     if old_ledger.address == new_ledger.address:
         raise WaggleError(
             "usage",
-            f"the ledger is already at {new_address}",
+            f"nothing was moved, because the ledger is already at {new_address}",
             "Run `waggle effects` to see its contents.",
         )
     new_ledger.check_move_target()
@@ -204,8 +210,8 @@ def move_ledger(space: LocalSpace, new_address: str) -> int:
         new_ledger.initialize(values)
         if space.on_notice:
             space.on_notice(
-                f"the ledger at {new_ledger.address} failed verification and was restored: see "
-                "`waggle effects`"
+                f"The ledger at {new_ledger.address} failed verification, so waggle restored it "
+                "during the move. To see whether an effect is now in doubt, run `waggle effects`."
             )
     _save_address(space, new_ledger)
     return len(values)

@@ -26,8 +26,8 @@ def finalize_winner(space: LocalSpace, task: str, candidate: str) -> str:
         except WaggleError as error:
             raise WaggleError(
                 "behind",
-                f"another device finalized candidate {shorten_id(chosen)}, which has not been "
-                "synced yet",
+                "your choice was not made final, because another device has already finalized "
+                f"candidate {shorten_id(chosen)}, which has not been synced to this device yet",
                 "Run `waggle sync`, then repeat the command.",
             ) from error
     return chosen

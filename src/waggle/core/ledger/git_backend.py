@@ -396,11 +396,12 @@ class GitLedger(Ledger):
         if self.location != expected_location:
             raise WaggleError(
                 "environment",
-                f"this device expects the ledger at {expected_location}, but {self.address} is a "
-                f"different location, {self.location}; a mirror must not be written to",
+                f"waggle did not use the ledger at {self.address}, because that now points to a "
+                f"different location, {self.location}, which may be only a mirror. This device "
+                f"expects the ledger at {expected_location}",
                 "If it is the same location under another name, or all devices have moved there, "
                 f"run `waggle ledger init {shlex.quote(self.address)}`, first on the device that "
-                "used the ledger last.",
+                "used the ledger last. Otherwise point it at the expected location again.",
             )
 
     def _is_replica_trusted(self, replica: str) -> bool:
@@ -420,7 +421,7 @@ class GitLedger(Ledger):
     def _raise_missing(self) -> NoReturn:
         if self.get_verified_tip() is not None:
             self._raise_damaged("was deleted (`git push --mirror` does that)")
-        recovery_hint = "it was deleted: run `waggle ledger restore` on a device that used it"
+        recovery_hint = "it was deleted, so run `waggle ledger restore` on a device that used it"
         raise make_missing_error(self.address, recovery_hint)
 
     def _raise_untrusted(self, signer: str, metadata: LedgerMetadata) -> NoReturn:
@@ -436,8 +437,8 @@ class GitLedger(Ledger):
             next_step += f" If that device is yours, run `{trust_command}` instead."
         raise WaggleError(
             "damaged",
-            f"the ledger at {self.address} was last written by {signer[:12]}, which this device "
-            "does not trust; effects and locks are blocked",
+            f"the ledger at {self.address} was last written by device {signer[:12]}, which this "
+            "device does not trust; effects and locks are blocked",
             next_step,
         )
 
@@ -526,7 +527,8 @@ class GitLedger(Ledger):
             if winning_tip is not None:
                 raise WaggleError(
                     "busy",
-                    "another device is also restoring the ledger",
+                    "the ledger was not restored, because another device wrote to it at the same "
+                    "time, and may also be restoring it",
                     "Run `waggle ledger restore` again.",
                 )
             return conflict_count
@@ -553,9 +555,9 @@ class GitLedger(Ledger):
         see_link = f" See {failure.link}" if failure.link else ""
         consequence = f"effects and locks are blocked until then.{see_link}"
         if failure.kind == "full":
-            return f"Free some space on it; {consequence}"
+            return f"Free some space on the ledger's host; {consequence}"
         if failure.kind == "readonly":
-            return f"Make it writable; {consequence}"
+            return f"Make the ledger's repository writable; {consequence}"
         if failure.kind != "denied" or failure.refusal is None:
             return failure.next_step
         return (

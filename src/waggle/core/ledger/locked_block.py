@@ -36,9 +36,10 @@ def keep_lock(
     if not lock.was_kept:
         raise WaggleError(
             "undecided",
-            f"the block has run, but the lease of the lock {lock.name} ended before it did, so "
-            "another holder may have run at the same time",
-            "Check what the block has done. A system that checks the fencing token is safe.",
+            f"the code in the `with` block has run, but the lock {lock.name} expired before that "
+            "code finished, so another holder may have run at the same time",
+            "Check what the block has done. Nothing was harmed if the system that it changes "
+            "rejects an old fencing token, the number that increases with each holder of the lock.",
         )
 
 
@@ -66,5 +67,8 @@ def _renew_lease(lock: Lock, lease_s: float, warn: Callable[[str], object]) -> f
     try:
         return lock.renew(lease_s)
     except WaggleError as error:
-        warn(f"the lease of the lock {lock.name} was not renewed: {error.message}")
+        warn(
+            f"waggle could not renew the lock {lock.name}, so someone else may take it while your "
+            f"code is still running. The error was: {error.message}"
+        )
         return 0

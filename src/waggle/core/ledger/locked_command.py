@@ -56,5 +56,7 @@ def _spawn_with_fence(
         return Popen(argv, cwd=cwd, env=env, stdin=stdin_fd, pass_fds=inherited_fds)
     except OSError as error:
         raise WaggleError(
-            "not_run", f"cannot start {argv[0]}: {error.strerror}", "Check its name and PATH."
+            "not_run",
+            "Check the command's name, and that its directory is in PATH.",
+            "Check its name and PATH.",
         ) from error

@@ -15,7 +15,7 @@ from hashlib import blake2b
 import msgspec
 from msgspec import Struct
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import NotRunError, WaggleError
 from waggle.base.utils import local_files
 from waggle.base.utils.parsing import decode_json
 from waggle.core.ledger.base import Ledger, WriteConflictError, to_not_run_error, validate_name
@@ -31,6 +31,13 @@ LEASE_S = 1800
 RENEW_RETRY_FRACTION = 0.1
 """The fraction of a lease after which an unanswered renewal is retried."""
 LEASE_S_MAX = 7 * 24 * 3600
+
+
+class LockHeldError(NotRunError):
+    """Someone else holds a lock."""
+
+    holder = ""
+    """That holder, as it is shown to people."""
 
 
 class Lease(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -150,11 +157,13 @@ class Lock:
                 holder = "another process on this device"
                 if current and current.turn:
                     holder = label_writer(current.holder)
-                raise WaggleError(
+                held = LockHeldError(
                     "not_run",
                     f"{holder} holds the lock {self.name}; nothing was run",
-                    "Use `--wait S` to wait for it.",
+                    "Try again later, or add `--wait S` to wait up to S seconds for the lock.",
                 )
+                held.holder = holder
+                raise held
             if is_fresh:
                 self._space.runtime.sleep_s(min(self._ledger.poll_interval_s, remaining_s))
             value = self._ledger.fetch_value(PREFIX + self.name)
@@ -206,8 +215,9 @@ class Lock:
                 "undecided",
                 f"the lock {self.name} was lost to another "
                 f"holder{self._describe_clock_skew(now_ms)}",
-                "The protected system will reject your fencing token if it checks it. Acquire "
-                "the lock again.",
+                "Check whether both holders did their work at the same time, and then acquire the "
+                "lock again. A system that checks the fencing token, which increases with each "
+                "holder, rejects your further changes.",
             )
         self._lease = lease
         return lease_s / 2

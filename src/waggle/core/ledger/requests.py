@@ -34,12 +34,14 @@ from waggle.base.utils.process import start_once_file_exists, terminate_process
 from waggle.base.utils.repeats import limit_repeats
 from waggle.core.ledger import effects, factory
 from waggle.core.ledger.command import read_tail
+from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.format.statements import find_rejection_reason, sign_statement
 from waggle.core.log.journal.config import CONFIG_BYTES_MAX
 from waggle.core.log.journal.identity import resolve_agent_fields
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.log.view.delegation import get_effective_operators
+from waggle.core.log.view.statement_log import find_deciding_device
 from waggle.core.state.effect_tasks import TASK_PREFIX, is_task_key, list_current_reports
 from waggle.core.state.effects import (
     MESSAGE_CHARS_MAX,
@@ -145,8 +147,9 @@ def require_no_values(name: str, offer: OfferedEffect) -> None:
         if not re.fullmatch(pattern, ""):
             raise WaggleError(
                 "invalid",
-                f"it was not started: {name} needs the value {value}, which a task cannot give",
-                f"Remove that value from {OFFERS_FILE}; the command can read WAGGLE_COMMIT.",
+                f"the effect {name} needs the value {value}, which a task cannot give",
+                f"Remove that value from {OFFERS_FILE}. The effect's command can read the commit "
+                "from WAGGLE_COMMIT instead.",
             )
 
 
@@ -165,8 +168,9 @@ def build_command(offer: OfferedEffect, arguments: Sequence[str]) -> list[str]:
     if invalid_names:
         raise WaggleError(
             "invalid",
-            f"{', '.join(sorted(invalid_names))}: not allowed by {OFFERS_FILE}",
-            "Request it again with an allowed value.",
+            f"the request has values that are missing, repeated or not allowed by {OFFERS_FILE}: "
+            f"{', '.join(sorted(invalid_names))}",
+            f"Request the effect again with values that match its patterns in {OFFERS_FILE}.",
         )
     return [
         _PLACEHOLDER.sub(lambda field: values.get(field[1], field[0]), template)
@@ -190,8 +194,10 @@ def build_request(
     if effect.startswith(TASK_PREFIX) or is_task_key(key):
         raise WaggleError(
             "usage",
-            "this name or key is reserved for tasks; nothing was requested",
-            "Use another one, or add a task with `waggle task add TITLE --assignee EFFECT`.",
+            "nothing was requested, because this effect name or key is reserved for the effects "
+            "that tasks run",
+            "Use another name or key, or add a task with `waggle task add TITLE --assignee "
+            "EFFECT`.",
         )
     return EffectRequest(offer=effect, values=arguments, effect=key, within_s=within_s)
 
@@ -214,7 +220,10 @@ def find_open_request(space: LocalSpace, name: str) -> RecordedRequest:
     ]
     if len(matches) == 1:
         return matches[0]
-    hint = "See `waggle effects`. A request that has expired or lapsed has to be made again."
+    hint = (
+        "To list the open requests, run `waggle effects`. A request that has expired, or whose "
+        "circumstances have changed, has to be made again."
+    )
     if not matches:
         raise WaggleError("not_found", f"{name!r} matches no open requests", hint)
     raise WaggleError("ambiguous", f"{name!r} matches {len(matches)} open requests", hint)
@@ -261,6 +270,19 @@ def get_last_decision_ms(space: LocalSpace, request_id: str) -> int:
     """Return when an operator last decided on a request, in milliseconds, or 0 if none did."""
     approval = _find_latest_approval(space, request_id)
     return 0 if approval is None else approval.made
+
+
+def name_denier(space: LocalSpace, request_id: str) -> str:
+    """Return who has denied a request, as the subject of a sentence, or "" if nobody has."""
+    approval = _find_latest_approval(space, request_id)
+    if approval is None or not approval.refused:
+        return ""
+    device = find_deciding_device(space.refresh_view(), request_id, approval.operator)
+    if device == space.replica:
+        return "You"
+    if device:
+        return f"A person on device {format_device(device)}"
+    return "A person"
 
 
 def _find_latest_approval(space: LocalSpace, request_id: str) -> EffectApproval | None:
@@ -359,7 +381,7 @@ class Coordinator:
             if offer is None:
                 continue  # offered by another coordinator
             if is_task_key(request.body.effect):
-                self._reject_request(request, "its key belongs to a task")
+                self._reject_request(request, "its key is reserved for the effects that tasks run")
                 continue
             try:
                 argv = build_command(offer, request.body.values)
@@ -374,7 +396,7 @@ class Coordinator:
         if not self._is_due(request, offer):
             return False
         if block := find_start_block(self._space):
-            self.report_once(f"{request.body.effect}: not started: {block.reason}")
+            self.report_once(f"The effect {request.body.effect} was not started. {block.reason}")
             return False
         return True
 
@@ -396,7 +418,7 @@ class Coordinator:
         """Record the rejection in the log, once, so that the requester sees it."""
         if request.id not in self._refused:
             self._refused.add(request.id)
-            self.report_once(f"{request.body.effect}: not run: {reason}")
+            self.report_once(f"The effect {request.body.effect} was not run, because {reason}.")
             now_ms = self._space.runtime.now_ms()
             body = EffectEnd(
                 effect=request.body.effect,
@@ -423,7 +445,10 @@ class Coordinator:
             self._sync_logs()
         except NotRunError as error:
             self._schedule_retry(request)
-            self.report_once(f"{key}: {error.message}. {error.next_step}")
+            self.report_once(
+                f"The effect {key} was not started, and waggle will try again: {error.message}. "
+                f"{error.next_step}"
+            )
             return
         if not self._may_start(request, offer):
             return
@@ -436,12 +461,13 @@ class Coordinator:
     ) -> None:
         if status == 0:
             self._finished.add(request.id)
-            self.report_once(f"{request.body.effect}: done")
+            self.report_once(f"The effect {request.body.effect} is done.")
             return
         self._schedule_retry(request)
         stderr_tail = " ".join(read_tail(stderr_file, MESSAGE_CHARS_MAX).split())
         self.report_once(
-            f"{request.body.effect}: exit status {status}; see `waggle effects`. {stderr_tail}"
+            f"The attempt to run the effect {request.body.effect} ended with exit status "
+            f"{status}. To see whether it may have happened, run `waggle effects`. {stderr_tail}"
         )
 
     def _schedule_retry(self, request: RecordedRequest) -> None:

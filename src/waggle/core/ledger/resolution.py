@@ -52,7 +52,10 @@ def resolve_effect(
         ledger.put(ledger_key, encode_effect(apply_outcome(stored, outcome)), value)
     except WriteConflictError as conflict:
         raise WaggleError(
-            "busy", f"{key} was changed by someone else", "Check its state with `waggle effects`."
+            "busy",
+            f"{key} was changed by someone else",
+            f"nothing was recorded, because someone else changed the state of {key} at the same "
+            "time",
         ) from conflict
     record_resolution(space, key, stored, by, is_open=not is_done)
     if not space.is_enrolled:
@@ -96,17 +99,23 @@ def require_resolvable(key: str, stored: Effect | None, *, is_over: bool) -> Eff
 
     A running attempt can be resolved only if it `is_over`: it has happened, or its device is gone.
     """
-    hint = "See `waggle effects --all`."
+    hint = "To list the effects and their states, run `waggle effects --all`."
     if stored is None:
         raise WaggleError("not_found", f"{key} is not a known effect; nothing was changed", hint)
     if stored.state in {"done", "open"}:
-        raise WaggleError("invalid", f"{key} is {stored.state}; nothing was changed", hint)
+        raise WaggleError(
+            "invalid",
+            f"{key} is {stored.state}, and only an effect that is in doubt needs resolving; "
+            "nothing was changed",
+            hint,
+        )
     if stored.state == "running" and not is_over:
         raise WaggleError(
             "not_allowed",
-            f"according to the ledger, {key} is still running and may yet happen",
-            "Repeat its `waggle once` command on its device to find out. If that device is "
-            "permanently gone, add `--gone`.",
+            f"nothing was changed, because according to the ledger, {key} is still running and "
+            "may yet happen",
+            "To find out, repeat its `waggle once` command on the device that runs it. If that "
+            "device is permanently gone, repeat this command with `--gone`.",
         )
     return stored
 
@@ -133,6 +142,9 @@ def _report_to_tasks(space: LocalSpace, key: str, by: Agent, *, is_done: bool) -
             completion = build_completion(space.refresh_view(), task)
             space.append_all([Draft(body=report), Draft(body=completion)], by)
         else:
-            reason = "it did not happen, and waits for `waggle work` or `waggle up` to try again"
+            reason = (
+                "A person has recorded that this effect did not happen. It is waiting for `waggle "
+                "work` or `waggle up` to try it again."
+            )
             report = EffectReport(task=task, offer=offer, state="waiting", reason=reason)
             space.append(Draft(body=report), by)

@@ -49,13 +49,13 @@ def _iter_file_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             command="files restore",
             operands=(facts.file_arguments.get(removal.path, removal.path),),
             options=(("removed-by", shorten_id(removal.save)),),
-            outcome="puts the lines back, if that was not meant",
+            outcome="put the lines back, if they were removed by mistake",
         )
         reason = Reason(doubts.describe_removal(removal), (restore,))
         item = build_item("file conflict", removal.path, removal.path, reason)
         yield replace(item, id=build_item_id(item.kind, removal.path, removal.save))
     for kept in facts.files.kept:
-        delete = UserAction(label=doubts.KEPT_LINES_STEP.removesuffix("."))
+        delete = UserAction(label=doubts.KEPT_LINES_STEP)
         reason = Reason(doubts.describe_kept_lines(kept), (delete,))
         item = build_item("file conflict", kept.path, kept.path, reason)
         yield replace(item, device=facts.replica)
@@ -67,7 +67,10 @@ def _iter_file_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
 def _build_task_conflict_item(conflict: TaskConflict, replica: str) -> AttentionItem:
     task, fields = conflict.task, tuple(conflict.fields)
     changed = format_truncated_list(fields, 5)
-    cause = f"two devices changed its {changed}, and one edit is in force until you choose"
+    cause = (
+        f"Two edits set this task's {changed} to different values, and neither writer had seen the "
+        "other's edit. waggle uses one of the edits until you choose which to keep."
+    )
     reason = Reason(cause, _list_task_actions(conflict, replica))
     item = build_item("task conflict", task.id, task.body.title, reason)
     return replace(item, task=task.id, since_ms=conflict.at_ms, fields=fields)
@@ -92,7 +95,7 @@ def _list_task_actions(conflict: TaskConflict, replica: str) -> tuple[UserAction
             command="task edit",
             operands=operands,
             options=(*options, ("supersedes", seen)),
-            outcome=f"keeps the edit by {label_writer(head.by, replica)}",
+            outcome=f"keep the edit by {label_writer(head.by, replica)}",
         )
         actions.setdefault(keep.options, keep)
     if is_complete:
@@ -101,10 +104,15 @@ def _list_task_actions(conflict: TaskConflict, replica: str) -> tuple[UserAction
         label="See the values",
         command="task show",
         operands=operands,
-        outcome="shows every value",
+        outcome="see all the conflicting values",
         is_reading=True,
     )
-    edit = UserAction(label=f"Edit the task in a terminal, with --supersedes {seen}")
+    edit = UserAction(
+        label=(
+            f"To set the values yourself, run `waggle task edit {operands[0]} --supersedes {seen}` "
+            "with the options for those fields"
+        )
+    )
     return *actions.values(), edit, show
 
 
@@ -163,7 +171,10 @@ def _build_fact_conflict_item(register: Register[Fact], replica: str) -> Attenti
         options.append(PossibleAnswer(value=head.value, by=author + source))
     seen = ",".join(head.id[:12] for head in register.heads)
     actions = _list_fact_actions(current, options, seen)
-    cause = "different values were recorded for this fact"
+    cause = (
+        "Different values were recorded for this fact, and the conflict stays until you say which "
+        "one is correct."
+    )
     item = build_item("fact conflict", current.entity, current.attribute, Reason(cause, actions))
     return replace(
         item,
@@ -189,10 +200,13 @@ def _list_fact_actions(
         operands=(fact.entity, fact.attribute),
         options=(("supersedes", seen),),
         text=replace(value, choices=choices),
-        outcome="records the correct one",
+        outcome="record the correct value",
     )
     actions = [keep, replace(keep, label="Another value", text=value)]
     if len(choices) < len(options):
-        retract = replace(keep, label="Retract it", command="fact retract", text=None, outcome="")
+        outcome = "record that the fact no longer holds"
+        retract = replace(
+            keep, label="Retract it", command="fact retract", text=None, outcome=outcome
+        )
         actions.append(retract)
     return tuple(actions)

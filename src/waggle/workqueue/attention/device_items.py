@@ -9,14 +9,19 @@ from msgspec.structs import replace
 
 from waggle.base.actions import Reason, UserAction
 from waggle.base.utils.ids import get_writer_name
-from waggle.base.utils.text import format_count, format_epoch_ms, format_truncated_list, shorten_id
+from waggle.base.utils.text import format_count, format_truncated_list, join_sentences, shorten_id
 from waggle.core.log.format.device_labels import format_device, label_agent
 from waggle.core.log.format.entry import format_writer
 from waggle.core.state.ignored_decisions import list_trust_actions
 from waggle.core.state.start_gate import StartBlock, list_fork_actions
 from waggle.workqueue.attention.conflict_items import iter_conflict_items
 from waggle.workqueue.attention.facts import AttentionFacts, InvalidLog
-from waggle.workqueue.attention.items import AttentionItem, build_item, build_item_id
+from waggle.workqueue.attention.items import (
+    AttentionItem,
+    build_item,
+    build_item_id,
+    format_item_time,
+)
 from waggle.workqueue.attention.queue_notices import UPGRADE_STEP, describe_older_devices
 
 if TYPE_CHECKING:
@@ -53,8 +58,9 @@ def _iter_start_obstacles(facts: AttentionFacts) -> Iterator[AttentionItem]:
     if facts.block:
         yield _build_block_item(facts.block, facts)
     for selector, failure in facts.queue_failures.items():
-        title = f"The merge queue for {selector or 'the target'}"
-        reason = Reason(f"the states of its tasks are unknown here: {failure}", (_SYNC,))
+        title = f"The merge queue for {selector or 'the default branch'}"
+        cause = "This device cannot work out the states of the tasks in this merge queue."
+        reason = Reason(join_sentences(cause, failure), (_SYNC,))
         item = build_item("blocked", selector, title, reason)
         identity = build_item_id(item.kind, "queue", selector, facts.replica)
         yield replace(item, id=identity, device=facts.replica)
@@ -62,7 +68,8 @@ def _iter_start_obstacles(facts: AttentionFacts) -> Iterator[AttentionItem]:
     hindered = [plans for plans in facts.plans if plans.obstacle]
     if plans := min(hindered, key=lambda plans: plans.obstacle_ms, default=None):
         reason = plans.obstacle_reason or Reason(plans.obstacle)
-        actions = reason.actions or (UserAction(label="Remove that cause, and the worker goes on"),)
+        fix = UserAction(label="Fix this problem. The worker then continues by itself")
+        actions = reason.actions or (fix,)
         title = f"The worker on device {format_device(facts.replica)}"
         item = build_item("worker", facts.replica, title, Reason(reason.cause, actions))
         identity = build_item_id(item.kind, facts.replica, reason.code)
@@ -85,19 +92,20 @@ def _build_block_item(block: StartBlock, facts: AttentionFacts) -> AttentionItem
 
 def _find_agent_item(agent: ClientBackoff) -> AttentionItem | None:
     """Return the item for the paused `agent`, unless its pause is expected to end by itself."""
-    from waggle.agents.runs.availability import find_remedy  # slow to load, and a pause is rare
+    from waggle.agents.runs.availability import advise_on_pause  # slow to load; a pause is rare
 
     lasted_ms = agent.last_ms - agent.since_ms
-    remedy = find_remedy(agent.error_kind, lasted_ms, has_named_end=bool(agent.until))
+    name = label_agent(agent.name)
+    remedy = advise_on_pause(name, agent.error_kind, lasted_ms, has_named_end=bool(agent.until))
     if remedy is None:
         return None
-    action = (
-        f"{remedy.capitalize()} on device {format_device(agent.device)}; a running worker tries it "
-        "again within minutes"
-    )
-    name = label_agent(agent.name)
+    action = join_sentences(remedy, "A running worker then tries the agent again within minutes.")
     subject = f"{agent.device}/{agent.name.rpartition('/')[2]}"
-    cause = f"{name} cannot work: {agent.why}"
+    cause = (
+        f"The agent {name} cannot work on device {format_device(agent.device)}, so the worker "
+        "there gives it no tasks for now."
+    )
+    cause = join_sentences(cause, f"Reason: {agent.why}")
     item = build_item("agent", subject, f"Agent {name}", Reason(cause, (UserAction(label=action),)))
     return replace(item, since_ms=agent.since_ms, device=agent.device)
 
@@ -105,10 +113,16 @@ def _find_agent_item(agent: ClientBackoff) -> AttentionItem | None:
 def _iter_budget_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     """Yield the endpoints that a worker here pays without a limit, although it has a budget."""
     for name in sorted({name for plans in facts.plans for name in plans.uncounted}):
-        cause = f"the worker's budget does not count {name}, which reports no cost"
+        cause = (
+            f"The worker's budget does not limit what {name} spends, because that agent reports no "
+            "cost."
+        )
         restart = UserAction(
-            label="Start the worker again with --price INPUT/OUTPUT, in dollars per million "
-            "tokens, among that agent's own options; --price 0/0 declares it free"
+            label=(
+                "To count its cost, start the worker again with --price INPUT/OUTPUT, in dollars "
+                "per million tokens, among that agent's own options. If the agent is free, use "
+                "--price 0/0"
+            )
         )
         subject = f"{facts.replica}/{name}"
         item = build_item("budget", subject, f"Agent {name}", Reason(cause, (restart,)))
@@ -127,15 +141,30 @@ def _iter_sync_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             yield replace(item, id=identity, since_ms=remote.done_ms or remote.failing_ms or None)
     yield from map(_build_secret_item, facts.quarantined)
     if facts.quarantined_count > len(facts.quarantined):
-        check = UserAction(label=f"Check the store of device {format_device(facts.replica)}")
-        reason = Reason("some of them cannot be read", (check, _build_held_action("says why")))
+        cause = (
+            "waggle kept some log entries from syncing because they may contain a secret, and now "
+            "cannot read all of them. They stay on this device."
+        )
+        check = UserAction(
+            label=f"Check waggle's data in .git/waggle on device {format_device(facts.replica)}"
+        )
+        reason = Reason(cause, (check, _build_held_action("see why they cannot be read")))
         yield build_item("secret", facts.replica, "Quarantined entries", reason)
     if facts.unpushed:
-        cause = f"{format_count(len(facts.unpushed), 'candidate')} based on unpushed commits"
-        publish = UserAction(
-            label="Publish those commits", command="sync", options=(("unpushed", ""),)
+        cause = (
+            f"The files of {format_count(len(facts.unpushed), 'candidate')} were not sent to your "
+            "other devices, because they are based on commits that you have not pushed. Sending "
+            "them would also publish those commits."
         )
-        push = UserAction(label="To do that by hand, push those commits with git")
+        publish = UserAction(
+            label="Publish those commits",
+            command="sync",
+            options=(("unpushed", ""),),
+            outcome="send the files together with those commits",
+        )
+        push = UserAction(
+            label="Or push those commits with git. The next sync then sends the files"
+        )
         reason = Reason(cause, (publish, push))
         yield build_item("unpushed", facts.replica, "Candidates that are not sent", reason)
 
@@ -147,30 +176,39 @@ def _explain_failed_sync(name: str, remote: RemoteStatus, replica: str) -> Reaso
     from waggle.base.git.remote_errors import FAILURE_MEANINGS, TRANSIENT_KINDS  # slow to load
 
     meaning = FAILURE_MEANINGS.get(remote.trouble, remote.trouble)
-    retry = replace(_SYNC, outcome="tries again, and says how to correct it")
+    retry = replace(_SYNC, outcome="try again and see how to correct the problem")
     if name != "origin" and "@" not in name:  # a URL is stored without its credentials
         retry = replace(retry, operands=(name,))
+    consequence = "Until a sync succeeds, your devices may not see each other's work."
     if remote.trouble not in TRANSIENT_KINDS:
-        return Reason(f"sync failed: {meaning}", (retry,))
+        return Reason(
+            f"The last sync with {name} failed, because {meaning}. {consequence}", (retry,)
+        )
     # Working offline is normal. Only failed attempts count, since a device may also have been off.
     if not remote.failing_ms or remote.tried_ms - remote.failing_ms < UNREACHABLE_MS_MAX:
         return None
-    cause = f"every sync since {format_epoch_ms(remote.failing_ms)} has failed: {meaning}"
-    check = UserAction(label=f"Check that device {format_device(replica)} can reach it")
+    cause = (
+        f"Every sync with {name} since {format_item_time(remote.failing_ms)} has failed, most "
+        f"recently because {meaning}. {consequence}"
+    )
+    check = UserAction(label=f"Check that device {format_device(replica)} can reach {name}")
     return Reason(cause, (retry, check))
 
 
 def _build_secret_item(entry: QuarantinedEntry) -> AttentionItem:
     places = [f"{hit.rule} in {hit.place}:{hit.line}" for hit in entry.draft.findings]
     name = shorten_id(entry.id)
-    cause = f"it may contain a secret: {format_truncated_list(places, 3)}"
+    cause = (
+        "waggle has not recorded or synced this log entry, because it may contain a secret "
+        f"({format_truncated_list(places, 3)}). It stays on this device unless you release it."
+    )
     release = UserAction(
         label="It is harmless: record it",
         command="release",
         operands=(name,),
-        outcome="records it if it is harmless",
+        outcome="add it to the permanent log, if it has no secret",
     )
-    reason = Reason(cause, (release, _build_held_action("shows it")))
+    reason = Reason(cause, (release, _build_held_action("see what was found")))
     return build_item("secret", entry.id, f"Quarantined entry {name}", reason)
 
 
@@ -184,15 +222,26 @@ def _build_held_action(outcome: str) -> UserAction:
 def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     """Yield what is wrong with the logs of other devices."""
     for device, last in facts.forks.items():
-        cause = "its log has forked, because a copy of its store was used"
+        cause = (
+            "This device has written two conflicting versions of its log, because a copy of its "
+            "waggle data was used, such as a restored backup. waggle applies neither version "
+            "until you choose one."
+        )
         reason = Reason(cause, list_fork_actions(device, last))
         yield build_item("fork", device, _name_device(device), reason)
     for device, log in sorted(facts.invalid_logs.items()):
         actions = _list_invalid_log_actions(device, log, facts.replica)
-        reason = Reason("a part of its log failed verification", actions)
+        cause = (
+            "A part of this device's log failed verification, so waggle ignores that part. It may "
+            "be damaged or forged."
+        )
+        reason = Reason(cause, actions)
         yield build_item("invalid log", device, _name_device(device), reason)
     for device, count in facts.untrusted.items():
-        cause = f"{format_count(count, 'candidate')} ignored, because it is not trusted"
+        cause = (
+            f"waggle ignores {format_count(count, 'candidate')} from {format_device(device)}, "
+            "because you have not trusted that device."
+        )
         reason = Reason(cause, list_trust_actions(device))
         item = build_item("untrusted", device, _name_device(device), reason)
         yield replace(item, ignored_candidates=count)
@@ -201,15 +250,20 @@ def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         item = build_item("ignored decision", ignored.device, title, ignored.reason)
         yield replace(item, since_ms=ignored.latest_ms)
     for device in facts.older_devices:
-        upgrade = UserAction(label=UPGRADE_STEP.removesuffix("."))
+        upgrade = UserAction(label=UPGRADE_STEP)
         reason = Reason(describe_older_devices([device]), (upgrade,))
         yield build_item("upgrade", device, _name_device(device), reason)
 
 
 def _list_invalid_log_actions(device: str, log: InvalidLog, replica: str) -> tuple[UserAction, ...]:
-    show = UserAction(label="Verify", command="verify", outcome="says why", is_reading=True)
+    show = UserAction(label="Verify", command="verify", outcome="see what failed", is_reading=True)
     deletions = " && ".join(f"git update-ref -d {ref}" for ref in log.refs)
-    discard = UserAction(label=f"Once no remote has that part, discard it with `{deletions}`")
+    discard = UserAction(
+        label=(
+            "Once no remote has the invalid part any more, delete the local copy of it with "
+            f"`{deletions}`"
+        )
+    )
     if device == replica:
         return discard, show
     distrust = UserAction(
@@ -217,7 +271,7 @@ def _list_invalid_log_actions(device: str, log: InvalidLog, replica: str) -> tup
         command="members distrust",
         operands=(device,),  # a prefix does not name a device without a valid entry
         options=(("after", str(log.accepted)), ("reason", "invalid")),
-        outcome="keeps what is accepted, and accepts nothing more from it",
+        outcome="keep that device's valid entries and accept nothing more from it",
     )
     return distrust, discard, show
 
@@ -233,11 +287,18 @@ def _iter_unresponsive_agents(facts: AttentionFacts) -> Iterator[AttentionItem]:
         if agent.state not in {"suspect", "lapsed"} or facts.holders.get(task) != writer:
             continue
         last_seen, name = agent.seen or agent.since, shorten_id(task)
-        cause = f"no heartbeat since {last_seen}, while working on task {name}"
-        take = UserAction(
-            label="Take over", command="task take", operands=(name,), options=(("anyway", ""),)
+        cause = (
+            f"This agent took task {name}, but has given no sign of life since {last_seen}. It may "
+            "have crashed or gone offline. Others leave the task alone until its claim expires."
         )
-        restart = UserAction(label="To let the agent keep the task, restart it")
+        take = UserAction(
+            label="Take over",
+            command="task take",
+            operands=(name,),
+            options=(("anyway", ""),),
+            outcome="take over the task now",
+        )
+        restart = UserAction(label="To let the agent keep the task, restart the agent")
         reason = Reason(cause, (take, restart))
         title = label_agent(format_writer(writer, facts.replica))
         item = build_item("unresponsive", writer, title, reason)

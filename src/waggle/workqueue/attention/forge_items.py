@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from waggle.base.actions import Reason, TextInput, UserAction
 from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.text import end_sentence
 from waggle.core.log.format.device_labels import format_device
 from waggle.workqueue.attention.forge_waits import ROUND_SUBJECT, ForgeWait
 from waggle.workqueue.attention.items import AttentionItem, build_item, build_item_id
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 
 OUTAGE_MS_MAX = 6 * 3600 * 1000
 """A fault that usually passes needs a person once rounds have seen it for this long."""
-_SYNC_ACTION = UserAction(label="Check again", command="forge sync", outcome="checks again")
+_SYNC_ACTION = UserAction(label="Check again", command="forge sync", outcome="check again")
 
 
 def list_stopped_pulls(pulls: Iterable[StoredPull]) -> list[ForgeWait]:
@@ -31,8 +32,11 @@ def list_stopped_pulls(pulls: Iterable[StoredPull]) -> list[ForgeWait]:
     actions = (
         UserAction(label="Push a fix, rerun a flaky check, or merge or close the pull request"),
         UserAction(
-            label=f"Or remove the label {NEEDS_HUMAN_LABEL} to have the agent try again; if the "
-            "limit is 0 revisions, first raise ci_rounds or review_rounds in .waggle.toml"
+            label=(
+                f"To have the agent try again instead, remove the label {NEEDS_HUMAN_LABEL} from "
+                "the pull request. If the limit is 0 revisions, first raise ci_rounds or "
+                "review_rounds in .waggle.toml"
+            )
         ),
     )
     waits: dict[int, ForgeWait] = {}
@@ -46,12 +50,17 @@ def list_stopped_pulls(pulls: Iterable[StoredPull]) -> list[ForgeWait]:
         waits[pull.number] = ForgeWait(
             subject=f"pull request #{pull.number}",
             key="needs-human",
-            reason=Reason(pull.needs_human, actions),
+            reason=Reason(describe_stopped_pull(pull.needs_human), actions),
             task=pull.task,
             url=pull.url,
             first_ms=timestamp_to_millis(stored.stopped_at),
         )
     return list(waits.values())
+
+
+def describe_stopped_pull(needs_human: str) -> str:
+    """Return why a pull request is left to a person, given the clause that the log stores."""
+    return end_sentence(f"waggle has stopped revising this pull request, because {needs_human}")
 
 
 def needs_person(wait: ForgeWait) -> bool:
@@ -71,7 +80,7 @@ def build_wait_item(wait: ForgeWait, titles: Mapping[str, str], replica: str) ->
         # The title of an issue without a task may be unapproved, or hold a secret.
         title = wait.subject.capitalize()
         if wait.task and wait.task in titles:
-            title, cause = titles[wait.task], f"{wait.subject}: {cause}"
+            title, cause = titles[wait.task], f"{title}: {cause}"
         item = build_item("pull request", wait.subject, title, Reason(cause, actions))
     device = replica if wait.is_failure else None
     # What was announced arose at some earlier time, and must not be news on each device in turn.
@@ -92,7 +101,9 @@ def build_refusal_item(
 ) -> AttentionItem:
     """Return the item for `refusal`, given the `status` of the target with that `selector`."""
     options = (("onto", selector),) if selector else ()
-    retry = UserAction(label="Try again", command="land", options=options, outcome="tries again")
+    retry = UserAction(
+        label="Try again", command="land", options=options, outcome="try to land again"
+    )
     actions = [*refusal.reason.actions, retry]
     if refusal.is_about_branch:
         push = UserAction(
@@ -100,7 +111,7 @@ def build_refusal_item(
             command="land",
             options=options,
             text=TextInput(caption="The name of the branch", option="as", placeholder="NAME"),
-            outcome="pushes a branch for a pull request",
+            outcome="push the changes to a branch for a pull request instead",
         )
         actions.append(push)
     reason = Reason(refusal.reason.cause, tuple(actions))

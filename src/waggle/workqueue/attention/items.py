@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from waggle.base.actions import Reason, UserAction, format_actions, format_reason
 from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import format_local_time, shorten_id
 from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.findings import RankingFinding
@@ -174,6 +174,11 @@ def format_hinted_candidate(candidate: str | None, hint: str) -> str:
     if candidate and shorten_id(candidate) in hint:
         return f" (candidate {shorten_id(candidate)})"
     return ""
+
+
+def format_item_time(epoch_ms: int) -> str:
+    """Format a time for an item's cause, with its date, since a notification is read later."""
+    return format_local_time(epoch_ms, now_ms=0)
 
 
 def build_item_id(*parts: object) -> str:

@@ -29,6 +29,8 @@ class NextActor(Model, frozen=True, kw_only=True):
     text: str
     """The same as a phrase, with the agent's name, the time, or why nobody acts."""
     tasks: tuple[str, ...]
+    why: str = ""
+    """If nobody acts, a clause that says why not."""
 
 
 class Actor(NamedTuple):
@@ -36,12 +38,17 @@ class Actor(NamedTuple):
 
     who: ActorKind
     text: str
+    why: str = ""
+
+
+def _name_nobody(why: str) -> Actor:
+    return Actor("nobody", f"nobody, because {why}", why)
 
 
 _YOU = Actor("you", "you")
 _WORKER = Actor("worker", "a worker")
-_NO_WORKER = Actor("nobody", "nobody, because no worker is running here")
-_NOT_TAKEN = Actor("nobody", "nobody, because no worker here takes it")
+_NO_WORKER = _name_nobody("no worker is running here")
+_NOT_TAKEN = _name_nobody("the running workers leave such tasks out")
 
 
 def list_next_actors(
@@ -58,7 +65,7 @@ def list_next_actors(
             waiting.append(task)
     _add_waiting_tasks(groups, waiting, facts.unfinished)
     return tuple(
-        NextActor(who=actor.who, text=actor.text, tasks=tuple(groups[actor]))
+        NextActor(who=actor.who, text=actor.text, tasks=tuple(groups[actor]), why=actor.why)
         for actor in sorted(groups, key=_get_rank)
     )
 
@@ -163,7 +170,7 @@ class _ActorRules:
         if self._ignored and all(task[:TASK_PREFIX_CHARS] in tasks for tasks in self._ignored):
             return _NOT_TAKEN
         start_ms = facts.start_times_ms.get(task, 0)
-        return _name_time(start_ms) if start_ms > facts.now_ms else actor
+        return _name_time(start_ms, facts.now_ms) if start_ms > facts.now_ms else actor
 
     def _find_queue_actor(self) -> Actor:
         """Return who acts on the tasks that are ready."""
@@ -179,7 +186,7 @@ class _ActorRules:
             return _YOU
         resume_ms = min(plans.resume_ms for plans in facts.plans if not plans.is_blocked)
         if resume_ms > facts.now_ms:
-            return _YOU if "agent" in self._kinds else _name_time(resume_ms)
+            return _YOU if "agent" in self._kinds else _name_time(resume_ms, facts.now_ms)
         return _WORKER
 
 
@@ -187,8 +194,8 @@ def _name_worker(device: str) -> Actor:
     return Actor("worker", f"a worker on device {format_device(device)}")
 
 
-def _name_time(at_ms: int) -> Actor:
-    return Actor("time", f"a worker at {format_local_time(at_ms)}")
+def _name_time(at_ms: int, now_ms: int) -> Actor:
+    return Actor("time", f"a worker at {format_local_time(at_ms, now_ms)}")
 
 
 def describe_goal_waits(goals: Sequence[GoalStatus], actors: Sequence[NextActor]) -> dict[str, str]:
@@ -197,5 +204,13 @@ def describe_goal_waits(goals: Sequence[GoalStatus], actors: Sequence[NextActor]
     for goal in goals:
         actor = next((actor for actor in actors if goal.task in actor.tasks), None)
         if goal.state == "working" and actor and actor.who not in {"agent", "worker"}:
-            waits[goal.task] = f"next: {actor.text}"
+            waits[goal.task] = _describe_goal_wait(actor)
     return waits
+
+
+def _describe_goal_wait(actor: NextActor) -> str:
+    if actor.who == "nobody":
+        return f"Nobody is working on this goal, because {actor.why}."
+    if actor.who == "unknown":
+        return "This device cannot work out what this goal is waiting for."
+    return f"This goal is waiting for {actor.text}."

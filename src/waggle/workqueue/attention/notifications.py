@@ -7,7 +7,8 @@ from collections.abc import Collection, Sequence
 
 from msgspec import Struct
 
-from waggle.base.utils.text import sanitize_line
+from waggle.base.actions import format_action
+from waggle.base.utils.text import end_sentence, sanitize_line
 from waggle.workqueue.attention.items import AttentionItem, format_full_title
 from waggle.workqueue.monitoring.notifier import (
     MESSAGE_CHARS_MAX,
@@ -148,38 +149,41 @@ def _choose_event(item: AttentionItem) -> NotificationEvent:
 def _get_text(item: AttentionItem) -> str:
     if item.kind == "answer":
         return item.summary
-    return item.cause.removeprefix("goal ") if item.goal else item.cause
+    return item.cause
 
 
 def _build_message(item: AttentionItem, *, is_reminder: bool) -> str:
     """Return one line for a phone: what it is about, why, and what to do if no button does it."""
     heading = _build_heading(item)
     if is_reminder:
-        heading = f"still waiting: {heading}"
+        heading = f"This still waits for you. {heading}"
     instruction = ""
     if item.actions and not item.actions[0].command:
-        instruction = f". {sanitize_line(item.actions[0].label, _INSTRUCTION_CHARS_MAX)}"
+        instruction = f" {sanitize_line(format_action(item.actions[0]), _INSTRUCTION_CHARS_MAX)}"
     room = MESSAGE_CHARS_MAX - PROJECT_CHARS_MAX - len(f"[] {heading}{instruction}")
-    cause = item.cause.rstrip(". ") if instruction else item.cause
+    cause = end_sentence(item.cause) if instruction else item.cause
     return f"{heading}{sanitize_line(cause, room)}{instruction}"
 
 
 def _build_heading(item: AttentionItem) -> str:
     title = sanitize_line(format_full_title(item), _TITLE_CHARS_MAX)
     if item.routine and item.task:
-        return f"routine {item.routine} has failed: {title}: "
-    if item.routine:  # the cause starts with the routine's name
+        return f"The routine “{item.routine}” has failed at its task “{title}”. "
+    if item.routine:  # the cause names the routine
         return ""
     if item.task:  # its title does not say what has become of it
-        return f"{item.label}: {title}: "
+        return f"{item.label}: “{title}”. "
     return f"{title}: "
 
 
 def build_summary(notifications: Sequence[Notification], public_url: str | None) -> Notification:
     """Return one notification that stands for all `notifications`, the most urgent first."""
     counts = Counter(notification.kind for notification in notifications)
-    kinds = ", ".join(f"{count} {kind}" for kind, count in counts.items())
-    message = f"{len(notifications)} items need you ({kinds}). {notifications[0].message}"
+    kinds = ", ".join(f"{kind}: {count}" for kind, count in counts.items())
+    message = (
+        f"{len(notifications)} things need you ({kinds}). The first one follows. "
+        f"{notifications[0].message}"
+    )
     return Notification(
         event="summary",
         message=sanitize_line(message, MESSAGE_CHARS_MAX),

@@ -31,7 +31,7 @@ from waggle.workqueue.scheduling.status_cache import CachedTask
 
 OLDER_DEVICE_REPORT_MS = 30 * 24 * 3600 * 1000
 """How long a device is named after it last ran the queue with an older version."""
-UPGRADE_STEP = "Upgrade waggle there; this notice ends with its next `waggle work`."
+UPGRADE_STEP = "Upgrade waggle there. This warning ends once that device runs `waggle work` again."
 
 
 class QueueNotice(Model, frozen=True, kw_only=True):
@@ -104,8 +104,12 @@ def _build_cycle_notice(db: sqlite3.Connection, cycle: Sequence[str]) -> QueueNo
     (task,) = list_tasks_by_id(db, chain[:1])
     remaining = [other for other in task.body.depends if other != chain[1]]
     names = [*map(shorten_id, chain)]
-    cause = f"dependency cycle: {' → '.join(names)}, so none of these tasks can start"
-    label, outcome = f"Start without {names[1]}", f"lets it start without {names[1]}"
+    cause = (
+        "These tasks wait for each other in a cycle, so none of them can start: "
+        f"{' → '.join(names)}."
+    )
+    label = f"Start without {names[1]}"
+    outcome = f"let task {names[0]} start without waiting for {names[1]}"
     reason = Reason(cause, (build_depends_action(task.id, remaining, label, outcome),))
     notice = TaskNotice(reason, since_ms=timestamp_to_millis(max(written_at)))
     return replace(_build_notice(task, notice), cycle=ordered)
@@ -166,5 +170,5 @@ def describe_older_devices(devices: Sequence[str]) -> str:
     names = format_truncated_list([*map(format_device, devices)], 5)
     return (
         f"{format_count(len(devices), 'device')} ({names}) last ran the queue with an older "
-        "version of waggle, which can land a change twice or on another branch"
+        "version of waggle. That version can land a change twice, or on the wrong branch."
     )

@@ -11,7 +11,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from waggle.base.actions import Reason, TextInput, UserAction
-from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.base.utils.text import format_count, join_sentences, quote_title, shorten_id
+from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.task_actions import build_drop_action
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.workqueue.attention.device_items import list_device_items
@@ -70,15 +71,18 @@ def _add_task_facts(
 def _build_step_item(task: str, facts: AttentionFacts) -> AttentionItem:
     """Return the item for a shared step that no worker takes, so that it is left to a person."""
     name = shorten_id(task)
-    cause = "a program has asked for an answer, and no worker here takes it"
+    cause = (
+        "A program is waiting for the answer to this question, and no worker on this device will "
+        "answer it."
+    )
     answer = UserAction(
         label="Answer",
         command="approve",
         operands=(name,),
         text=TextInput(caption="Your answer", option="text", placeholder="ANSWER"),
-        outcome="answers it",
+        outcome="answer it yourself",
     )
-    reason = Reason(cause, (answer, _build_task_show_action(task, "shows the question")))
+    reason = Reason(cause, (answer, _build_task_show_action(task, "read the question")))
     return replace(build_item("answer", task, facts.shared_steps[task], reason), task=task)
 
 
@@ -98,30 +102,56 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     Otherwise a branch that is ready is a result, which the user takes when it suits them.
     """
     for queue in facts.queues:
-        land = UserAction(label="Land", command="land", outcome="lands them")
+        land = UserAction(label="Land", command="land", outcome="land the changes")
         if queue is not facts.queue:
             land = replace(land, options=(("onto", queue.onto),))
         title = f"The merge queue for {queue.onto}"
         to_land = {item.task for item in queue.results if item.result in queue.landing_results}
         has_revert = queue.to_land > len(queue.results)  # no effect runs before it has landed
         waiting = [
-            effect.task
+            effect
             for effect in facts.effects
-            if effect.state == "waiting" and (has_revert or to_land.intersection(effect.needs))
+            if _has_no_other_obstacle(effect, facts)
+            and (has_revert or to_land.intersection(effect.needs))
         ]
         is_landed_by_worker = any(
             note.plans.lands and note.branch == queue.onto for note in facts.workers
         )
         if queue.stuck:
-            retry = replace(land, label="Try again", outcome="lands once that cause is removed")
-            reason = Reason(f"nothing can land: {queue.stuck}", (retry,))
+            retry = replace(
+                land, label="Try again", outcome="land the changes once you have fixed this problem"
+            )
+            reason = Reason(
+                join_sentences(f"Nothing can land on {queue.onto}.", queue.stuck), (retry,)
+            )
             item = build_item("landing", queue.onto, title, reason)
             yield replace(add_landing_changes(item, queue), blocks=len(to_land))
         elif waiting and queue.to_land > queue.via_pull_requests and not is_landed_by_worker:
-            cause = "an effect waits for its changes to land, and no worker in this clone lands"
+            cause = _explain_awaited_landing(waiting, queue.onto, has_revert=has_revert)
             item = build_item("landing", queue.onto, title, Reason(cause, (land,)))
             item = add_landing_changes(item, queue)
             yield replace(item, blocks=len(waiting), since_ms=_find_earliest_ms(facts, to_land))
+
+
+def _has_no_other_obstacle(effect: EffectTask, facts: AttentionFacts) -> bool:
+    """Return whether `effect` waits, but not for a task, a goal, or the end of a pause or stop."""
+    if effect.state != "waiting" or facts.block or effect.task in facts.stops:
+        return False
+    return not facts.unfinished.get(effect.task)
+
+
+def _explain_awaited_landing(effects: Sequence[EffectTask], onto: str, *, has_revert: bool) -> str:
+    subject = quote_title(effects[0].title)
+    if len(effects) > 1:
+        subject += f" and {format_count(len(effects) - 1, 'other task')}"
+    if has_revert:
+        cause = f"{subject} cannot run until a landing has reverted a rejected change on {onto}."
+    else:
+        verb = "needs" if len(effects) == 1 else "need"
+        cause = (
+            f"{subject} {verb} changes that are not on {onto} yet, and cannot run until they land."
+        )
+    return f"{cause} A worker lands changes by itself only if you start it with `--land`."
 
 
 def _find_earliest_ms(facts: AttentionFacts, tasks: Iterable[str]) -> int | None:
@@ -160,7 +190,12 @@ def _iter_invalid_routines(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for note in facts.workers:
         problems = note.plans.routine_problems | problems
     for name, problem in problems.items():
-        correct = UserAction(label="Correct .waggle.toml on the target")
+        correct = UserAction(
+            label=(
+                "Commit the corrected .waggle.toml to the branch on which changes land, and push "
+                "it if that branch has a remote"
+            )
+        )
         item = build_item("routine", name, name, Reason(problem, (correct,)))
         yield replace(item, summary=problem, routine=name)
 
@@ -177,7 +212,10 @@ def _attribute_to_routine(
     item: AttentionItem, routine: RoutineStatus, period: PeriodStatus, first_doubt_ms: int
 ) -> AttentionItem:
     """Return the failure `item` as that of `routine`, so that each period is not news again."""
-    reason = f"{sanitize_line(item.title, 60)}: {item.cause}"
+    failure = (
+        f"The routine “{routine.name}” has failed in its run of {period.time}, at the task "
+        f"{quote_title(item.title)}."
+    )
     notice_id = _build_routine_id(routine, period)
     # Unlike an earlier failure, a doubt will not go away by itself, and one that returns is news.
     if item.kind == "in doubt":
@@ -186,7 +224,7 @@ def _attribute_to_routine(
         item,
         notice_id=notice_id,
         routine=routine.name,
-        summary=f"routine {routine.name}: {period.time} has failed: {reason}; {item.action}",
+        summary=join_sentences(failure, item.cause, item.action),
     )
 
 
@@ -195,17 +233,19 @@ def _build_skipped_routine_item(
 ) -> AttentionItem:
     skipped = [period for period in routine.periods if period.state == "skipped"]
     skipped = [period for period in skipped if period.start_ms > routine.last_done_ms] or skipped
-    cause = (
-        f"routine {routine.name}: skipped {skipped[0].time}, because an earlier period is "
-        "unfinished"
-    )
     task = open_tasks[0]
+    unfinished = next(period for period in routine.periods if task in period.open_tasks)
+    cause = (
+        f"The routine “{routine.name}” did not run on {skipped[0].time}, because its run of "
+        f"{unfinished.time} has not finished."
+    )
     actions: tuple[UserAction, ...] = (
-        build_drop_action(task),
-        _build_task_show_action(task, "says why"),
+        replace(build_drop_action(task), outcome="give up that run's unfinished task"),
+        _build_task_show_action(task, "see what that run is waiting for"),
     )
     if causes:
-        cause += f": {sanitize_line(causes[0].title)}: {causes[0].cause}"
+        obstacle = f"That run is held up by {quote_title(causes[0].title)}."
+        cause = join_sentences(cause, obstacle, causes[0].cause)
         actions = causes[0].actions
     item = build_item("routine", routine.name, routine.name, Reason(cause, actions))
     return replace(

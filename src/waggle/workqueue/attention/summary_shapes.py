@@ -35,6 +35,8 @@ class WaitingTask(Model, frozen=True, kw_only=True):
     """What the author and the reviewer wrote about `result`."""
     offered_answers: tuple[OfferedAnswer, ...] = ()
     """What its agents answered instead of changing files, if that is what it waits with."""
+    is_approved: bool = False
+    """Whether a person has approved `result`."""
 
 
 class QueueSummary(Model, frozen=True, kw_only=True):

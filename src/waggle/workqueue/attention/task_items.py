@@ -9,7 +9,12 @@ from msgspec.structs import replace
 
 from waggle.base.actions import Reason, TextChoice, TextInput, UserAction, format_command_line
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
-from waggle.base.utils.text import format_epoch_ms, format_truncated_list, shorten_id
+from waggle.base.utils.text import (
+    format_count,
+    format_truncated_list,
+    join_sentences,
+    shorten_id,
+)
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.task_actions import (
@@ -30,15 +35,17 @@ from waggle.core.task_actions import (
     list_failure_actions,
 )
 from waggle.core.votes.finding_text import list_choice_actions, list_choices
+from waggle.core.votes.stored_reasons import explain_verdict
 from waggle.workqueue.attention.facts import AttentionFacts, OpenRace, StuckTask
 from waggle.workqueue.attention.items import (
     AttentionItem,
     AttentionKind,
     build_item,
     build_item_id,
+    format_item_time,
 )
 from waggle.workqueue.effects.obstacles import list_request_actions
-from waggle.workqueue.goals.goal_status import describe_stage, list_goal_actions
+from waggle.workqueue.goals.goal_status import list_goal_actions
 
 if TYPE_CHECKING:
     from waggle.core.state.effect_shapes import EffectTask
@@ -58,6 +65,18 @@ _KINDS_BY_EFFECT_STATE: dict[str, AttentionKind] = {
     "on hold": "on hold",
     "failed": "failed",
     "in doubt": "in doubt",
+}
+_SENTENCES_BY_EFFECT_STATE = {
+    "needs approval": "The effect “{}” needs approval before waggle runs its command.",
+    "refused": "",  # its cause starts with the denial
+    "on hold": "The effect “{}” is on hold, and does not run for now.",
+    "failed": "The effect “{}” has failed.",
+    "in doubt": "The effect “{}” is in doubt.",
+}
+_FATES_BY_DEPENDENCY_STATE = {
+    "dropped": "was dropped",
+    "removed": "was removed",
+    "unknown": "this device does not know",
 }
 
 
@@ -145,7 +164,8 @@ def _iter_queue_items(queue: QueueSummary, facts: AttentionFacts) -> Iterator[At
         yield _add_details(item, task)
     for task in queue.stopped:
         remedies = (build_continue_action(task.task), build_drop_action(task.task))
-        item = build_item("stopped", task.task, task.title, Reason("it was stopped", remedies))
+        cause = "This task was stopped. No agent works on it until you let it continue."
+        item = build_item("stopped", task.task, task.title, Reason(cause, remedies))
         yield _add_stop(_add_details(item, task), facts)
     yield from map(_build_question_item, queue.questions)
     for task in queue.for_you:
@@ -174,16 +194,19 @@ def _build_question_item(task: WaitingTask) -> AttentionItem:
         command="answer",
         operands=(name,),
         text=TextInput(caption="Your reply", placeholder='"TEXT"'),
+        outcome="reply, so that the agent can continue",
     )
-    cause, lead = task.why, "the agent asks: "
+    cause, lead = task.why, "The agent asks: "
     if task.offered_answers:
-        reply = replace(reply, label="Insist on a change")
+        reply = replace(
+            reply, label="Insist on a change", outcome="tell the agent to make a change"
+        )
         # `why` starts with the command that accepts them, for the sake of older versions.
         texts = "\n\n".join(offered.text for offered in task.offered_answers)
-        cause, lead = f"the agent answered instead of changing files: {texts}", ""
+        cause, lead = f"The agent replied with text instead of changing any files: {texts}", ""
     actions += [reply, build_drop_action(task.task)]
     item = build_item("question", task.task, task.title, Reason(cause, tuple(actions)))
-    return _add_details(replace(item, summary=f"{lead}{cause}; {item.action}"), task)
+    return _add_details(replace(item, summary=lead + item.summary), task)
 
 
 def _build_review_item(task: WaitingTask, candidate: str) -> AttentionItem:
@@ -198,11 +221,12 @@ def _build_review_item(task: WaitingTask, candidate: str) -> AttentionItem:
         build_show_action(candidate, "See the change"),
     )
     item = build_item("review", candidate, task.title, Reason(task.why, actions))
-    return replace(item, summary=f"needs review: {item.summary}")
+    return replace(item, summary=f"This change needs your review. {item.summary}")
 
 
 def _build_change_request(subject: str) -> UserAction:
-    return build_remark_action(subject, "Ask for changes", "What should the agent change?")
+    caption = "What should the agent change?"
+    return build_remark_action(subject, "Ask for changes", caption, "ask the agent to revise it")
 
 
 def _build_notice_item(notice: QueueNotice, facts: AttentionFacts) -> AttentionItem:
@@ -237,15 +261,17 @@ def _build_stuck_item(stuck: StuckTask) -> AttentionItem:
     if task.body.assignee:  # it may be an effect
         actions = [build_rewire_action(task.id)]
     else:
-        outcome = "lets it start without that"
+        outcome = f"let this task start without {name}"
         actions = [build_depends_action(task.id, remaining, "Start without it", outcome)]
     if first.state == "dropped":
         options = (SUPERSEDE_ALL, ("state", "open"))
         actions.append(
-            build_edit_action(first.id, f"Reopen {name}", *options, outcome="reopens that")
+            build_edit_action(first.id, f"Reopen {name}", *options, outcome=f"reopen task {name}")
         )
-    state = "unknown on this device" if first.state == "unknown" else first.state
-    reason = Reason(f"needs {name}, {state}", (*actions, build_drop_action(task.id)))
+    fate = _FATES_BY_DEPENDENCY_STATE.get(first.state, f"is {first.state}")
+    cause = f"This task cannot start, because it depends on task {name}, which {fate}."
+    drop = replace(build_drop_action(task.id), outcome="give up this task")
+    reason = Reason(cause, (*actions, drop))
     item = build_item("dependency", task.id, task.body.title, reason)
     return replace(item, task=task.id, since_ms=stuck.since_ms or None)
 
@@ -260,19 +286,23 @@ def _iter_goal_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         elif goal.state == "paused":
             yield _add_stop(_build_goal_item(goal), facts)
         elif goal.state == "working" and goal.task in problems:
-            cause = f"the worker cannot advance this goal: {problems[goal.task]}"
-            restart = UserAction(label="Remove that cause and restart the worker")
+            cause = join_sentences(
+                "The worker cannot continue with this goal.", problems[goal.task]
+            )
+            restart = UserAction(label="Fix this problem, and then restart the worker")
             reason = Reason(cause, (restart, build_drop_action(goal.task)))
             item = build_item("goal", goal.task, goal.title, reason)
             yield replace(item, task=goal.task, device=facts.replica)
 
 
 def _build_goal_item(goal: GoalStatus) -> AttentionItem:
-    cause = f"goal {describe_stage(goal)}"
-    if goal.reason:
-        cause += f": {goal.reason}"
+    stage = (
+        f"This goal is not met, and work on it is {goal.state} in round {goal.round} of "
+        f"{goal.rounds_max}."
+    )
+    cause = join_sentences(stage, goal.reason)
     if goal.missing:
-        cause += f". Still missing: {'; '.join(goal.missing)}"
+        cause = join_sentences(cause, f"Still missing: {'; '.join(goal.missing)}")
     item = build_item("goal", goal.task, goal.title, Reason(cause, list_goal_actions(goal)))
     return replace(item, task=goal.task, goal=goal)
 
@@ -291,17 +321,17 @@ def _iter_effect_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
 
 def _build_effect_item(effect: EffectTask, facts: AttentionFacts) -> AttentionItem:
     kind = _KINDS_BY_EFFECT_STATE[effect.state]
-    heading, subject = f"effect {effect.offer}", effect.task
+    subject = effect.task
     since_ms = effect.arose_ms or effect.since_ms
     if kind == "effect":
-        heading += " needs approval"
         subject = effect.request or effect.task
     elif kind == "in doubt":
         subject = effect.key
         # It continues the item that the attempt has had since it ended.
         ends_ms = [doubt.at_ms for doubt in facts.doubts if doubt.key == effect.key]
         since_ms = max([since_ms, *ends_ms])
-    cause = f"{heading}: {effect.cause}" if effect.cause else heading
+    state = _SENTENCES_BY_EFFECT_STATE[effect.state].format(effect.offer)
+    cause = join_sentences(state, effect.cause)
     item = replace(
         build_item(kind, subject, effect.title, Reason(cause, effect.actions)),
         task=effect.task,
@@ -318,8 +348,8 @@ def _build_effect_item(effect: EffectTask, facts: AttentionFacts) -> AttentionIt
 def _build_request_item(request: RecordedRequest, replica: str) -> AttentionItem:
     command_line = " ".join((request.body.offer, *request.body.values))
     cause = (
-        f"{label_writer(request.by, replica)} requests {command_line}, "
-        f"valid until {format_epoch_ms(request.until_ms)}"
+        f"{label_writer(request.by, replica)} has asked to run the effect “{command_line}”, which "
+        f"needs your approval. The request expires at {format_item_time(request.until_ms)}."
     )
     reason = Reason(cause, list_request_actions(request.id))
     item = build_item("effect", request.id, request.body.effect, reason)
@@ -331,10 +361,11 @@ def _iter_doubt_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for doubt in facts.doubts:
         if doubt.key in reported:
             continue
-        cause = "the outcome of this effect is unknown"
+        cause = "This effect was started, but waggle cannot tell whether it happened."
         if doubt.message:
-            cause += f" ({doubt.message})"
-        reason = Reason(f"{cause}, so check whether it happened", list_doubt_actions(doubt.key))
+            cause = join_sentences(cause, f"The last report on it says: {doubt.message}")
+        cause += " Check whether it happened before you let it run again."
+        reason = Reason(cause, list_doubt_actions(doubt.key))
         item = build_item("in doubt", doubt.key, doubt.key, reason)
         yield replace(item, since_ms=doubt.at_ms or None, device=doubt.runner)
 
@@ -348,9 +379,12 @@ def _iter_interrupted_races(facts: AttentionFacts) -> Iterator[AttentionItem]:
             label="Continue the race",
             command="race",
             options=(("resume", ""), ("task", shorten_id(task))),
-            outcome="continues it",
         )
-        reason = Reason("its race ended early", (resume, build_drop_action(task)))
+        cause = (
+            "The race for this task was interrupted before it finished, and does not continue by "
+            "itself."
+        )
+        reason = Reason(cause, (resume, build_drop_action(task)))
         item = build_item("stopped", task, title, reason)
         yield _add_stop(replace(item, task=task, is_race=True), facts)
 
@@ -387,12 +421,15 @@ def _build_lost_race_item(race: OpenRace) -> AttentionItem | None:
         if race.is_raced:  # otherwise waggle has not started its agent, and cannot do so again
             actions.append(_build_change_request(best.id))
         actions += [build_reject_action(best.id), build_show_action(best.id, "See the change")]
-        item = build_item("review", best.id, race.title, Reason(verdict.reason, tuple(actions)))
+        reason = Reason(explain_verdict(verdict), tuple(actions))
+        item = build_item("review", best.id, race.title, reason)
         return replace(item, candidate=best.id, verdict=verdict)
-    remedies = [build_drop_action(outcome.task), build_show_action(outcome.task, "See why")]
+    show = build_show_action(outcome.task, "See why", "see what went wrong")
+    remedies = [build_drop_action(outcome.task), show]
     if race.is_raced and best.rejected is None:
         caption = "What should the agent do differently?"
-        remedies.append(build_remark_action(best.id, "Retry with a note", caption))
+        purpose = "let the agent try again with a hint from you"
+        remedies.append(build_remark_action(best.id, "Retry with a note", caption, purpose))
     return build_item("failed", outcome.task, race.title, Reason(outcome.said, tuple(remedies)))
 
 
@@ -402,15 +439,18 @@ def _list_take_actions(race: OpenRace, candidate: str, name: str = "it") -> list
         label=_APPLY_LABEL.format(name),
         command="apply",
         operands=(shorten_id(candidate),),
-        outcome=f"takes {name}",
+        outcome=f"apply {name} to your files",
     )
     if race.is_local:
         return [apply]
-    apply = replace(apply, outcome=f"only writes {name} to your files")
+    apply = replace(apply, outcome=f"write {name} to your files without finishing the task")
     if _is_approved(race) or not race.has_queue:  # an approval would leave the task open
         done = build_done_action(race.outcome.task, f"Finish the task with {name}")
         return [replace(done, options=(("result", shorten_id(candidate)),)), apply]
-    return [build_approve_action(candidate, f"Approve {name}", f"chooses {name}"), apply]
+    return [
+        build_approve_action(candidate, f"Approve {name}", f"approve {name} for the merge queue"),
+        apply,
+    ]
 
 
 def _build_winner_item(race: OpenRace) -> AttentionItem:
@@ -423,7 +463,11 @@ def _build_winner_item(race: OpenRace) -> AttentionItem:
     if race.objections:
         kind = "objection"
         reasons = [f"{voter}: {reason}" for voter, reason in race.objections if reason]
-        cause = format_truncated_list(reasons, 2) or f"{len(race.objections)} voted against it"
+        cause = (
+            f"The winner of this race has {format_count(len(race.objections), 'vote')} against it, "
+            "so read it before you take it."
+        )
+        cause = join_sentences(cause, format_truncated_list(reasons, 2))
     actions = (*_list_take_actions(race, leader.id), build_drop_action(outcome.task))
     item = build_item(kind, leader.id, race.title, Reason(cause, actions))
     return replace(
@@ -435,8 +479,9 @@ def _build_tie_item(race: OpenRace, leader: str) -> AttentionItem:
     task, name = race.outcome.task, shorten_id(race.outcome.task)
     if race.call:
         cause = (
-            f"{len(race.outcome.equals)} candidates pass the same tests but differ on this input. "
-            "Your answer becomes a test."
+            f"{len(race.outcome.equals)} candidates pass the same tests, but give different "
+            "results for one input. Say which result is right. Your answer becomes a test that "
+            "decides between them."
         )
         item = build_item("tie-break", task, race.title, Reason(cause, _list_tie_breaks(race)))
         return replace(item, call=race.call, options=race.options)
@@ -445,7 +490,12 @@ def _build_tie_item(race: OpenRace, leader: str) -> AttentionItem:
     if not actions:
         actions = (
             *_list_take_actions(race, leader, "the first"),
-            UserAction(label="Break the tie", command="question", operands=(name,)),
+            UserAction(
+                label="Break the tie",
+                command="question",
+                operands=(name,),
+                outcome="look for an input on which the candidates differ",
+            ),
             build_choose_action(task),
         )
     return build_item("tie", task, race.title, Reason(race.outcome.said, actions))
@@ -461,8 +511,10 @@ def _list_tie_breaks(race: OpenRace) -> tuple[UserAction, ...]:
         command="question",
         operands=(shorten_id(race.outcome.task),),
         text=TextInput(caption="Answer", option="answer", placeholder="NUMBER", choices=choices),
-        outcome="says which is right",
+        outcome="pick the right result by its number",
     )
     caption = "The correct value, in the same format"
     value = TextInput(caption=caption, option="value", placeholder="VALUE")
-    return pick, replace(pick, label="Another value", text=value, outcome="")
+    return pick, replace(
+        pick, label="Another value", text=value, outcome="give a different result as the right one"
+    )

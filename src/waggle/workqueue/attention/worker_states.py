@@ -79,12 +79,18 @@ def iter_lost_worker_items(
         else:
             continue
         if device == facts.replica:
-            cause = "it has ended without shutting down"
+            cause = "This worker was killed or has crashed."
         else:
-            cause = "it has let its claim on a task expire"
+            cause = (
+                "This worker has stopped reporting on the task that it had taken, so it may have "
+                "crashed or gone offline."
+            )
         label = format_device(device)
         restart = UserAction(label=f"Start the worker again on device {label}")
-        reason = Reason(f"{cause}, and no worker is known to take {waiting}", (restart,))
+        reason = Reason(
+            f"{cause} No other worker is known to be running, so {waiting} will have to wait.",
+            (restart,),
+        )
         item = build_item("no worker", device, f"The worker on device {label}", reason)
         yield replace(item, since_ms=worker.since_ms, blocks=len(tasks), device=device)
 

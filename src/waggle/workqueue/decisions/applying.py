@@ -53,7 +53,7 @@ def apply_candidate(
     if candidate.commit is None:
         raise WaggleError(
             "invalid",
-            "cannot apply this candidate: its files are attachments, not a commit",
+            "this candidate cannot be applied, because its files are attachments and not a commit",
             f"Read it with `waggle diff {shorten_id(candidate.id)}`.",
         )
     leaderboard.require_candidate_files(space, candidate)
@@ -99,7 +99,7 @@ def undo_latest_apply(
         if record_path is None:
             raise WaggleError(
                 "not_found",
-                "there is no apply to undo",
+                "nothing was undone, because waggle has no record of a `waggle apply` to undo",
                 "Run `git diff` to see your uncommitted changes.",
             )
         record = undo_log.read_record(record_path)

@@ -53,8 +53,12 @@ def _find_candidate_in_review(space: LocalSpace, task: str, snapshot: Snapshot |
         if finding and finding.kind == "disagree":
             raise WaggleError(
                 "ambiguous",
-                f"task {shorten_id(task)} needs your choice: {sanitize_line(finding.line, 400)}",
-                "Nothing was approved. Run "
+                (
+                    f"nothing was approved, because the candidates of task {shorten_id(task)} "
+                    "disagree and you have to choose one. "
+                    f"{sanitize_line(finding.line, len(finding.line))}"
+                ).removesuffix("."),
+                "To choose, run "
                 + " or ".join(f"`waggle approve {shorten_id(item)}`" for item in finding.candidates)
                 + ".",
             )
@@ -85,12 +89,12 @@ def _find_candidate_in_review(space: LocalSpace, task: str, snapshot: Snapshot |
         return ballot.rulings[0].candidate  # Repeating an approval changes nothing.
     raise WaggleError(
         "ambiguous" if in_review else "not_found",
-        f"task {shorten_id(task)} has several candidates in review: "
+        f"nothing was approved, because task {shorten_id(task)} has several candidates in review: "
         f"{format_truncated_list([*map(shorten_id, in_review)], 10)}"
         if in_review
-        else f"task {shorten_id(task)} has no candidate in review",
-        f"Nothing was approved. Name a candidate's id: `waggle show {shorten_id(task)}` lists "
-        "them.",
+        else f"nothing was approved, because task {shorten_id(task)} has no candidate in review",
+        "Give the id of a candidate instead of the task's. To list the candidates, run `waggle "
+        f"show {shorten_id(task)}`.",
     )
 
 
@@ -112,23 +116,28 @@ def _require_up_to_date_candidate(snapshot: Snapshot, candidate: str) -> None:
     if replacement is not None and replacement.id != candidate:
         new = shorten_id(replacement.id)
         hint = (
-            f"Read `waggle show {new}`, then run `waggle approve {new}`."
+            f"Read the new candidate with `waggle show {new}`, and then run `waggle approve {new}`."
             if replacement.awaits_review
-            else f"{new} needs no approval: see `waggle show {new}`."
+            else f"The new candidate needs no approval. To read it, run `waggle show {new}`."
         )
-        message = f"{name} is outdated: candidate {new} replaces it for task {task}"
-        raise WaggleError("invalid", message, f"Nothing was approved. {hint}")
+        message = (
+            f"nothing was approved, because {name} is outdated: candidate {new} replaces it for "
+            f"task {task}"
+        )
+        raise WaggleError("invalid", message, hint)
     if conflict is None:
         return
     hint = "Run `waggle work` to have an agent rebase it, then approve the new candidate."
     if scheduled.state == "failed":
         hint = (
-            f"No agent could rebase it: `waggle task edit {task} --note TEXT` allows new attempts."
+            "No agent could rebase it. To let agents try again with a hint from you, run `waggle "
+            f"task edit {task} --note TEXT`."
         )
     raise WaggleError(
         "invalid",
-        f"{name} of task {task} conflicts with other changes and needs a rebase: {conflict}",
-        f"Nothing was approved. {hint}",
+        f"nothing was approved, because candidate {name} of task {task} conflicts with other "
+        f"changes and needs a rebase ({conflict})",
+        hint,
     )
 
 

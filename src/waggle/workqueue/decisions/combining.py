@@ -65,7 +65,8 @@ def merge_candidates(
             "failed",
             f"the candidates conflict in {format_truncated_list(changes.paths, 5)}; nothing was "
             "created",
-            f"Choose a version with `--take {changes.paths[0]}=A` or `=B`.",
+            "To use the file from the first or the second candidate, repeat the command with "
+            f"`--take {changes.paths[0]}=A` or `=B`.",
         )
     chosen = [
         PathChange(
@@ -107,6 +108,7 @@ def publish_merge(
         raise WaggleError(
             "invalid",
             "the merge is identical to your latest candidate",
-            "Nothing was added. View that candidate with `waggle show`.",
+            "Nothing was added, and you do not need to do anything. To see that candidate, run "
+            "`waggle show`.",
         )
     return written

@@ -56,13 +56,16 @@ def select_unfinished_work(
     if not runs and running and not slots:
         raise WaggleError(
             "not_found",
-            f"task {shorten_id(task.id)} runs on another device, which has its changes so far",
+            f"the changes for task {shorten_id(task.id)} cannot be shown here, because another "
+            "device is still working on them",
             f"Run `waggle diff {shorten_id(task.id)}` on that device.",
         )
     if not runs:
         return None
     work = find_unfinished_work(space, task, runs[-1])
-    others = f"; for another, run `waggle diff {shorten_id(task.id)} {runs[0].name}`"
+    others = (
+        f"; to see another agent's work, run `waggle diff {shorten_id(task.id)} {runs[0].name}`"
+    )
     return replace(work, caption=work.caption + others) if len(runs) > 1 else work
 
 
@@ -73,5 +76,5 @@ def refuse_text(candidate: BallotCandidate, refusal: str) -> None:
         raise WaggleError(
             "invalid",
             f"{refusal}: {name} is text, not a change to files",
-            f"Review it with `waggle diff {name}` and vote instead.",
+            f"To read it, run `waggle diff {name}`. You can then vote on it.",
         )

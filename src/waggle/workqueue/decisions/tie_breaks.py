@@ -45,7 +45,8 @@ def compare_tied_candidates(
     if len(tied) <= 1 or not task.body.base:
         raise WaggleError(
             "not_found",
-            "there is nothing to ask: no two different candidates are tied on the tests",
+            "there is no tie to break, because no two different candidates have the same test "
+            "results",
             "Run `waggle choose` to see the ranking.",
         )
 
@@ -84,7 +85,8 @@ def load_last_question(space: LocalSpace, task: Task) -> OpenQuestion:
     if pending is None:
         raise WaggleError(
             "usage",
-            "no tie-break has been started yet",
+            "your answer was not recorded, because waggle has not asked a question to break the "
+            "tie yet",
             "Run `waggle question` first to see the numbered values.",
         )
     return pending

@@ -38,8 +38,9 @@ def _explain_lost_dependencies(db: sqlite3.Connection, task: Task) -> EffectDeci
     for other in (task, *list_tasks_by_id(db, list_all_dependencies(db, [task]))):
         if lost := read_dependency_gaps(db, other.id).lost:
             cause = (
-                f"two devices' imports differ: task {shorten_id(other.id)} depended on "
-                f"{_format_names(lost)}, and the later import dropped that"
+                "This effect might run too early, because two devices imported different versions "
+                f"of the task file. In one, task {shorten_id(other.id)} depended on "
+                f"{_format_names(lost)}. The later import removed that dependency."
             )
             return hold_effect("lost_depends", cause, other.id)
     return None
@@ -50,11 +51,17 @@ def _explain_unknown_dependencies(space: LocalSpace, task: Task) -> EffectDecisi
     unknown = read_dependency_gaps(db, task.id).unknown
     if not unknown:
         return None
-    reason = f"it depends on {_format_names(unknown)}, which its file did not contain"
+    reason = (
+        f"This effect depends on {_format_names(unknown)}, but the imported task file had no task "
+        "of that name."
+    )
     for name in unknown[:_NAMES_SHOWN_MAX]:
         for earlier in _list_named_tasks(space, name)[-1:]:
             if _was_closed_first(db, earlier, task):
-                reason += f" (task {shorten_id(earlier.id)} had that name, but was closed earlier)"
+                reason += (
+                    f" Task {shorten_id(earlier.id)} had that name, but does not count, because it "
+                    "was closed before the import."
+                )
     return hold_effect("unknown_depends", reason, task.id)
 
 
@@ -123,11 +130,17 @@ def _find_rival_copy(space: LocalSpace, task: Task) -> Task | None:
 
 def _explain_rival_copy(db: sqlite3.Connection, task: Task, rival: Task) -> EffectDecision:
     difference = (
-        f"two devices imported its line differently: it needs {_describe_needs(db, task)}, and "
-        f"task {shorten_id(rival.id)} needs {_describe_needs(db, rival)}"
+        "Two devices imported this effect's line of the task file differently, so there are two "
+        f"tasks for it. This one depends on {_describe_needs(db, task)}. The duplicate, task "
+        f"{shorten_id(rival.id)}, depends on {_describe_needs(db, rival)}."
     )
     if rival.state == "done":
-        return hold_effect("done_copy", f"{difference}. That task is done", rival.id)
+        return hold_effect(
+            "done_copy",
+            f"{difference} The duplicate is already done, so this task would run the effect a "
+            "second time.",
+            rival.id,
+        )
     return hold_effect("rival_copy", difference, rival.id)
 
 

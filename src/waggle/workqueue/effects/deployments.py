@@ -33,10 +33,11 @@ def describe_deployments(space: LocalSpace, candidate: str) -> Iterator[str]:
         except WaggleError:  # this clone has not fetched that commit
             is_certain = False
         described.add(start.offer)
-        verb = "was" if is_certain else "may have been"
+        verb = "was already" if is_certain else "may already have been"
         yield (
-            f"{shorten_id(candidate)} {verb} deployed by the effect {start.offer} (task "
-            f"{shorten_id(start.task)}, commit {start.commit[:12]}); this does not undo that"
+            f"The change {shorten_id(candidate)} {verb} deployed by the effect “{start.offer}” "
+            f"(task {shorten_id(start.task)}, commit {start.commit[:12]}). Rejecting the change "
+            "does not undo that."
         )
 
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from waggle.base.actions import Reason, TextInput, UserAction, format_command_line
 from waggle.base.errors import NotFoundError
 from waggle.base.utils.ids import get_writer_name
-from waggle.base.utils.text import quote_untrusted, shorten_id
+from waggle.base.utils.text import format_count, join_sentences, quote_untrusted, shorten_id
 from waggle.core.ledger.requests import is_approved
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_shapes import CoveredAnswer
@@ -60,30 +60,42 @@ def explain_warnings(space: LocalSpace, task: Task, doubts: Sequence[Reason]) ->
     shown = doubts[:DOUBTS_SHOWN_MAX]
     warnings = [doubt.cause for doubt in shown]
     if len(doubts) > len(warnings):
-        warnings.append(f"{len(doubts) - len(warnings)} more are like that")
+        warnings.append(
+            f"{format_count(len(doubts) - len(warnings), 'more warning')} of this kind did not "
+            "fit here."
+        )
     if prose := describe_unreviewed_prose(space, task):
         warnings.append(prose)
-    return Reason("; ".join(warnings), tuple(action for doubt in shown for action in doubt.actions))
+    actions = tuple(action for doubt in shown for action in doubt.actions)
+    return Reason(join_sentences(*warnings), actions)
 
 
 def _explain_cut_reply(space: LocalSpace, answer: EffectAnswer | CoveredAnswer) -> Reason:
     reply, task = shorten_id(answer.candidate), shorten_id(answer.task)
-    cause = f"reply {reply} has several ANSWER: lines, and the effect gets only the last answer"
+    cause = (
+        f"The effect may get only a part of the agent's text: the reply {reply} has several "
+        "ANSWER: lines, and only the last answer is passed on."
+    )
     ask_again = UserAction(
         label="Ask again for all of it",
         command="reject",
         operands=(reply,),
         options=(("reason", _REQUEST),),
-        outcome="asks again for all of it",
+        outcome="have the agent send its whole text as one answer",
     )
     if not find_task(space.refresh_view(), answer.task).body.wants_answer:
         # Without its reply, a task that asks for a change waits for input. That is another item.
         repeat = UserAction(label="Reply", command="answer", operands=(task, _REQUEST))
-        outcome = f"and then `{format_command_line(repeat)}` ask again for all of it"
-        return Reason(cause, (replace(ask_again, outcome=outcome),))
+        follow_up = UserAction(
+            label=(
+                f"After that rejection, run `{format_command_line(repeat)}`, so that the agent "
+                "starts again"
+            )
+        )
+        return Reason(cause, (ask_again, follow_up))
     caption = "The whole text, between two lines of ~~~~"
     text = TextInput(caption=caption, option="text", placeholder='"$(cat FILE)"')
-    outcome = "takes the text in FILE, if that is between two lines of ~~~~"
+    outcome = "supply the text yourself, from a FILE in which it is between two lines of ~~~~"
     write = replace(build_approve_action(answer.task, "Write it yourself", outcome), text=text)
     return Reason(cause, (ask_again, write))
 
@@ -115,12 +127,15 @@ def _find_unconfirmed_reply(space: LocalSpace, task: Task) -> str | None:
 
 def _describe_no_change_reply(space: LocalSpace, task: Task, reply: str) -> str:
     title = quote_untrusted(task.body.title, NAME_CHARS_MAX)
-    problem = f"the goal's task {shorten_id(task.id)} {title} was completed without a change"
+    problem = (
+        f"The goal's task {title} ({shorten_id(task.id)}) was closed without any change, so check "
+        "that none was needed."
+    )
     view = space.read_snapshot()
     ballot = read_ballot(view, task.id, with_track_records=False, with_tests=False)
     for candidate in ballot.candidates:
         if candidate.id == reply:
             with suppress(NotFoundError):  # a long reply is a file, which arrives separately
                 quote = quote_untrusted(read_answer_text(space, candidate), QUOTE_BYTES_MAX)
-                return f"{problem}, because its agent replied {quote}"
-    return f"{problem}, by a reply that has not arrived on this device"
+                return f"{problem} Its agent replied {quote}."
+    return f"{problem} Its agent's reply has not arrived on this device."

@@ -41,6 +41,7 @@ from waggle.workqueue.effects.doubtful_replies import (
     has_refused_request,
     list_doubtful_replies,
 )
+from waggle.workqueue.effects.obstacle_reader import read_unmet_titles
 from waggle.workqueue.effects.obstacles import Obstacle
 from waggle.workqueue.effects.presence import CandidateChange, ChangeFinder
 from waggle.workqueue.effects.routine_holds import find_routine_hold
@@ -76,25 +77,35 @@ def explain_invalid_order(space: LocalSpace, task: Task) -> EffectDecision | Non
     view = space.read_snapshot()
     registers = read_task_fields(view.db, task.id)
     if cause := _explain_missing_order(task, registers, view):
-        return hold_effect("unordered", cause)
+        return hold_effect("unordered", f"{cause} An effect runs only if a person has ordered it.")
     for name, obstacle in _OBSTACLE_BY_FIELD.items():
         if is_foreign_write(registers[name].latest_head, task, view.may_decide):
-            return hold_effect(obstacle, f"its field `{name}` was set by {FOREIGN_WRITER}", task.id)
+            cause = (
+                f"This task's `{name}` was set by {FOREIGN_WRITER}, so you have to confirm it "
+                "before the effect can run."
+            )
+            return hold_effect(obstacle, cause, task.id)
         if registers[name].has_conflict:
-            return hold_effect(obstacle, f"its field `{name}` has conflicting values", task.id)
+            cause = (
+                f"Two edits set this task's `{name}` to different values, so you have to choose "
+                "one before the effect can run."
+            )
+            return hold_effect(obstacle, cause, task.id)
     return None
 
 
 def _explain_missing_order(task: Task, registers: fields.Fields, view: ViewSnapshot) -> str:
     if is_foreign_write(registers["assignee"].latest_head, task, view.may_decide):
-        return f"it was assigned by {FOREIGN_WRITER}"
+        return f"This task was assigned to the effect by {FOREIGN_WRITER}."
     if not effect_tasks.is_ordered(view.db, task):
-        return "it was assigned by an agent or with an older version of waggle"
+        return (
+            "This task was assigned to the effect by an agent, or with an older version of waggle."
+        )
     if registers["assignee"].has_conflict:
-        return "it has conflicting assignees"
+        return "Two edits gave this task different assignees."
     restoring = fields.find_edits_surviving_removal(view.db, task.id, registers)
     if restoring and all(is_foreign_write(write, task, view.may_decide) for write in restoring):
-        return f"it was removed, and then restored by {FOREIGN_WRITER}"
+        return f"This task was removed, and then restored by {FOREIGN_WRITER}."
     return ""
 
 
@@ -173,10 +184,14 @@ class FactReader:
         if needs_approval:
             # A request of an older version names no answers, so its approval covers none.
             history = [item for item in history if covers_answers(item.body, answers)]
+        # Without the ledger the terms are unknown, and that must not hide a denial.
+        denied = self._find_last_denied(history) if failure else None
         history = [
             item
             for item in history
-            if _has_terms(item, terms) or self._outlasts_later_runs(item, compute_terms, other_runs)
+            if _has_terms(item, terms)
+            or item is denied
+            or self._outlasts_later_runs(item, compute_terms, other_runs)
         ]
         running = (other for other, record in records.items() if record.state == "running")
         goals = list_guarding_goals(self._view, task.id, needed)
@@ -189,6 +204,7 @@ class FactReader:
             record=records.get(key),
             can_resolve_doubt=offer.can_resolve_doubt,
             dependencies=dependencies,
+            titles=read_unmet_titles(self._space, dependencies),
             answers=answers,
             dependency_problem=explain_unclear_dependencies(self._space, task),
             is_target_stale=snapshot.target.is_stale,
@@ -360,6 +376,13 @@ class FactReader:
         parts += [item.id for item in candidates if item.rejected and item.id in landed]
         return compute_command_digest(self._snapshot.target.name, *sorted(parts))[:16]
 
+    def _find_last_denied(self, history: Sequence[RecordedRequest]) -> RecordedRequest | None:
+        """Return the newest request in `history` if it was denied."""
+        last = max(history, key=lambda request: request.requested_ms, default=None)
+        if last is None or requests.is_approved(self._space, last.id) is not False:
+            return None
+        return last
+
     def _outlasts_later_runs(
         self,
         request: RecordedRequest,
@@ -409,6 +432,7 @@ class FactReader:
                     answers=request.body.candidates,
                     is_approved=requests.is_approved(space, request.id),
                     is_approved_unread=requests.is_approved_unread(space, request),
+                    denier=requests.name_denier(space, request.id),
                     follows_refusal=has_refused_request(space, request.body.effect),
                     due_ms=since_ms + offer.after * 1000 if offer.after else 0,
                 )

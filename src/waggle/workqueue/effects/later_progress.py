@@ -5,36 +5,39 @@ This is only shown. The device that offers the effect decides from the target an
 
 from __future__ import annotations
 
-from waggle.base.actions import format_reason
+from waggle.base.actions import Reason
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import RecordedReport
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes.candidates import list_landable
-from waggle.workqueue.effects.obstacle_reader import read_reason
+from waggle.workqueue.effects.obstacle_reader import read_reason, read_unmet_titles
 from waggle.workqueue.effects.rule import Dependency, explain_unmet_dependency
 from waggle.workqueue.integration.goal_outcomes import list_needed_work, list_unmet_questions
 from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.records.branch import read_landing_records
 
 
-def explain_wait_after(space: LocalSpace, task: Task, report: RecordedReport) -> str:
-    """Return what `task` waits for, or "" if no dependency was done or landed after `report`."""
+def explain_wait_after(space: LocalSpace, task: Task, report: RecordedReport) -> Reason | None:
+    """Return what `task` waits for, or None if no dependency was done or landed after `report`."""
     needed = list_needed_work(space, [task])
     progress = [_read_progress(space, other) for other in needed]
     if all(at < report.at for _, at in progress):
-        return ""
+        return None
     dependencies = [dependency for dependency, _ in progress]
     unmet = sorted(list_unmet_questions(space, task.id, needed))
     dependencies += [Dependency(question, "goal_unmet") for question in unmet]
     unlanded = (item.task for item in dependencies if item.state == "unlanded")
-    onto = find_task_target(space, next(unlanded, task.id)) or "its target"
-    if decision := explain_unmet_dependency(dependencies, onto):
-        reason = read_reason(space, task, decision.reason, decision.obstacle, decision.other)
-        return format_reason(reason)
+    onto = find_task_target(space, next(unlanded, task.id)) or "the target branch"
+    titles = read_unmet_titles(space, dependencies)
+    if decision := explain_unmet_dependency(dependencies, onto, titles):
+        return read_reason(space, task, decision.reason, decision.obstacle, decision.other)
     device = format_device(report.replica)
-    return f"what it needs is done, and device {device} has not reported since"
+    return Reason(
+        "Everything that this effect needs is done. It now waits for `waggle work` or `waggle "
+        f"up` on device {device}, which has not reported on it since then."
+    )
 
 
 def _read_progress(space: LocalSpace, task_id: str) -> tuple[Dependency, int]:

@@ -97,7 +97,10 @@ class Launcher:
             lock.acquire(LOCK_LEASE_S, LOCK_WAIT_S)
         except NotRunError as error:  # its advice is about the options of `waggle lock`
             minutes = (LOCK_LEASE_S * 1000 + effects.CLOCK_SKEW_MS) // 60_000
-            advice = f"Run `waggle work` again. A killed device's lock lasts {minutes} minutes."
+            advice = (
+                "Run `waggle work` again. If the device that holds the lock was killed, the lock "
+                f"expires after {minutes} minutes."
+            )
             raise WaggleError("not_run", error.message, advice) from error
         try:
             yield lock

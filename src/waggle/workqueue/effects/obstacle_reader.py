@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import takewhile
 
 from waggle.agents.records.steering import find_last_steering_time
@@ -13,6 +14,7 @@ from waggle.core.state.effects import EffectReport, RecordedReport, list_reports
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.votes import rulings
 from waggle.workqueue.effects.obstacles import HeldEffect, list_remedies
+from waggle.workqueue.effects.rule import Dependency
 from waggle.workqueue.records.goals import list_edits
 
 
@@ -29,6 +31,21 @@ def read_reason(space: LocalSpace, task: Task, cause: str, obstacle: str, other:
         depends=known[0].body.depends if known else None,
     )
     return Reason(cause, list_remedies(obstacle, effect))
+
+
+def read_unmet_titles(space: LocalSpace, dependencies: Iterable[Dependency]) -> dict[str, str]:
+    """Return the titles of the `dependencies` that are not met, by task."""
+    unmet = {dependency.task for dependency in dependencies if dependency.state != "met"}
+    return {task.id: task.body.title for task in list_tasks_by_id(space.refresh_view(), unmet)}
+
+
+def find_last_request_report(space: LocalSpace, standing: RecordedReport) -> RecordedReport | None:
+    """Return the last report in which the device of `standing` waited for a decision."""
+    for report in reversed(list_reports(space.refresh_view(), [standing.body.task])):
+        is_about_request = report.body.state in {"needs approval", "refused"}
+        if report.replica == standing.replica and is_about_request and report.body.request:
+            return report
+    return None
 
 
 def read_last_edit_ms(space: LocalSpace, task: str, other: str) -> int:

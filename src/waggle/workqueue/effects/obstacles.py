@@ -77,19 +77,19 @@ def list_generic_remedies(
     if state == "in doubt":
         return list_doubt_actions(key)
     # A failure may concern that device's copy of the ledger, or its own files.
-    label = f"Remove that cause on device {device}, whose worker then tries it again"
+    label = f"Fix this problem on device {device}. The worker there will then try the effect again"
     if state == "on hold":
-        label = f"Remove that cause, and a worker on device {device} then checks it again"
+        label = f"Fix this problem. A worker on device {device} will then check the effect again"
     return UserAction(label=label), build_drop_action(task)
 
 
 def list_request_actions(
-    request: str, outcome: str = "lets it run"
+    request: str, outcome: str = "let it run"
 ) -> tuple[UserAction, UserAction]:
     """Return the actions that approve and that deny `request`."""
     operands = (shorten_id(request),)
     approve = UserAction(label="Approve", command="effects approve", operands=operands)
-    deny = replace(approve, label="Deny", options=(("refuse", ""),))
+    deny = replace(approve, label="Deny", options=(("refuse", ""),), outcome="deny it")
     return replace(approve, outcome=outcome), deny
 
 
@@ -101,21 +101,32 @@ def _map_own_remedies(effect: HeldEffect) -> dict[str, list[UserAction]]:
 
     return {
         "stopped": [build_continue_action(task)],
-        "late": [build_remark_action(task, "Run it anyway", "Why?", "runs it anyway")],
-        "overtaken": [build_remark_action(task, "Allow one attempt", "Why?", "allows one attempt")],
-        "unordered": [edit("Order it", "assignee", effect.offer, "orders it")],
-        "unsettled_review": [
-            edit("Require approval", "review", "", "makes it need approval"),
-            edit("Do not require approval", "no-review", "", "leaves that to its device"),
+        "late": [build_remark_action(task, "Run it anyway", "Why?", "run it anyway and say why")],
+        "overtaken": [
+            build_remark_action(task, "Allow one attempt", "Why?", "allow one attempt and say why")
         ],
-        "unsettled_state": [edit("Keep it open", "state", "open", "keeps it open")],
+        "unordered": [edit("Order it", "assignee", effect.offer, "order the effect yourself")],
+        "unsettled_review": [
+            edit("Require approval", "review", "", "make the effect wait for your approval"),
+            edit(
+                "Do not require approval",
+                "no-review",
+                "",
+                "let the effect's own settings decide whether it needs approval",
+            ),
+        ],
+        "unsettled_state": [
+            edit("Keep it open", "state", "open", "keep the task open, so that the effect can run")
+        ],
     }
 
 
 def _map_dependency_remedies(effect: HeldEffect) -> dict[str, list[UserAction]]:
     other, name = effect.other, shorten_id(effect.other)
     rewire = build_rewire_action(effect.task)
-    confirm = build_done_action(other, f"Confirm that {name} is done", "confirms that")
+    confirm = build_done_action(
+        other, f"Confirm that {name} is done", f"confirm that task {name} is done"
+    )
 
     def reject(label: str, reason: str, outcome: str) -> UserAction:
         options = (("reason", reason),)
@@ -125,17 +136,40 @@ def _map_dependency_remedies(effect: HeldEffect) -> dict[str, list[UserAction]]:
 
     return {
         "foreign_state": [replace(confirm, options=(SUPERSEDE_ALL,))],
-        "outdated": [reject(f"Have {name} made again", "outdated", "has it made again"), rewire],
-        "answer_disputed": list(list_dispute_actions(other)),
-        "answer_empty": [reject("Ask again", "empty", "asks again")],
-        "goal_test": [
-            build_goal_test_action(other, "corrects the test"),
-            build_done_action(other, "Waive the test", "waives it"),
+        "outdated": [
+            reject(
+                f"Have {name} made again",
+                "outdated",
+                "have that change made again with the current answer",
+            ),
+            rewire,
         ],
-        "rival_copy": [build_remove_action(other, "Keep only this one", "keeps only this one")],
+        "answer_disputed": list(list_dispute_actions(other)),
+        "answer_empty": [reject("Ask again", "empty", "reject the empty answer and ask again")],
+        "goal_test": [
+            build_goal_test_action(other),
+            build_done_action(
+                other,
+                "Waive the test",
+                "close the goal, so that the effect no longer waits for its test",
+            ),
+        ],
+        "rival_copy": [
+            build_remove_action(
+                other, "Keep only this one", "remove the duplicate and keep this task"
+            )
+        ],
         "done_copy": [
-            build_remove_action(effect.task, "Remove this copy", "ends this"),
-            build_remove_action(other, "Let it run again", "lets the effect run again"),
+            build_remove_action(
+                effect.task,
+                "Remove this copy",
+                "remove this task, so that the effect does not run again",
+            ),
+            build_remove_action(
+                other,
+                "Let it run again",
+                "remove the finished duplicate and let the effect run again",
+            ),
         ],
     }
 
@@ -145,9 +179,20 @@ def _map_confirmations(task: str, depends: tuple[str, ...]) -> dict[str, list[Us
     # The button says what it confirms, since a missing dependency lets the effect run too early.
     needs = format_truncated_list([*map(shorten_id, depends)], DEPENDS_SHOWN_MAX) or "nothing"
     claim = f"that {shorten_id(task)} needs {needs}"
-    confirm = build_depends_action(task, depends, f"Confirm {claim}", f"confirms {claim}")
+    confirm = build_depends_action(task, depends, f"Confirm {claim}", f"confirm {claim}")
     return {
         "unsettled_depends": [confirm, build_rewire_action(task)],
-        "lost_depends": [UserAction(label="Import the current file"), confirm],
-        "unknown_depends": [UserAction(label="Import that task, or correct the line"), confirm],
+        "lost_depends": [
+            UserAction(label="Import the current version of the task file with `waggle import`"),
+            confirm,
+        ],
+        "unknown_depends": [
+            UserAction(
+                label=(
+                    "Import the missing task, or correct this effect's line in the task file and "
+                    "import the file again"
+                )
+            ),
+            confirm,
+        ],
     }

@@ -13,12 +13,27 @@ _HOLDS: dict[rule.HoldCause, tuple[Obstacle, str]] = {
     "disputed": (
         "routine_disputed",
         (
-            "the routine {name} may have been removed, because this device's target and the log "
-            "disagree on that"
+            "waggle cannot tell whether the routine “{name}”, which this effect belongs to, "
+            "still exists. On the device that runs the effect, the committed .waggle.toml does "
+            "not match what waggle has recorded. The hold ends by itself once the two agree."
         ),
     ),
-    "late": ("late", "it is later than `max_delay` of the routine {name} allows"),
-    "overtaken": ("overtaken", "the routine {name} has gone on to a later period without it"),
+    "late": (
+        "late",
+        (
+            "This effect belongs to {run} of the routine “{name}”, and did not start within the "
+            "time that the routine allows (`max_delay`). "
+            "waggle will not run it unless you ask, because it may be out of date."
+        ),
+    ),
+    "overtaken": (
+        "overtaken",
+        (
+            "This effect belongs to {run} of the routine “{name}”, which has since "
+            "started a newer run. waggle will not run the old effect unless you ask, because it "
+            "may be out of date."
+        ),
+    ),
 }
 
 
@@ -28,10 +43,16 @@ def find_routine_hold(lapses: LapseReader, task: Task) -> EffectDecision | None:
     if item is None:
         return None
     facts = lapses.read_facts(item)
+    start = lapses.format_start(item)
+    run = f"the {start} run" if start else "an earlier run"
     if drop := rule.decide_drop(facts):
-        reason = f"it does not run, and is about to be dropped: {REASON_BY_CAUSE[drop]}"
+        reason = (
+            f"This effect, from {run} of the routine “{item.name}”, will not run, because "
+            f"{REASON_BY_CAUSE[drop]}. waggle is about to drop its task. You do not need to do "
+            "anything."
+        )
         return EffectDecision("waiting", reason)
     if hold := rule.decide_hold(facts, lapses.read_effect_times(item, task)):
         obstacle, template = _HOLDS[hold]
-        return hold_effect(obstacle, template.format(name=item.name))
+        return hold_effect(obstacle, template.format(name=item.name, run=run))
     return None

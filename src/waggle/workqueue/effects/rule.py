@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.actions import Reason, format_actions, format_reason
-from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.base.utils.text import format_truncated_list, join_sentences, quote_title, shorten_id
 from waggle.core.ledger.effects import Effect
 from waggle.core.state.effects import TaskEffectState
 from waggle.core.state.start_gate import StartBlock
 from waggle.core.task_actions import build_drop_action
 from waggle.workqueue.effects.obstacles import Obstacle, list_request_actions
+from waggle.workqueue.integration.goal_failures import explain_goal_failure
 
 DependencyState = Literal[
     "met", "unfinished", "gone", "unlanded", "removed", "reverted", "foreign_state",
@@ -22,41 +23,87 @@ DependencyState = Literal[
     "answer_disputed", "goal_unmet",
 ]  # fmt: skip
 _DEPENDENCY_RULES: dict[DependencyState, tuple[Obstacle, str]] = {
-    "gone": ("dependency_gone", "task {other}, which it needs, was dropped, removed or replaced"),
-    "removed": ("dependency_gone", "the change of task {other} landed, but {onto} lacks it"),
+    "gone": (
+        "dependency_gone",
+        (
+            "This effect cannot run, because it depends on the task {other}, which was dropped, "
+            "removed or replaced."
+        ),
+    ),
+    "removed": (
+        "dependency_gone",
+        (
+            "This effect needs the change of the task {other}. That change landed, but is no "
+            "longer on {onto}."
+        ),
+    ),
     "reverted": (
         "dependency_gone",
-        "the change of task {other} was reverted on {onto}; it runs if that is restored",
+        (
+            "This effect needs the change of the task {other}, which was reverted on {onto}. The "
+            "effect can run if you restore that change."
+        ),
     ),
-    "foreign_state": ("foreign_state", "task {other} was completed by {foreign}"),
+    "foreign_state": (
+        "foreign_state",
+        (
+            "This effect depends on the task {other}, which was marked as done by {foreign}. You "
+            "have to confirm that before the effect can run."
+        ),
+    ),
     "foreign_depends": (
         "unsettled_depends",
-        "the dependencies of task {other} were set by {foreign}",
+        (
+            "This effect depends on the task {other}, whose own dependencies were set by "
+            "{foreign}. You have to confirm them, so that the effect does not run too early."
+        ),
     ),
     "outdated": (
         "outdated",
-        "the change of task {other} was made for an answer that is no longer chosen",
+        (
+            "This effect needs the change of the task {other}, which was based on the answer to an "
+            "earlier question. That answer has since changed."
+        ),
     ),
-    "answer_disputed": ("answer_disputed", "the answer to task {other} is disputed"),
-    "answer_empty": ("answer_empty", "the answer to task {other} has no text"),
+    "answer_disputed": (
+        "answer_disputed",
+        (
+            "This effect depends on the answer to the question {other}, which is disputed: the "
+            "decisions that people have made on it conflict. You have to say which answer is right."
+        ),
+    ),
+    "answer_empty": (
+        "answer_empty",
+        "This effect needs the answer to the question {other}, but the chosen answer is empty.",
+    ),
     "answer_missing": (
         "",
         (
-            "it waits for the text of the answer to task {other}, which has not arrived. Run "
-            "`waggle sync` on its author's device, and then on the one that offers the effect"
+            "This effect is waiting for the text of the answer to the question {other}, which "
+            "has not arrived on the device that runs the effect. Run `waggle sync` on the device "
+            "that wrote the answer, and then on the one that runs the effect."
         ),
     ),
-    "answer_changed": ("", "the answer to task {other} has just changed"),
-    "goal_unmet": ("", "it waits until the goal {other} is met"),
-    "unfinished": ("", "it waits for task {other}"),
-    "unlanded": ("", "it waits for the change of task {other} to land on {onto}"),
+    "answer_changed": (
+        "",
+        (
+            "The answer to the question {other} has just changed. waggle will check this effect "
+            "again with the new answer."
+        ),
+    ),
+    "goal_unmet": ("", "This effect is waiting until the goal of the task {other} is met."),
+    "unfinished": ("", "This effect is waiting for the task {other} to finish."),
+    "unlanded": (
+        "",
+        "This effect is waiting for the change of the task {other} to land on {onto}.",
+    ),
 }
 """What each state of a dependency means for the effect. The first that applies is reported.
 
 With an obstacle, the effect is on hold. Without one, it only waits.
 """
-FAILURE_CHARS_MAX = 300
-FOREIGN_WRITER = "an agent, or by an invited or untrusted device"
+
+FOREIGN_WRITER = "an agent, an invited worker or an untrusted device"
 
 
 class Dependency(Struct, frozen=True):
@@ -93,6 +140,8 @@ class CommitRequest(Struct, frozen=True, kw_only=True):
     is_approved: bool | None = None
     is_approved_unread: bool = False
     """Whether its approval does not apply, because it was given without seeing `answers`."""
+    denier: str = "A person"
+    """Who has denied it, if anyone has, as the subject of a sentence."""
     follows_refusal: bool = False
     """Whether the operator has refused a request for the same task."""
     due_ms: int = 0
@@ -127,6 +176,8 @@ class EffectFacts(Struct, frozen=True, kw_only=True):
     can_resolve_doubt: bool = False
     """Whether `once` has a probe, or may repeat the command."""
     dependencies: tuple[Dependency, ...] = ()
+    titles: Mapping[str, str] = {}
+    """The titles of those that are not met, by task."""
     answers: tuple[EffectAnswer, ...] = ()
     """Their texts are there if all `dependencies` are met."""
     dependency_problem: EffectDecision | None = None
@@ -182,12 +233,17 @@ def decide_effect(facts: EffectFacts, now_ms: int) -> EffectDecision:
         return facts.order_problem
     if record is not None and record.state == "done":
         return EffectDecision(
-            "done", f"it has run as {facts.key}; to run it again, use `waggle task add`"
+            "done",
+            f"This effect has run, under the key {facts.key}, and never runs again for this task. "
+            "To run it again, add a new task with `waggle task add`.",
         )
     if record is not None and record.state == "running":
-        return EffectDecision("running", f"it was started on device {shorten_id(record.runner)}")
+        return EffectDecision(
+            "running", f"This effect was started on device {shorten_id(record.runner)}."
+        )
     decision = (
-        _check_dependencies(facts)
+        _check_denial(facts)
+        or _check_dependencies(facts)
         or facts.routine_hold
         or _check_queue(facts)
         or _check_goal_tests(facts)
@@ -197,20 +253,26 @@ def decide_effect(facts: EffectFacts, now_ms: int) -> EffectDecision:
         return decision
     if facts.can_resolve_doubt and decision.action == "start":
         return decision
-    cause = f"it may have happened ({_describe_end(record)}). Check whether it did"
+    cause = join_sentences(
+        "waggle started this effect, but cannot tell whether it happened.",
+        _describe_end(record),
+        "Check whether it happened before you let it run again.",
+    )
     return EffectDecision("in doubt", cause, obstacle="doubt")
 
 
 def _describe_end(record: Effect) -> str:
     """Return how the last attempt in `record` ended."""
-    parts = [line[-200:] for line in record.said.strip().splitlines()[-1:]]
+    sentences = []
     if record.exit is not None:
-        parts.insert(0, f"exit status {record.exit}")
-    return ": ".join(parts) or "no outcome was recorded"
+        sentences.append(f"Its command ended with exit status {record.exit}.")
+    if lines := record.said.strip().splitlines():
+        sentences.append(f"The last report on it says: {lines[-1][-200:]}")
+    return join_sentences(*sentences) or "No outcome was recorded."
 
 
 def explain_unmet_dependency(
-    dependencies: Sequence[Dependency], onto: str
+    dependencies: Sequence[Dependency], onto: str, titles: Mapping[str, str]
 ) -> EffectDecision | None:
     """Return how `dependencies` keep an effect from running on `onto`, if they do."""
     for state, (obstacle, template) in _DEPENDENCY_RULES.items():
@@ -218,6 +280,8 @@ def explain_unmet_dependency(
             if dependency.state != state:
                 continue
             other = shorten_id(dependency.task)
+            if dependency.task in titles:
+                other = f"{quote_title(titles[dependency.task])} ({other})"
             cause = template.format(other=other, onto=onto, foreign=FOREIGN_WRITER)
             if obstacle:
                 return hold_effect(obstacle, cause, dependency.task)
@@ -225,14 +289,25 @@ def explain_unmet_dependency(
     return None
 
 
+def _check_denial(facts: EffectFacts) -> EffectDecision | None:
+    """Return that the effect is refused, if it is. No other obstacle matters then."""
+    request = facts.request
+    if not facts.needs_approval or request is None or request.is_approved is not False:
+        return None
+    reason = explain_missing_approval(facts.task, request, facts.warning)
+    return EffectDecision("refused", format_reason(reason))
+
+
 def _check_dependencies(facts: EffectFacts) -> EffectDecision | None:
     if facts.dependency_problem:
         return facts.dependency_problem
-    if decision := explain_unmet_dependency(facts.dependencies, facts.onto):
+    if decision := explain_unmet_dependency(facts.dependencies, facts.onto, facts.titles):
         return decision
     if facts.is_target_stale:
         return EffectDecision(
-            "failed", f"it was not started, because {facts.onto} could not be fetched"
+            "failed",
+            f"This effect was not started, because waggle could not fetch the latest {facts.onto} "
+            "from its remote.",
         )
     return None
 
@@ -240,16 +315,24 @@ def _check_dependencies(facts: EffectFacts) -> EffectDecision | None:
 def _check_queue(facts: EffectFacts) -> EffectDecision | None:
     if facts.has_pending_revert:
         return EffectDecision(
-            "waiting", f"it waits until a rejected change is reverted on {facts.onto}"
+            "waiting",
+            f"This effect is waiting until a rejected change has been reverted on {facts.onto}, "
+            "so that it does not run with that change.",
         )
     if facts.block is not None:
         return _explain_block(facts.block)
     if facts.is_stopped:
-        return hold_effect("stopped", "it was stopped")
+        return hold_effect(
+            "stopped",
+            "This effect's task was stopped, so the effect will not run until you let it continue.",
+        )
     if facts.failure:
         return EffectDecision("failed", facts.failure)
     if facts.running_key:
-        return EffectDecision("waiting", f"it waits for {facts.running_key} to end")
+        return EffectDecision(
+            "waiting",
+            f"This effect is waiting for its run for another task ({facts.running_key}) to end.",
+        )
     return None
 
 
@@ -261,11 +344,13 @@ def _check_goal_tests(facts: EffectFacts) -> EffectDecision | None:
         if guard.failure is None:
             return EffectDecision(
                 "waiting",
-                f"it waits for `waggle work` to run the test of goal {goal} on commit {commit}",
+                f"This effect is waiting for `waggle work` to run the test of the goal {goal} on "
+                f"commit {commit}, which the effect would use.",
             )
-        cause = (
-            f"commit {commit} fails the test of goal {goal} ({guard.failure[:FAILURE_CHARS_MAX]}). "
-            f"It runs once {facts.onto} passes that test"
+        cause = join_sentences(
+            f"This effect would use commit {commit}, which fails the test of the goal {goal}.",
+            explain_goal_failure(guard.failure),
+            f"The effect can run once {facts.onto} passes that test.",
         )
         return hold_effect("goal_test", cause, guard.question)
     return None
@@ -275,7 +360,7 @@ def _explain_block(block: StartBlock) -> EffectDecision:
     if block.is_pause:
         return EffectDecision("waiting", block.reason)
     # Nobody asked for this delay, so `work` must not exit with 0.
-    return EffectDecision("failed", f"it was not started: {block.reason}")
+    return EffectDecision("failed", f"This effect was not started. {block.reason}")
 
 
 def _check_request(facts: EffectFacts, now_ms: int) -> EffectDecision:
@@ -286,9 +371,14 @@ def _check_request(facts: EffectFacts, now_ms: int) -> EffectDecision:
         reason = explain_missing_approval(facts.task, request, facts.warning)
         return EffectDecision(request.unapproved_state, format_effect_reason(reason))
     if now_ms < request.due_ms:
-        return EffectDecision("waiting", "it lets other devices go first, as `after` asks", "delay")
+        return EffectDecision(
+            "waiting",
+            "This device is waiting to let other devices run the effect first, as its setting "
+            "`after` asks.",
+            "delay",
+        )
     inputs = _describe_inputs(facts.commit, [answer.candidate for answer in facts.answers])
-    return EffectDecision("running", f"it is starting {inputs}", "start")
+    return EffectDecision("running", f"This effect is starting {inputs}.", "start")
 
 
 def _describe_inputs(commit: str, answers: Sequence[str]) -> str:
@@ -299,27 +389,37 @@ def _describe_inputs(commit: str, answers: Sequence[str]) -> str:
     return f"on commit {commit[:12]} with {noun} {names}"
 
 
+def describe_denial(request: CommitRequest) -> str:
+    """Return the sentence that says who has denied `request`."""
+    return f"{request.denier} denied this effect, so it will not run."
+
+
 def explain_missing_approval(task: str, request: CommitRequest, warning: Reason) -> Reason:
     """Return why `task` waits, whose `request` is undecided, refused or approved unread.
 
     The cause is empty if there is nothing to add to the state `needs approval`.
     """
-    outcome = f"lets it run {_describe_inputs(request.commit, request.answers)}"
+    outcome = f"let it run {_describe_inputs(request.commit, request.answers)}"
     approve, deny = list_request_actions(request.id, outcome)
     actions = (approve, *warning.actions, deny)
     cause = ""
     if request.is_approved_unread:
         cause = (
-            "it was approved with an older version of waggle, which does not show the text that "
-            "it gets, so approve it again on an upgraded device"
+            "The earlier approval does not count, because it was given with an older version of "
+            "waggle, which does not show the text that the effect gets. Approve it again on an "
+            "upgraded device."
         )
     elif request.is_approved is False:
-        cause = "the operator refused it"
-        actions = (build_drop_action(task), replace(approve, label="Approve after all"))
+        cause = describe_denial(request)
+        approve = replace(approve, label="Approve after all", outcome=f"{outcome} after all")
+        actions = (build_drop_action(task), approve)
         actions += warning.actions
     elif request.follows_refusal:
-        cause = "the operator refused an earlier request for it, which has lapsed"
-    return Reason("; ".join(filter(None, (cause, warning.cause))), actions)
+        cause = (
+            "An earlier request to run this effect was denied. That request no longer applies, so "
+            "waggle is asking again."
+        )
+    return Reason(join_sentences(cause, warning.cause), actions)
 
 
 def format_effect_reason(reason: Reason) -> str:

@@ -18,6 +18,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.transport import REMOTE_JOBS
 from waggle.base.utils import local_files
 from waggle.base.utils.ids import get_writer_name
+from waggle.base.utils.text import end_sentence, join_sentences
 from waggle.core.ledger import factory, requests
 from waggle.core.ledger.answer_gate import require_open_gate
 from waggle.core.ledger.effects import Effect
@@ -103,7 +104,10 @@ class EffectService:
         """Do a round if one is due, and return whether more will happen without anyone's help."""
         for key, end in self._launcher.collect_ended().items():
             # The rule ignores this if the ledger has another outcome.
-            self._record_failure(key, f"it has not happened ({end})")
+            self._record_failure(
+                key,
+                end_sentence(f"The attempt to run this effect did nothing, and ended with {end}"),
+            )
             self._is_round_due = True
         self._is_round_due = self._is_round_due or force or self._has_interval_passed()
         if self._is_round_due:
@@ -325,7 +329,10 @@ class EffectService:
             active = claims.list_active_claims(self._space.refresh_view(), task.id, self._now_ms())
             over = tuple(item.id for item in active if not effect_tasks.is_effect_writer(item.by))
             claim = claims.TaskClaim(task=task.id, lease_s=claims.LEASE_S_MAX, over=over)
-            reason = "it waits for `waggle up`, or a worker for its target and labels"
+            reason = (
+                "This effect is waiting for `waggle up`, or for a worker that takes tasks with "
+                "its branch and labels."
+            )
             report = EffectReport(task=task.id, offer=name, state="waiting", reason=reason)
             self._append(name, claim, report)
         elif own[0].ends_ms - self._now_ms() < claims.LEASE_S_MAX * 1000 // 2:
@@ -375,7 +382,10 @@ class EffectService:
         """Return the report of `decision`, whose `text` includes the remedies."""
         reason, cause = text[:MESSAGE_CHARS_MAX], decision.reason[:MESSAGE_CHARS_MAX]
         if self._space.scan_for_secrets(reason, place="reason"):
-            reason = cause = "the reason looks like a secret, so only its own device has printed it"
+            reason = cause = (
+                "The reason is not shown, because it may contain a secret. The device that runs "
+                "the effect has printed it."
+            )
         offer = task.body.assignee
         report = EffectReport(task=task.id, offer=offer, state=decision.state, reason=reason)
         if not decision.obstacle:
@@ -402,5 +412,5 @@ def read_own_open_reports(space: LocalSpace) -> dict[str, EffectReport]:
 
 def _describe_error(error: WaggleError | OSError) -> str:
     if isinstance(error, WaggleError):
-        return f"{error.message}. {error.next_step}"
-    return str(error)
+        return join_sentences(f"waggle could not run this effect: {error.message}", error.next_step)
+    return end_sentence(f"waggle could not run this effect: {error}")

@@ -8,7 +8,7 @@ request's terms, and therefore ends no approval.
 from __future__ import annotations
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_truncated_list, quote_untrusted, shorten_id
+from waggle.base.utils.text import format_count, format_truncated_list, quote_untrusted, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, find_task, read_task_fields
@@ -37,11 +37,17 @@ def describe_unreviewed_prose(space: LocalSpace, task: Task) -> str:
             continue
         if content := _describe_content(space, change, verdicts.get(change.id)):
             title = quote_untrusted(find_task(view.db, change.task).body.title, NAME_CHARS_MAX)
-            warnings.append(f"the change of task {shorten_id(change.task)} {title} is {content}")
+            warnings.append(
+                f"Nobody has reviewed the change for the task {title} "
+                f"({shorten_id(change.task)}), and it {content}. Check that this is what you "
+                "asked for."
+            )
     shown = warnings[:CHANGES_SHOWN_MAX]
     if len(warnings) > len(shown):
-        shown.append(f"{len(warnings) - len(shown)} more are unreviewed and change no code")
-    return "; ".join(shown)
+        shown.append(
+            f"The same is true of {format_count(len(warnings) - len(shown), 'more change')}."
+        )
+    return " ".join(shown)
 
 
 def _list_unapproved_results(space: LocalSpace, tasks: list[str]) -> list[LandableCandidate]:
@@ -68,13 +74,13 @@ def _describe_content(space: LocalSpace, change: LandableCandidate, verdict: Ver
     try:
         files = commits.list_file_changes(space.repository, change.base, change.commit)
     except WaggleError:  # Its commit may not have arrived, unlike its verdict.
-        return "unreviewed and changes no code" if changes_no_code else ""
+        return "changes no code" if changes_no_code else ""
     paths = [commits.to_display_path(file.path) for file in files]
     names = format_truncated_list(paths, PATHS_SHOWN_MAX, NAME_CHARS_MAX)
     if paths and all(map(_is_documentation, paths)):
-        return f"unreviewed prose ({names})"
+        return f"changes only documentation ({names})"
     if changes_no_code:
-        return f"unreviewed and changes no code ({names or 'no files'})"
+        return f"changes no code ({names or 'no files'})"
     return ""
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from waggle.base.utils.clock import timestamp_to_millis
-from waggle.base.utils.text import sanitize_line
+from waggle.base.utils.text import quote_title, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.workqueue.goals.reports import describe_end
 from waggle.workqueue.goals.text import read_goal_text
@@ -47,7 +47,7 @@ def iter_met_goals(space: LocalSpace, public_url: str | None) -> Iterator[MetGoa
         end = describe_end(report, len(goal.rounds), goal.rounds_max)
         notification = Notification(
             event="goal",
-            message=sanitize_line(f"{title}: goal {end}", MESSAGE_CHARS_MAX),
+            message=sanitize_line(f"Goal {quote_title(title)}: {end}", MESSAGE_CHARS_MAX),
             task=goal.question,
             title=title,
             text=end,

@@ -29,7 +29,8 @@ def parse_listen_address(text: str) -> tuple[str, int]:
         raise WaggleError(
             "usage",
             f"{text!r} is not a valid address for --listen; nothing was started",
-            "Use a port such as 9464 for loopback, or 0.0.0.0:9464 for all interfaces.",
+            "Give a port such as 9464 to accept connections only from this machine, or "
+            "0.0.0.0:9464 to accept them from anywhere.",
         )
     return match["ipv6"] or match["host"] or DEFAULT_HOST, int(match["port"])
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import sanitize_line
+from waggle.base.utils.text import join_sentences, sanitize_line
 from waggle.core.events import Event
 from waggle.workqueue.monitoring.metrics import WorkerMetrics
 from waggle.workqueue.monitoring.notifier import (
@@ -63,7 +63,11 @@ class WorkerMonitor:
         states = self._snapshot.list_states().values() if self._snapshot else ()
         counts = dict(sorted(Counter(states).items()))
         summary = ", ".join(f"{count} {state.replace('_', ' ')}" for state, count in counts.items())
-        message = error.message if error else f"the worker finished: {summary or 'no tasks'}"
+        message = f"The worker has finished. Tasks in the queue: {summary or 'none'}."
+        if error:
+            message = join_sentences(
+                f"The worker has exited early: {error.message}", error.next_step
+            )
         notification = Notification(
             event="finished",
             message=sanitize_line(message, MESSAGE_CHARS_MAX),
@@ -111,6 +115,10 @@ def _convert_error(cause: BaseException) -> WaggleError:
     if isinstance(cause, WaggleError):
         return cause
     if isinstance(cause, Exception):
-        message = f"the worker failed with {type(cause).__name__}"
-        return WaggleError("internal", message, "See the worker's output.")
-    return WaggleError("interrupted", "the worker was stopped", "Run the same command to resume.")
+        message = f"an unexpected error occurred ({type(cause).__name__})"
+        return WaggleError("internal", message, "See the worker's output for details.")
+    return WaggleError(
+        "interrupted",
+        "it was stopped by Ctrl-C or a signal",
+        "To resume its work, start the worker again with the same command.",
+    )

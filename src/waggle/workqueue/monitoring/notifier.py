@@ -107,7 +107,10 @@ class Notifier:
         with self._lock:
             self._jobs.remove(job)
         if problem and not self._is_abandoned:  # `close` reports what it has stopped
-            self._warn(f"the --notify command {problem} (event: {notification.event})")
+            self._warn(
+                f"A notification (event: {notification.event}) may not have been delivered, "
+                f"because the --notify command {problem}"
+            )
         return not problem
 
     def close(self, wait_s: float) -> None:
@@ -122,7 +125,10 @@ class Notifier:
                 job.stop()
             if pending:
                 lost = format_count(pending, "notification")
-                self._warn(f"the --notify command was stopped with {lost} not delivered")
+                self._warn(
+                    f"The worker is exiting and has stopped the --notify command, with {lost} not "
+                    "delivered."
+                )
 
     def _deliver_all(self) -> None:
         while notification := self._queue.get():

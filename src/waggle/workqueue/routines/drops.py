@@ -24,9 +24,9 @@ from waggle.workqueue.routines.history import Period
 from waggle.workqueue.routines.rule import DropCause
 
 REASON_BY_CAUSE: dict[DropCause, str] = {
-    "removed": "its routine was removed",
-    "late": "it was later than `max_delay` allows",
-    "replaced": "a later period has replaced it",
+    "removed": "its routine was removed from .waggle.toml",
+    "late": "it is later than its routine allows (`max_delay`)",
+    "replaced": "a newer run of its routine has replaced it",
 }
 _NAME_BY_CAUSE: dict[DropCause, str] = {
     cause: f"{WORKER_NAME_PREFIX}routines-{cause}" for cause in get_args(DropCause)
@@ -46,7 +46,10 @@ def explain_drop(view: ViewSnapshot, period: Period) -> str:
     """Return why `period` was dropped, or "" if it was not, or by a person or after a failure."""
     dropped = (task for task in period.tasks if task.state == "dropped")
     causes = (_get_cause(_list_state_heads(view, task)[0]) for task in dropped)
-    return next((REASON_BY_CAUSE[cause] for cause in causes if cause), "")
+    for cause in causes:
+        if cause is not None:
+            return f"waggle dropped the run, because {REASON_BY_CAUSE[cause]}."
+    return ""
 
 
 def was_restored(view: ViewSnapshot, period: Period) -> bool:

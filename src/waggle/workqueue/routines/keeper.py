@@ -16,7 +16,13 @@ from msgspec.structs import replace
 from waggle.base.errors import BusyError, HeldError, InvalidError, LimitError
 from waggle.base.utils.repeats import limit_repeats
 from waggle.base.utils.sqlite import hold_lock
-from waggle.base.utils.text import WITHHELD_TEXT, format_count, sanitize_line, truncate_text
+from waggle.base.utils.text import (
+    WITHHELD_TEXT,
+    format_count,
+    join_sentences,
+    quote_title,
+    sanitize_line,
+)
 from waggle.core.log.format.entry import Body
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.log.view.accepted_vector import join_accepted_head_ids
@@ -109,11 +115,14 @@ class RoutineKeeper:
             schedules = self._read_schedules(target.commit)
         except InvalidError as error:
             if self._space.read_snapshot().has_entries(ROUTINE_FOLD.name):
-                self._warn(f"no routine runs: {error.message}")
+                self._warn(f"No routine runs until you correct this error: {error.message}.")
             return None
         if self._space.is_enrolled:
             if schedules.valid:
-                self._warn("an invited worker starts no routine, but works on their tasks")
+                self._warn(
+                    "This worker does not start routines, because it is an invited worker. It "
+                    "works on their tasks once another device has added them."
+                )
             return None
         refused = {
             name: self._refused[schedule.digest]
@@ -227,26 +236,33 @@ class RoutineKeeper:
             )
             if not rule.may_replace_version(facts):
                 self._warn(
-                    f"this device does not run the routine {name} for now: it was last recorded "
-                    f"from a commit that {target.name} lacks here"
+                    f"This device does not run the routine “{name}” for now, because its copy of "
+                    f"{target.name} lacks the commit from which the routine was last recorded. "
+                    f"Update {target.name} on this device."
                 )
                 continue
             schedule = schedules.valid.get(name)
             self._append(build_version(target, name, schedule, current, now_ms))
             if schedule is None:
-                self._notify(f"{name}: it is no longer on {target.name}")
+                self._notify(
+                    f"The routine “{name}” will not run again, because it is no longer in "
+                    f".waggle.toml on {target.name}."
+                )
             elif next_ms := history.find_next_start_ms(space.read_snapshot(), schedule, now_ms):
-                self._notify(f"{name}: its next period is {schedule.timing.format_time(next_ms)}")
+                self._notify(
+                    f"The routine “{name}” will next run on {schedule.timing.format_time(next_ms)}."
+                )
 
     # --- drops -----------------------------------------------------------------------------------
 
     def _drop_period(self, schedules: Schedules, drop: _DueDrop) -> None:
         drops.drop_tasks(self._space, drop.tasks, drop.cause)
         schedule = schedules.valid.get(drop.name)
-        period = f" for {schedule.timing.format_time(drop.start_ms)}" if schedule else ""
+        run = f"the {schedule.timing.format_time(drop.start_ms)} run" if schedule else "a run"
         self._notify(
-            f"{drop.name}: dropped {format_count(len(drop.tasks), 'unfinished task')}{period}, "
-            f"because {drops.REASON_BY_CAUSE[drop.cause]}"
+            f"waggle dropped {run} of the routine “{drop.name}”, with "
+            f"{format_count(len(drop.tasks), 'unfinished task')}, because "
+            f"{drops.REASON_BY_CAUSE[drop.cause]}. You do not need to do anything."
         )
 
     def _recall_due_drops(self, target: Target, schedules: Schedules) -> tuple[_DueDrop, ...]:
@@ -349,7 +365,8 @@ class RoutineKeeper:
                 RoutinePeriod(name=schedule.name, period_ms=due.start_ms, version=due.version)
             )
             self._notify(
-                f"{schedule.name}: skipped {time}, because an earlier period is unfinished"
+                f"The routine “{schedule.name}” skipped its run of {time}, because an earlier run "
+                "has not finished. To see what that run is waiting for, run `waggle status`."
             )
         elif action == "add":
             self._add_period(target, due, recorded, leftovers.stopped)
@@ -378,9 +395,14 @@ class RoutineKeeper:
             self._refused[schedule.digest] = f"tasks: {error.message}"
             return
         time = schedule.timing.format_time(due.start_ms)
-        message = f"{schedule.name}: added {format_count(len(tasks), 'task')} for {time}"
+        message = (
+            f"The routine “{schedule.name}” added {format_count(len(tasks), 'task')} for its run "
+            f"of {time}."
+        )
         if missed := _count_missed_periods(due, recorded):
-            message += f"; {format_count(missed, 'earlier period')} did not run"
+            message += (
+                f" It missed {format_count(missed, 'earlier run')}, and does not make up for that."
+            )
         self._notify(message)
 
     def _record_failures(
@@ -392,12 +414,13 @@ class RoutineKeeper:
             if period.failure or not failed:
                 continue
             task, outcome = failed[0]
-            reason = sanitize_line(f"{truncate_text(task.body.title, 60)}: {outcome.reason}", 1000)
+            failure = f"The task {quote_title(task.body.title)} did not succeed."
+            reason = sanitize_line(join_sentences(failure, outcome.reason), 1000)
             if self._space.scan_for_secrets(reason, place="reason"):
                 reason = WITHHELD_TEXT
             self._append(RoutineFailure(set=period.task_set, reason=reason))
             time = schedule.timing.format_time(period.start_ms)
-            self._notify(f"{schedule.name}: {time} has failed: {reason}")
+            self._notify(f"The routine “{schedule.name}” has failed in its run of {time}. {reason}")
 
     def _append(self, body: Body) -> None:
         self._space.append(Draft(body=body), KEEPER)

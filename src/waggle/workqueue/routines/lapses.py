@@ -72,6 +72,11 @@ class LapseReader:
             or drops.was_restored(self._view, period),
         )
 
+    def format_start(self, item: OpenPeriod) -> str:
+        """Return when the period `item` began in its routine's zone, or "" if that is unknown."""
+        schedule = self._schedules.valid.get(item.name) if self._schedules else None
+        return schedule.timing.format_time(item.period.start_ms) if schedule else ""
+
     def find_overtaken_ms(self, item: OpenPeriod) -> int:
         """Return when the routine went on from the period `item` to a later one, or 0."""
         now_ms = self._space.runtime.now_ms()

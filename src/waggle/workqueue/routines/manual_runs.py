@@ -11,7 +11,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.sqlite import hold_lock
 from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.start_gate import find_start_block
+from waggle.core.state.start_gate import build_block_error, find_start_block
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.records import task_sets
 from waggle.workqueue.records.routines import list_versions
@@ -38,10 +38,13 @@ def require_schedule(schedules: Schedules, target: Target, name: str) -> Schedul
             f"{_NOT_RUN}, because its schedule is invalid: {schedules.problems[name]}",
             f"Correct {POLICY_FILE} on {target.name}.",
         )
-    next_step = f"Commit its table in {POLICY_FILE} to {target.name}"
+    next_step = f"To define it, add that table to {POLICY_FILE}, commit it to {target.name}"
     next_step += ", and push it." if target.remote else "."
     if schedules.valid:
-        next_step += f" That branch has {format_truncated_list(sorted(schedules.valid), 10)}."
+        next_step += (
+            " The routines on that branch are: "
+            f"{format_truncated_list(sorted(schedules.valid), 10)}."
+        )
     raise WaggleError(
         "not_found",
         f"{_NOT_RUN}: {target.name} has no [schedules.{sanitize_line(name)}]",
@@ -75,7 +78,7 @@ class ManualRun:
             if earlier := task_sets.list_sets_of_slot(space.read_snapshot(), slot):
                 return list(earlier[0].tasks)
             if block := find_start_block(space):
-                raise WaggleError("not_run", f"{_NOT_RUN}: {block.reason}", "Then try it again.")
+                raise build_block_error(block, _NOT_RUN, "not_run")
             self._keeper.catch_up(self._target, self._schedules, is_fetched=True)
             version = self._require_version()
             stopped = self._clear_earlier_periods(environ)
@@ -98,7 +101,8 @@ class ManualRun:
         if {version.body.digest for version in current} != {schedule.digest}:
             raise WaggleError(
                 "not_run",
-                f"{_NOT_RUN}, because another device has a version of it that {target.name} lacks",
+                f"{_NOT_RUN}, because another device has recorded a version of it that this "
+                f"clone's {target.name} lacks",
                 f"Update {target.name} in this clone, and try it again.",
             )
         return current[0].id
@@ -121,10 +125,14 @@ class ManualRun:
             task = shorten_id(unfinished[0])
             raise WaggleError(
                 "not_run",
-                f"{_NOT_RUN}, because task {task} of an earlier period is unfinished",
-                f"Let it finish, or give it up with `waggle task edit {task} --state dropped`.",
+                f"{_NOT_RUN}, because task {task} of an earlier run has not finished",
+                f"Wait for that task to finish, or give it up with `waggle task edit {task} "
+                "--state dropped`. Then try again.",
             )
         if replaced:
             drops.drop_tasks(space, replaced, "replaced")
-            self._report(f"{schedule.name}: dropped the unfinished period that this one replaces")
+            self._report(
+                f"waggle dropped the unfinished earlier run of the routine “{schedule.name}”, "
+                "because this run replaces it."
+            )
         return tuple(task for task in leftovers.stopped if task not in replaced)

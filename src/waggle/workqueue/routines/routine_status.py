@@ -77,7 +77,11 @@ def list_routine_statuses(space: LocalSpace) -> tuple[RoutineStatus, ...]:
     try:
         schedules = read_schedules(space.repository, target.commit)
     except InvalidError as error:
-        return (RoutineStatus(name="", problem=f"no routine runs: {error.message}"),)
+        return (
+            RoutineStatus(
+                name="", problem=f"No routine runs until you correct this error: {error.message}."
+            ),
+        )
     schedules = add_mistyped_schedules(target, schedules, list_versions(space.read_snapshot()))
     invalid = (
         RoutineStatus(name=name, problem=describe_problem(name, problem))

@@ -100,8 +100,8 @@ def explain_misplaced_schedule(document: Mapping[str, object]) -> str:
     """Return where `document` has the settings of a schedule under a wrong heading, or ""."""
     for path in _iter_schedule_paths(document, ()):
         if not (len(path) == 2 and path[0] == "schedules" and _NAME.fullmatch(path[1])):
-            place = f"in [{sanitize_line('.'.join(path), 80)}]" if path else "in no table"
-            return f"`cron` and `tasks` are {place}, and not in a [schedules.NAME]"
+            place = f"in [{sanitize_line('.'.join(path), 80)}]" if path else "outside any table"
+            return f"`cron` and `tasks` are {place}, but belong in a table [schedules.NAME]"
     return ""
 
 
@@ -119,14 +119,16 @@ def _iter_schedule_paths(value: object, path: tuple[str, ...]) -> Iterator[tuple
 def describe_problem(name: str, problem: str) -> str:
     """Return that the schedule `name` does not run because of `problem`, and what to do."""
     return (
-        f"[schedules.{sanitize_line(name, 64)}] does not run: {problem}. "
-        f"Correct {POLICY_FILE} on the target"
+        f"The routine [schedules.{sanitize_line(name, 64)}] does not run, because its settings are "
+        f"invalid: {problem}. Correct them in {POLICY_FILE}."
     )
 
 
 def _parse_schedule(name: str, table: object) -> Schedule:
     if not _NAME.fullmatch(name):
-        raise ValueError("its name must have up to 64 letters, digits, `-` and `_`")
+        raise ValueError(
+            "its name may have only letters, digits, `-` and `_`, and at most 64 of them"
+        )
     if not isinstance(table, dict):
         raise ValueError("it must be a table with `cron` and `tasks`")  # noqa: TRY004 - a setting
     try:
@@ -171,7 +173,10 @@ def _read_steps(text: str) -> tuple[ImportStep, ...]:
         item = step.item
         if item.schema and not item.schema.lstrip().startswith("{"):
             # An agent can change a file without anyone's approval.
-            raise ValueError(f"tasks: line {item.line}: [schema:...] must be JSON, not a file")
+            raise ValueError(
+                f"tasks: line {item.line}: [schema:...] must contain the JSON itself, not a file "
+                "name"
+            )
         if item.schema:
             item.schema = compact_schema(item.schema)
         # Terms that contradict each other must show now, and not when a period is due.

@@ -102,7 +102,9 @@ def _expand_cron(cron: str) -> str:
     if name in _FIELDS_BY_NAME:
         return _FIELDS_BY_NAME[name]
     if name.startswith("@"):
-        raise ValueError(f"cron = {cron!r} is none of {', '.join(_FIELDS_BY_NAME)}")
+        raise ValueError(
+            f"cron = {cron!r} is not one of the known names {', '.join(_FIELDS_BY_NAME)}"
+        )
     fields = cron.split()
     # The library also takes a field for seconds, with which a slip starts agents 60 times as often.
     if len(fields) != CRON_FIELDS:

@@ -79,3 +79,10 @@ def list_ignored_statements(
         if decision.made >= in_force_ms and value != in_force_value:
             ignored.append(decision)
     return ignored
+
+
+def find_deciding_device(db: sqlite3.Connection, subject: str, operator: str) -> str:
+    """Return the device that recorded the last decision of `operator` on `subject`, or ""."""
+    query = "SELECT replica FROM statement WHERE subject=? AND operator=? ORDER BY made DESC"
+    row = db.execute(query, (subject, operator)).fetchone()
+    return row[0] if row else ""

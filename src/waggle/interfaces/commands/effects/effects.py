@@ -5,10 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Annotated
 
+from waggle.base.actions import UserAction
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import ID_CHARS, normalize_id_prefix
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, format_epoch_ms, sanitize_line, shorten_id
+from waggle.base.utils.text import (
+    format_count,
+    format_epoch_ms,
+    format_local_time,
+    quote_title,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.core.ledger import factory, requests
 from waggle.core.ledger.effect_doubts import (
     list_doubts,
@@ -45,6 +53,7 @@ from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
 from waggle.interfaces.commands.states.effect_answers import format_covered_answers, read_coverage
 from waggle.interfaces.commands.states.effect_status import format_effect_tasks, list_effect_tasks
+from waggle.interfaces.commands.states.queue_state import is_queue_used
 
 KeyArg = Annotated[str, arg("KEY", "the effect's key")]
 
@@ -73,6 +82,8 @@ class RequestRow(Model, frozen=True, kw_only=True):
     """The operator's decision; None if there is none yet."""
     refusal: str
     """Why a device that could run it has declined."""
+    until_ms: int = 0
+    """`until`, in milliseconds since the epoch."""
 
 
 class Effects(Model, frozen=True, kw_only=True):
@@ -97,9 +108,8 @@ class Effects(Model, frozen=True, kw_only=True):
 _STATE_ORDER = ("in doubt", "running", "open", "done")
 
 
-def _format_effects(result: Effects) -> Iterator[str]:
-    yield from format_effect_tasks(result.tasks, is_brief=False)
-    for request in result.requests:
+def _format_requests(rows: list[RequestRow]) -> Iterator[str]:
+    for request in rows:
         if request.offer.startswith(TASK_PREFIX):
             continue  # shown with its task
         status = {None: "needs approval", True: "approved", False: "refused"}[request.allowed]
@@ -109,27 +119,40 @@ def _format_effects(result: Effects) -> Iterator[str]:
             f"{label_agent(sanitize_line(request.by))}"
         )
         if request.refusal:
-            yield f"  not run: {sanitize_line(request.refusal)}"
+            yield f"  A device has declined to run it: {sanitize_line(request.refusal)}"
         elif request.allowed is None:
             yield (
-                f"  approve it with `waggle effects approve {shorten_id(request.id)}` before "
-                f"{request.until}"
+                f"  To let it run, run `waggle effects approve {shorten_id(request.id)}` before "
+                f"the request expires at {format_local_time(request.until_ms)}."
             )
+
+
+def _format_effects(result: Effects) -> Iterator[str]:
+    yield from format_effect_tasks(result.tasks, is_brief=False)
+    yield from _format_requests(result.requests)
     yield from (f"! {sentence}" for sentence in result.ignored_decisions)
     if result.blocked:
-        yield f"no request starts here: {sanitize_line(result.blocked, len(result.blocked))}"
+        yield (
+            "This device starts none of the requested effects for now. "
+            f"{sanitize_line(result.blocked, len(result.blocked))}"
+        )
     for row in result.effects:
         key = sanitize_line(row.key)
         requester = label_agent(sanitize_line(row.by))
         yield f"{key}  {row.state}, by {requester}, attempt {row.attempt}"
         if row.state == "in doubt":
-            yield f"  {sanitize_line(row.said.strip()[-200:]) or 'its outcome is unknown'}"
-            yield f"  check whether it happened, then: {format_resolve_commands(key)}"
+            yield "  waggle started this effect, but cannot tell whether it happened."
+            if said := sanitize_line(row.said.strip()[-200:]):
+                yield f"  The last report on it says: {said}"
+            yield f"  Check whether it happened. Then run {format_resolve_commands(key)}."
     done_rows = [row for row in result.effects if row.state == "done"]
     if result.done > len(done_rows):
-        yield f"{result.done} done; list them with `waggle effects --all`"
+        yield (
+            f"Not shown: {format_count(result.done, 'completed effect')}. To list everything, run "
+            "`waggle effects --all`."
+        )
     elif not (result.effects or result.requests or result.tasks):
-        yield f"no effects in the ledger at {result.at}"
+        yield f"There are no effects in the ledger at {result.at}."
     yield from format_last_sync(result.last_sync)
 
 
@@ -186,6 +209,7 @@ def effects(
             values=item.body.values,
             by=format_writer(item.by),
             until=format_epoch_ms(item.until_ms),
+            until_ms=item.until_ms,
             allowed=requests.is_approved(space, item.id),
             refusal=find_rejection_reason(space.refresh_view(), item),
         )
@@ -215,10 +239,20 @@ class Resolved(Model, frozen=True, kw_only=True):
 
     key: str
     state: State
+    title: str = ""
+    """The title of its task, if it has one."""
 
 
 def _format_resolved(result: Resolved) -> Iterator[str]:
-    yield f"{sanitize_line(result.key)} is now {result.state}"
+    name = f"“{sanitize_line(result.key)}”"
+    if result.title:
+        name = f"{quote_title(result.title)} ({sanitize_line(result.key)})"
+    if result.state == "done":
+        yield f"Recorded that {name} happened, so it does not run again."
+    elif result.state == "open":
+        yield f"Recorded that {name} did not happen, so it may run again."
+    else:
+        yield f"{name} is now {result.state}."
 
 
 @operation(
@@ -249,6 +283,7 @@ def resolve(
             "not_allowed", "an agent in a race cannot resolve effects", "Ask the operator."
         )
     note = f"{context.agent.name}: {reason or 'no reason given'}"
+    title = next((row.title for row in list_effect_tasks(context.space) if row.key == effect), "")
     try:
         state = resolve_effect(
             context.space, effect, context.agent, note, is_done=done, is_runner_gone=gone
@@ -256,7 +291,7 @@ def resolve(
     finally:  # also after a refusal, which may mean that it is no longer in doubt
         if any(doubt.key == effect for doubt in list_doubts(context.space)):
             reread_ledger(context.space)
-    return Resolved(key=effect, state=state)
+    return Resolved(key=effect, state=state, title=title)
 
 
 class EffectRequested(Model, frozen=True, kw_only=True):
@@ -273,10 +308,18 @@ AskedFor = EffectRequested  # the released name
 
 def _format_request(result: EffectRequested) -> Iterator[str]:
     if result.done:
-        yield f"{sanitize_line(result.key)} is already done; to run it again, use a different --key"
+        yield (
+            f"The effect {sanitize_line(result.key)} is already done, so it will not run again. To "
+            "run it once more, use a different --key."
+        )
         return
-    yield f"requested {sanitize_line(result.key)} (request {shorten_id(result.request)})"
-    yield "a device that offers this effect and runs `waggle up` will run it; see `waggle effects`"
+    yield (
+        f"Requested the effect {sanitize_line(result.key)} (request {shorten_id(result.request)})."
+    )
+    yield (
+        "A device that has this effect in its effects.toml and runs `waggle up` will run it, "
+        "after an approval if it needs one. To follow the request, run `waggle effects`."
+    )
 
 
 @operation(
@@ -345,15 +388,37 @@ class Approved(Model, frozen=True, kw_only=True):
     """Whether other devices learn of the decision only after `waggle sync`."""
     warning: str = ""
     """What `waggle effects` warned of, such as a change that is unreviewed prose."""
+    title: str = ""
+    """The title of the effect's task, or else the effect's key."""
+    was_approved: bool = False
+    """Whether the request had an approval before this decision."""
+    has_worker: bool = False
+    """Whether a worker runs in this clone, which syncs by itself."""
 
 
-def _format_approval(result: Approved) -> Iterator[str]:
-    yield f"{shorten_id(result.request)} is {'approved' if result.allowed else 'refused'}"
+def _format_approval(result: Approved) -> Iterator[str | UserAction]:
+    name = f"Request {shorten_id(result.request)}"
+    if result.title:
+        name = f"{quote_title(result.title)} (request {shorten_id(result.request)})"
+    if result.allowed:
+        yield f"{name} is approved, and may now run on a device that offers it."
+    elif result.was_approved:
+        yield (
+            f"{name} is denied. A device that has not synced since may still act on the earlier "
+            "approval."
+        )
+    else:
+        yield f"{name} is denied, so it will not run."
     yield from format_covered_answers(result.answers)
     if result.warning:
         yield f"  {sanitize_line(result.warning, len(result.warning))}"
-    if result.needs_sync:
-        yield "next: `waggle sync` tells your other devices"
+    if result.needs_sync and result.has_worker:
+        yield (
+            "Other devices learn of this decision only after the worker that runs here has synced."
+        )
+    elif result.needs_sync:
+        yield "Other devices do not know of this decision until this device syncs."
+        yield UserAction(label="Sync now", command="sync")
 
 
 @operation(
@@ -384,12 +449,12 @@ def approve(
     found = requests.find_open_request(space, request)
     answers: tuple[CoveredAnswer, ...] = ()
     warning = ""
+    tasks = [row for row in list_effect_tasks(space) if row.request == found.id]
+    was_approved = requests.is_approved(space, found.id) is True
     if not refuse:
         requests.validate_request(space.store_dir, found.body.offer, found.body.values)
         answers = _require_covered_answers(space, found)
-        warning = "".join(
-            row.warning for row in list_effect_tasks(space) if row.request == found.id
-        )
+        warning = "".join(row.warning for row in tasks)
     key = context.load_operator_key()
     approval = requests.sign_approval(
         space, key, found.id, is_refused=refuse, shows_answers=bool(answers)
@@ -402,7 +467,18 @@ def approve(
         answers=answers,
         needs_sync=needs_sync,
         warning=warning,
+        title=tasks[0].title if tasks else found.body.effect,
+        was_approved=was_approved,
+        has_worker=needs_sync and _has_worker(space),
     )
+
+
+def _has_worker(space: LocalSpace) -> bool:
+    if not is_queue_used(space):
+        return False
+    from waggle.workqueue.scheduling.status_cache import is_worker_running  # slow to load
+
+    return is_worker_running(space.store_dir)
 
 
 def _require_covered_answers(
@@ -416,8 +492,8 @@ def _require_covered_answers(
         if coverage.problem:
             raise WaggleError(
                 "not_found",
-                f"{shorten_id(request.id)} was not approved, because {coverage.problem}",
-                f"{coverage.next_step}. `waggle effects` then shows the text to approve.",
+                f"request {shorten_id(request.id)} was not approved, because {coverage.problem}",
+                f"{coverage.next_step} `waggle effects` then shows the text to approve.",
             )
         return coverage.answers
     return ()  # it is not the request of a task
@@ -437,7 +513,10 @@ LedgerAt = LedgerLocation  # the released name
 
 
 def _format_ledger_address(result: LedgerLocation) -> Iterator[str]:
-    yield f"the ledger is at {sanitize_line(result.at)}{result.note}"
+    yield (
+        "The ledger, which records the effects that have run and the locks, is at "
+        f"{sanitize_line(result.at)}{result.note}."
+    )
 
 
 @operation(
@@ -473,7 +552,10 @@ def ledger_move(
     If another device has already moved it, this points this device at the new location.
     """
     count = factory.move_ledger(context.space, to)
-    note = f", with {format_count(count, 'entry')}; other devices learn of the move on next use"
+    note = (
+        f". It has {format_count(count, 'entry')}. Other devices learn of the move when they next "
+        "use it"
+    )
     return LedgerLocation(at=to, note=note)
 
 
@@ -494,5 +576,8 @@ def ledger_restore(context: Context) -> LedgerLocation:
     difference_count = factory.restore_ledger(context.space)
     return LedgerLocation(
         at=ledger.address,
-        note=f"; {format_count(difference_count, 'entry')} differed: see `waggle effects`",
+        note=(
+            f". It was restored, and {format_count(difference_count, 'entry')} differed between "
+            "its copies. To see whether an effect is now in doubt, run `waggle effects`"
+        ),
     )

@@ -25,11 +25,17 @@ def format_notices(notices: Sequence[QueueNotice]) -> Iterator[str]:
         yield f"{label:<8} task {shorten_id(notice.task)} {title}"
         yield f"  {sanitize_line(notice.why, len(notice.why))}"
     if len(notices) > NOTICES_SHOWN_MAX:
-        yield f"… {len(notices) - NOTICES_SHOWN_MAX} more on hold: `waggle status --json`"
+        yield (
+            f"… and {len(notices) - NOTICES_SHOWN_MAX} more on hold. To see all, run `waggle "
+            "status --json`."
+        )
 
 
 def format_other_targets(counts: Mapping[str, int]) -> Iterator[str]:
     """Yield how many tasks have yet to land on each branch in `counts`."""
     for onto, count in counts.items():
         tasks, command = format_count(count, "task"), f"waggle next{format_onto_option(onto)}"
-        yield f"for {sanitize_line(onto)}: {tasks} not landed yet: `{command}`"
+        yield (
+            f"The branch {sanitize_line(onto)} has {tasks} still to land. To see that queue, run "
+            f"`{command}`."
+        )

@@ -22,7 +22,6 @@ from waggle.workqueue.routines.routine_status import (
 )
 
 ROWS_MAX = 5
-LINE_CHARS_MAX = 300
 _NOT_RUN = ("missed", "skipped")
 
 
@@ -34,19 +33,22 @@ def format_routines(routines: Sequence[RoutineStatus], *, is_brief: bool = False
             continue
         parts = filter(None, (describe_last_and_next(routine), describe_cost(routine)))
         yield f"routine  {routine.name}: {'; '.join(parts)}"
-        yield from (f"  {sanitize_line(note, LINE_CHARS_MAX)}" for note in list_notes(routine))
+        yield from (f"  {sanitize_line(note, len(note))}" for note in list_notes(routine))
         if routine.last_reply:
             yield _format_reply(routine.last_reply, is_brief=is_brief)
     if len(routines) > ROWS_MAX:
-        yield f"… {len(routines) - ROWS_MAX} more routines: `waggle status --json`"
+        yield (
+            f"… and {format_count(len(routines) - ROWS_MAX, 'more routine')}. To see all, run "
+            "`waggle status --json`."
+        )
 
 
 def _format_reply(reply: str, *, is_brief: bool) -> str:
-    line = f"  an agent changed nothing, and replied: {reply}"
+    line = f"  An agent changed nothing, and replied: {reply}"
     if not is_brief or count_columns(line) <= get_output_columns():
         return line
     hint = " (`waggle status --verbose`)"
-    line = f"  an agent replied: {reply}"
+    line = f"  An agent replied: {reply}"
     return shorten_to_columns(line, get_output_columns() - len(hint)) + hint
 
 
@@ -58,8 +60,9 @@ def find_last_run(routine: RoutineStatus) -> PeriodStatus | None:
 def describe_last_and_next(routine: RoutineStatus) -> str:
     """Return the last result of `routine` and the time of its next period."""
     last = find_last_run(routine)
-    result = f"{last.state} for {last.time}" if last else "no result yet"
-    return f"{result}; next {routine.next or 'never'}"
+    result = f"last run {last.time} ({last.state})" if last else "no run yet"
+    following = f"next run {routine.next}" if routine.next else "no further run is scheduled"
+    return f"{result}; {following}"
 
 
 def describe_cost(routine: RoutineStatus) -> str:
@@ -73,19 +76,29 @@ def describe_cost(routine: RoutineStatus) -> str:
 def list_notes(routine: RoutineStatus) -> list[str]:
     """Return what has gone wrong with `routine` lately, and what it waits for."""
     if not routine.is_started:
-        return ["it starts once `waggle work` or `waggle up` has seen it"]
+        return [
+            (
+                "This routine has not started yet. Its schedule begins once you run `waggle "
+                "work` or `waggle up`."
+            )
+        ]
     notes = []
     last = find_last_run(routine)
     if last and last.reason:
         notes.append(last.reason)
     if last and last.open_tasks and last.state == "unfinished":
-        notes.append(f"task {shorten_id(last.open_tasks[0])} is open: `waggle task list`")
+        task = shorten_id(last.open_tasks[0])
+        notes.append(
+            f"The last run has not finished, because task {task} is still open. To see the states "
+            "of its tasks, run `waggle task list`."
+        )
     runs = [period for period in routine.periods if period.tasks]
     if runs[1:] and runs[1].state == "dropped" and runs[1].reason and last and last.open_tasks:
-        notes.append(f"{runs[1].time} was dropped: {runs[1].reason}")
+        notes.append(f"The run before it, of {runs[1].time}, did not finish. {runs[1].reason}")
     if routine.periods and routine.periods[0].state == "due":
         notes.append(
-            f"{routine.periods[0].time} is due, and no `waggle work` or `waggle up` has added it"
+            f"The run of {routine.periods[0].time} is due, but has not started. Only `waggle "
+            "work` or `waggle up` can start it."
         )
     if not_run := _describe_periods_not_run(routine.periods, last):
         notes.append(not_run)
@@ -99,12 +112,16 @@ def _describe_periods_not_run(periods: Sequence[PeriodStatus], last: PeriodStatu
     if not not_run:
         return ""
     counts = Counter(period.state for period in not_run)
-    parts = []
+    is_cut = len(periods) == PERIODS_MAX and periods[-1] is not_run[-1]
+    bound = "at least " if is_cut else ""
+    sentences = []
     if counts["skipped"]:
-        parts.append(
-            f"{format_count(counts['skipped'], 'period')} skipped behind an unfinished one"
+        skipped = format_count(counts["skipped"], "run")
+        sentences.append(
+            f"The routine skipped {bound}{skipped}, because an earlier run had not finished."
         )
     if counts["missed"]:
-        parts.append(f"{format_count(counts['missed'], 'period')} missed")
-    is_cut = len(periods) == PERIODS_MAX and periods[-1] is not_run[-1]
-    return f"{'at least ' if is_cut else ''}{' and '.join(parts)}, most recently {not_run[0].time}"
+        missed = format_count(counts["missed"], "run")
+        sentences.append(f"The routine missed {bound}{missed}, which no worker started in time.")
+    sentences.append(f"The last run that did not happen was that of {not_run[0].time}.")
+    return " ".join(sentences)

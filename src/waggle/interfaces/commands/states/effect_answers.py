@@ -29,6 +29,7 @@ class Coverage(Struct, frozen=True, kw_only=True):
 
     answers: tuple[CoveredAnswer, ...] = ()
     problem: str = ""
+    """A clause that can follow "because"."""
     next_step: str = ""
     is_outdated: bool = False
     """Whether the problem is that the request is for an answer that is not chosen."""
@@ -43,15 +44,20 @@ def read_coverage(space: LocalSpace, request: RecordedRequest, report: RecordedR
     chosen = answers.read_effect_answers(space, find_task(space.refresh_view(), report.body.task))
     if missing := answers.find_missing_answer(space, request.body, chosen):
         return Coverage(
-            problem=f"the text of answer {missing} has not arrived on this device",
-            next_step="Run `waggle sync` on its author's device, and then here",
+            problem=(
+                f"the text of the answer {missing}, which the effect would get, has not arrived on "
+                "this device"
+            ),
+            next_step=(
+                "Run `waggle sync` on the device that wrote the answer, and then on this one."
+            ),
         )
     if not answers.covers_answers(request.body, chosen):
         return Coverage(
-            problem="its request is for a text that is not the chosen answer on this device",
+            problem="the request is for a text that is not the chosen answer on this device",
             next_step=(
-                f"Once the devices have synced, `waggle work` or `waggle up` on device "
-                f"{format_device(report.replica)} asks again"
+                "Once the devices have synced, `waggle work` or `waggle up` on device "
+                f"{format_device(report.replica)} will ask for approval again."
             ),
             is_outdated=True,
         )
@@ -75,11 +81,11 @@ def format_covered_answers(
     for answer in answers:
         question = f"{shorten_id(answer.task)} {quote_untrusted(answer.title, 40)}"
         if answer.whole_reply:
-            yield f"  the whole reply to {question} is:"
+            yield f"  The agent's whole reply to task {question} is:"
             yield from _format_text(answer.whole_reply, is_brief=is_brief)
-            yield "  it gets only this part:"
+            yield "  The effect gets only this part:"
         else:
-            yield f"  it gets this answer to {question}:"
+            yield f"  The effect gets this answer to task {question}:"
         yield from _format_text(answer.text, is_brief=is_brief)
 
 
@@ -89,7 +95,7 @@ def _format_text(text: str, *, is_brief: bool) -> Iterator[str]:
     if is_brief and hidden_count > 0:
         yield from rows[:BRIEF_ROWS_MAX]
         hidden = format_count(hidden_count, "more line")
-        yield f"  … {hidden}; read all of it with `waggle effects` before you approve"
+        yield f"  … and {hidden}. To read all of it before you approve, run `waggle effects`."
     else:
         yield from rows
 

@@ -10,7 +10,13 @@ from msgspec.structs import replace
 
 from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.utils.clock import timestamp_to_millis
-from waggle.base.utils.text import format_epoch_ms, sanitize_line, shorten_id
+from waggle.base.utils.text import (
+    format_epoch_ms,
+    format_local_time,
+    join_sentences,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import effect_tasks
@@ -31,13 +37,21 @@ class _Standing(Struct, frozen=True):
     """What `why` consists of, if the effect waits for a person."""
     arose_ms: int = 0
 
+    @property
+    def cause(self) -> str:
+        """`why` without the actions."""
+        if self.reason.cause or self.reason.actions:
+            return self.reason.cause
+        return self.why
+
 
 def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
     """Return the open tasks that an offering device has seen, without contacting the ledger."""
     db = space.refresh_view()
     rows = []
-    for report in effect_tasks.read_standing_reports(space.read_snapshot()).values():
-        task = find_task(db, report.body.task)
+    for last_report in effect_tasks.read_standing_reports(space.read_snapshot()).values():
+        task = find_task(db, last_report.body.task)
+        report = _find_denial(space, task, last_report) or last_report
         standing = _read_standing(space, task, report)
         row = EffectTask(
             task=task.id,
@@ -45,7 +59,7 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
             offer=report.body.offer,
             key=effect_tasks.build_effect_key(task),
             state=standing.state,
-            why=_explain_later_progress(space, task, report) or standing.why,
+            why=standing.why,
             request=report.body.request,
             device=report.replica,
             since=format_epoch_ms(timestamp_to_millis(report.at)),
@@ -53,7 +67,7 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
             warning=standing.warning,
             since_ms=timestamp_to_millis(report.at),
             needs=_list_needed_tasks(space, task) if standing.state == "waiting" else (),
-            cause=standing.reason.cause if standing.reason.actions else standing.why,
+            cause=standing.cause,
             actions=standing.reason.actions,
             obstacle=report.body.obstacle if standing.reason.actions else "",
             arose_ms=standing.arose_ms,
@@ -66,15 +80,27 @@ def _list_needed_tasks(space: LocalSpace, task: Task) -> tuple[str, ...]:
     return tuple(sorted(effect_tasks.list_all_dependencies(space.refresh_view(), [task])))
 
 
-def _explain_later_progress(space: LocalSpace, task: Task, report: RecordedReport) -> str:
-    """Return what `task` waits for now, if one of its dependencies has advanced since `report`."""
-    if report.body.state != "waiting" or not task.body.depends:
-        return ""
-    if not is_package_present("workqueue"):
-        return ""
+def _find_denial(space: LocalSpace, task: Task, report: RecordedReport) -> RecordedReport | None:
+    """Return the report on a denied request that the failure in `report` would hide, if any."""
+    if report.body.state != "failed" or not is_package_present("workqueue"):
+        return None
+    from waggle.workqueue.effects.obstacle_reader import find_last_request_report  # slow to load
+
+    earlier = find_last_request_report(space, report)
+    if earlier is None or _apply_later_decision(space, task, earlier).state != "refused":
+        return None
+    return earlier
+
+
+def _read_wait(space: LocalSpace, task: Task, report: RecordedReport) -> _Standing:
+    """Return what `task` waits for now. A dependency may have advanced since `report`."""
     from waggle.workqueue.effects.later_progress import explain_wait_after  # slow to load
 
-    return explain_wait_after(space, task, report)
+    reason = explain_wait_after(space, task, report)
+    if reason is None:
+        return _Standing("waiting", report.body.reason)
+    # It is no item until its device reports a hold, so only `why` has the actions.
+    return _Standing("waiting", format_reason(reason), reason=Reason(reason.cause))
 
 
 def _read_standing(space: LocalSpace, task: Task, report: RecordedReport) -> _Standing:
@@ -86,6 +112,8 @@ def _read_standing(space: LocalSpace, task: Task, report: RecordedReport) -> _St
         standing = _apply_later_decision(space, task, report)
     elif body.state in {"needs approval", "refused", "on hold", "failed", "in doubt"}:
         standing = _read_obstacle(space, task, report)
+    elif body.state == "waiting" and task.body.depends:
+        return _read_wait(space, task, report)
     else:
         return _Standing(body.state, body.reason)
     from waggle.workqueue.effects.obstacle_reader import find_onset_ms  # slow to load
@@ -99,8 +127,9 @@ def _quote_report(report: RecordedReport) -> _Standing:
     if body.state not in {"needs approval", "refused", "on hold"}:
         return _Standing(body.state, body.reason)
     why = (
-        f"last reported as: {body.state}. This installation lacks waggle.workqueue, so it can "
-        "neither check that nor approve an effect task. Use a device with the whole product"
+        f"This effect was last reported as “{body.state}”. This installation lacks "
+        "waggle.workqueue, so it can neither check that nor approve the effect. Use a device with "
+        "a complete installation."
     )
     return _Standing("unknown", why)
 
@@ -116,7 +145,10 @@ def _read_obstacle(space: LocalSpace, task: Task, report: RecordedReport) -> _St
         actions = obstacles.list_generic_remedies(body.state, task.id, key, device)
         return _Standing(body.state, body.reason, reason=Reason(body.reason, actions))
     if body.state == "on hold" and obstacle_reader.is_hold_outdated(space, body):
-        why = f"there was an edit after it was put on hold; {_name_runner(report)} checks it again"
+        why = (
+            "This effect was on hold, but a later edit may have solved the problem. It is waiting "
+            f"for {_name_runner(report)} to check it again."
+        )
         return _Standing("waiting", why)
     return _Standing(body.state, format_reason(reason), reason=reason)
 
@@ -128,7 +160,12 @@ def _name_runner(report: RecordedReport) -> str:
 def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport) -> _Standing:
     """Return that the request in `report` waits, unless it was decided, expired or is outdated."""
     # These are slow to load, and `status` rarely needs them.
-    from waggle.core.ledger.requests import get_last_decision_ms, is_approved, is_approved_unread
+    from waggle.core.ledger.requests import (
+        get_last_decision_ms,
+        is_approved,
+        is_approved_unread,
+        name_denier,
+    )
     from waggle.workqueue.effects import rule
     from waggle.workqueue.effects.doubtful_replies import (
         explain_warnings,
@@ -141,24 +178,36 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
     unexpired = iter_unexpired_requests(space.refresh_view(), space.runtime.now_ms())
     recorded = next((request for request in unexpired if request.id == body.request), None)
     if recorded is None:
-        return _Standing("waiting", f"its request has expired; {runner} renews it")
+        why = (
+            f"The request to approve this effect has expired. It is waiting for {runner} to make a "
+            "new one."
+        )
+        return _Standing("waiting", why)
     request = rule.CommitRequest(
         id=recorded.id,
         commit=body.commit or "".join(recorded.body.values[:1]).removeprefix("commit="),
         answers=recorded.body.candidates,
         is_approved=is_approved(space, recorded.id),
         is_approved_unread=is_approved_unread(space, recorded),
+        denier=name_denier(space, recorded.id),
         follows_refusal=has_refused_request(space, recorded.body.effect),
     )
     coverage = read_coverage(space, recorded, report)
     if coverage.is_outdated:
-        return _Standing("waiting", f"{coverage.problem}. {coverage.next_step}")
+        why = f"This effect cannot be approved yet, because {coverage.problem}."
+        return _Standing("waiting", join_sentences(why, coverage.next_step))
     if request.is_approved and not request.is_approved_unread:
-        return _Standing("waiting", f"it is approved, and waits for {runner}", coverage.answers)
+        why = f"This effect is approved, and is waiting for {runner} to start it."
+        return _Standing("waiting", why, coverage.answers)
     decided_ms = get_last_decision_ms(space, recorded.id)
     if coverage.problem:
         reason = _explain_missing_text(task, coverage.problem)
-        state: TaskEffectState = "refused" if request.is_approved is False else "on hold"
+        state: TaskEffectState = "on hold"
+        if request.is_approved is False:
+            state = "refused"
+            reason = replace(
+                reason, cause=join_sentences(rule.describe_denial(request), reason.cause)
+            )
         return _Standing(state, format_reason(reason), reason=reason, arose_ms=decided_ms)
     warning = explain_warnings(space, task, list_doubtful_replies(space, task, coverage.answers))
     reason = rule.explain_missing_approval(task.id, request, warning)
@@ -168,10 +217,10 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
 
 
 def _explain_missing_text(task: Task, problem: str) -> Reason:
-    send = UserAction(label="Sync its author's device")
-    fetch = UserAction(label="Sync here", command="sync", outcome="then fetches it here")
+    send = UserAction(label="First sync the device that wrote the answer")
+    fetch = UserAction(label="Sync here", command="sync", outcome="fetch the text after that")
     actions = (send, fetch, build_drop_action(task.id))
-    return Reason(f"it cannot be approved here, because {problem}", actions)
+    return Reason(f"This effect cannot be approved here, because {problem}.", actions)
 
 
 def format_effect_tasks(rows: Iterable[EffectTask], *, is_brief: bool = True) -> Iterator[str]:
@@ -184,4 +233,7 @@ def format_effect_tasks(rows: Iterable[EffectTask], *, is_brief: bool = True) ->
         if row.request and shorten_id(row.request) in row.why:
             state += f" (request {shorten_id(row.request)})"
         yield f"  {state}: {sanitize_line(row.why, len(row.why))}"
-        yield f"  reported by device {format_device(row.device)} at {row.since}"
+        yield (
+            f"  Device {format_device(row.device)} reported this at "
+            f"{format_local_time(row.since_ms)}."
+        )

@@ -152,11 +152,13 @@ def format_links(links: ForgeLinks | None) -> Iterator[str]:
     """Yield a task's issue and pull request with their addresses."""
     if links and (issue := links.issue):
         yield f"issue #{issue.number}  {issue.url or ''}".rstrip()
-        yield from _format_reason("on hold", issue.hold)
+        yield from _format_reason("The task is on hold because of its issue", issue.hold)
     if links and (pull := links.pull_request):
         state = ", ".join(list_state_labels(pull))
         yield f"pull request #{pull.number} ({state})  {pull.url or ''}".rstrip()
-        yield from _format_reason("reason", pull.needs_human * (pull.state == "open"))
+        yield from _format_reason(
+            "waggle has stopped revising it", pull.needs_human * (pull.state == "open")
+        )
 
 
 def format_linked_tasks(

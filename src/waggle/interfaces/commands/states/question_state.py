@@ -89,7 +89,7 @@ def _find_check_error(space: LocalSpace, decision: AnswerDecision) -> Reason | N
     if not error:
         return None
     correct = UserAction(
-        label="Remove that cause, and the next worker or race runs the check again"
+        label="Fix this problem. The next worker or race then runs the check again"
     )
     return Reason(error, (correct, build_drop_action(decision.task)))
 

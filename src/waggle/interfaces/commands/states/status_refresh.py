@@ -68,5 +68,9 @@ def _rebuild_or_warn(context: Context, name: str, tasks: Collection[str] = ()) -
         with context.space.snapshots.suspend():  # it fetches the target
             return rebuild_queue_snapshot(context, name, tasks)
     except WaggleError as error:
-        context.emit("warning", f"the queue's branches were not updated: {error.message}")
+        context.emit(
+            "warning",
+            "Your decision is recorded, but waggle could not update the merge queue's branches: "
+            f"{error.message}. The next worker or landing updates them.",
+        )
         return None
