@@ -143,7 +143,7 @@ class _EditedFile(Struct):
             action = "made"
         elif self.after is None:
             action = "removed"
-        return Change(path=self.path, action=action, note="; ".join(self.notes) or None)
+        return Change(path=self.path, action=action, note=" ".join(self.notes) or None)
 
 
 class EditPlan(Struct, frozen=True):
@@ -170,8 +170,10 @@ class EditPlan(Struct, frozen=True):
                 if _has_changed_on_disk(real_path, file):
                     raise WaggleError(
                         "would_lose",
-                        f"{file.path} was just modified by another process",
-                        "Run the command again; the changes made so far are kept.",
+                        f"waggle did not write {file.path}, because another program modified it "
+                        "while this command ran",
+                        "Run the command again. The files that waggle has already written are "
+                        "kept.",
                     )
                 write_or_delete_file(real_path, file.after)
         return self.describe_changes()
@@ -192,7 +194,10 @@ def plan_edits(
     """
     if unknown := [name for name in names if name not in known]:
         raise WaggleError(
-            "invalid", f"unknown agent {unknown[0]!r}", f"Choose one of: {', '.join(known)}."
+            "invalid",
+            "nothing was changed, because waggle has no configuration for an agent named "
+            f"{unknown[0]!r}",
+            f"Choose one of: {', '.join(known)}.",
         )
     presets = [known[name] for name in dict.fromkeys(names)]
     others = {
@@ -203,7 +208,8 @@ def plan_edits(
     if work_tree is None:
         raise WaggleError(
             "invalid",
-            "a bare repository has no working tree for agent configuration",
+            "waggle cannot write the agents' configuration files, because this is a bare "
+            "repository, which has no working tree",
             "Run this command in a clone or a worktree of the repository.",
         )
     edited_files: dict[str, _EditedFile] = {}
@@ -217,7 +223,10 @@ def plan_edits(
             path = _choose_existing_path(work_tree, paths)
             users = _find_agents_sharing_block(work_tree, paths, block, others) if remove else []
             if users:
-                notes.append(f"{path} was kept because it is still used by {', '.join(users)}")
+                notes.append(
+                    f"waggle left its configuration in {path}, because it is still used by "
+                    f"{', '.join(users)}."
+                )
             else:
                 _plan_block_edit(work_tree, path, block, edited_files, remove=remove)
     return EditPlan(edited_files, tuple(dict.fromkeys(notes)), remove)

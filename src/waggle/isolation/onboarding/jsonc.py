@@ -305,11 +305,19 @@ class JsonEntry(Struct, frozen=True, kw_only=True):
         if isinstance(self.value, Mapping) or not isinstance(current_value, list):
             return self._customized_note
         missing = [json.dumps(item) for item in self.value if item not in current_value]
-        return f"add {', '.join(missing)} to its {self.name!r} manually" if missing else None
+        return (
+            f"waggle did not change your list {self.name!r} in this file. To finish the setup, "
+            f"add {', '.join(missing)} to that list manually."
+            if missing
+            else None
+        )
 
     @property
     def _customized_note(self) -> str:
-        return f"its entry {self.name!r} differs from what waggle writes and was left unchanged"
+        return (
+            f"The entry {self.name!r} in this file differs from what waggle writes, so it was left "
+            "unchanged in case you customized it."
+        )
 
     def _parse_containers(self, document: JsonDocument) -> list[JsonObject]:
         """Return the objects from the root to the member's parent, as far as they exist."""
@@ -319,7 +327,7 @@ class JsonEntry(Struct, frozen=True, kw_only=True):
             if member is None:
                 break
             if document.strict_json[member.value_start] != "{":
-                raise UnsafeEditError(f"its {key!r} is not an object")
+                raise UnsafeEditError(f"the value of {key!r} in it is not a JSON object")
             containers.append(document.parse_object(member.value_start))
         return containers
 
@@ -328,7 +336,9 @@ class JsonEntry(Struct, frozen=True, kw_only=True):
         keys = (*self._parent_keys, self.name)
         after = self.document_type(text)
         if _omit_member(before.value, keys) != _omit_member(after.value, keys):
-            raise UnsafeEditError("its formatting cannot be edited safely")
+            raise UnsafeEditError(
+                "waggle cannot change it without risking damage to its formatting or content"
+            )
         return EditResult(bom + text)
 
 

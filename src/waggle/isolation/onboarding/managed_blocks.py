@@ -72,7 +72,7 @@ class MarkedLines(Struct, frozen=True, kw_only=True):
 
     @property
     def manual_edit_hint(self) -> str:
-        return "the lines that `waggle init` writes to a new file"
+        return "the lines that `waggle init` would write if the file did not exist"
 
     @property
     def _text_with_markers(self) -> str:
@@ -120,7 +120,8 @@ class MarkedLines(Struct, frozen=True, kw_only=True):
             return None
         if len(begins) != 1 or len(ends) != 1 or ends[0] < begins[0]:
             raise UnsafeEditError(
-                f"its markers {self.begin!r} and {self.end!r} must each appear once, in that order"
+                f"the lines {self.begin!r} and {self.end!r}, which mark waggle's part of it, must "
+                "each appear once, in that order"
             )
         return begins[0], ends[0]
 
@@ -138,14 +139,16 @@ class WholeFile(Struct, frozen=True, kw_only=True):
     @property
     def manual_edit_hint(self) -> str:
         """A one-line description of what to add manually if the file cannot be edited."""
-        return "the content that `waggle init` writes to a new file"
+        return "the content that `waggle init` would write if the file did not exist"
 
     def add(self, text: str | None) -> EditResult:
         """Create or update the file."""
         if text is None or self.is_present_in(text):
             return EditResult(self.text)
         return EditResult(
-            text, "the existing file was not written by waggle and was left unchanged"
+            text,
+            "This file was not written by waggle, so it was left unchanged. To get waggle's "
+            "version, move the file away and run the command again.",
         )
 
     def remove(self, text: str) -> EditResult:
@@ -184,7 +187,9 @@ class TomlEntry(Struct, frozen=True, kw_only=True):
         user_text = self.marked.remove(text).text or ""
         if self.name in self._parse_parent_table(user_text):
             return EditResult(
-                text, f"its existing [{self.parent_key}.{self.name}] was left unchanged"
+                text,
+                f"This file already has your own table [{self.parent_key}.{self.name}], which was "
+                "left unchanged.",
             )
         edited = self.marked.add(text)
         self._verify_edit(user_text, edited.text or "")
@@ -195,7 +200,8 @@ class TomlEntry(Struct, frozen=True, kw_only=True):
         if edited.text == text:
             has_user_table = self.name in self._parse_parent_table(text)
             note = (
-                f"its existing [{self.parent_key}.{self.name}] was left unchanged"
+                f"The table [{self.parent_key}.{self.name}] in this file was not written by "
+                "waggle, so it was left unchanged."
                 if has_user_table
                 else None
             )
@@ -209,7 +215,7 @@ class TomlEntry(Struct, frozen=True, kw_only=True):
     def _parse_parent_table(self, text: str) -> Mapping[str, Any]:
         tables = _parse_toml(text).get(self.parent_key, {})
         if not isinstance(tables, dict):
-            raise UnsafeEditError(f"its {self.parent_key!r} is not a table")
+            raise UnsafeEditError(f"the value of {self.parent_key!r} in it is not a TOML table")
         return tables
 
     def _verify_edit(self, text_without: str, text_with: str) -> None:
@@ -219,7 +225,9 @@ class TomlEntry(Struct, frozen=True, kw_only=True):
         before = _parse_toml(text_without)
         before.setdefault(self.parent_key, {})
         if after != before:
-            raise UnsafeEditError("its formatting cannot be edited safely")
+            raise UnsafeEditError(
+                "waggle cannot change it without risking damage to its formatting or content"
+            )
 
 
 def _parse_toml(text: str) -> dict[str, Any]:

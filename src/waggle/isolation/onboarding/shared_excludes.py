@@ -39,8 +39,10 @@ def update_shared_excludes(
         _write_patterns(path, patterns)
     except (WaggleError, UnsafeEditError, OSError) as error:
         warn(
-            f"{path} was not updated ({error}), so git may not ignore exactly the shared files. "
-            "Correct that, then run `waggle share` again."
+            f"waggle could not update {path}, which tells git to ignore the files that you share "
+            f"with `waggle share`: {error}. git may therefore list shared files as untracked, or "
+            "ignore files that are no longer shared. Fix that problem, and then run `waggle "
+            "share` again."
         )
 
 

@@ -110,7 +110,10 @@ class HookOutcome(Struct, frozen=True, kw_only=True):
     message: str
     """The commit message as the hooks left it, without a sign-off that the policy added."""
     rejection: str = ""
-    """Which hook refused the change, with the end of its output; "" if none did."""
+    """Which hook refused the change, with the end of its output; "" if none did.
+
+    It is stored, goes into prompts, and `forge.hook_output` matches its first line.
+    """
     blocker: str = ""
     """Why the hooks cannot run on this machine. That is not the candidate's fault."""
     next_step: str = ""
@@ -406,11 +409,11 @@ def _interpret_hook_run(
     elif cause is not None and not any(path in cause for path in deleted):
         return HookOutcome(
             message=message,
-            blocker=f"the {hook or 'commit'} hook cannot run in the sandbox{output}",
+            blocker=f"The {hook or 'commit'} hook cannot run in waggle's sandbox.{output}",
             next_step=(
-                "Hooks have no network there. Install what the hook needs (for the pre-commit"
-                " framework, run `pre-commit install-hooks`), and put it on PATH or name its"
-                " directory in WAGGLE_READABLE."
+                "Hooks have no network in the sandbox, so install what the hook needs beforehand "
+                "(for the pre-commit framework, run `pre-commit install-hooks`). Then put it on "
+                "PATH, or name its directory in the environment variable WAGGLE_READABLE."
             ),
         )
     else:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from waggle.base.actions import UserAction, format_action
 from waggle.base.utils import local_files
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, sanitize_line
@@ -15,6 +16,13 @@ from waggle.core.log.space import LocalSpace
 
 LINES_MAX = 20
 LINE_CHARS_MAX = 300
+
+PULL_REQUEST_ACTION = UserAction(
+    label="Push a branch",
+    command="land",
+    options=(("as", "NAME"),),
+    outcome="land future changes through a pull request instead of a direct push",
+)
 
 
 class HostNotice(Model, frozen=True, kw_only=True):
@@ -71,11 +79,17 @@ def _clean_message(space: LocalSpace, message: str) -> tuple[str, ...]:
 
 def format_host_notice(notice: HostNotice, lines_max: int | None = None) -> list[str]:
     """Return lines that quote `notice`, or its first `lines_max`, and point to pull requests."""
-    push = f"{notice.commit[:12]} on {sanitize_line(notice.branch)}"
+    return [*quote_host_notice(notice, lines_max), f"  {format_action(PULL_REQUEST_ACTION)}"]
+
+
+def quote_host_notice(notice: HostNotice, lines_max: int | None = None) -> list[str]:
+    """Return lines that say who accepted which push, and quote up to `lines_max` of `notice`."""
+    push = f"{notice.commit[:12]} to {sanitize_line(notice.branch)}"
     shown = notice.lines[:lines_max]
-    lines = [f"{sanitize_line(notice.remote)} accepted {push}, and said:"]
+    remote = sanitize_line(notice.remote)
+    lines = [f"The remote {remote} accepted the push of {push}, and printed this message:"]
     lines += [f"  | {line}" for line in shown]
     if hidden := len(notice.lines) - len(shown):
-        lines.append(f"  … {format_count(hidden, 'more line')}: `waggle status --json`")
-    lines.append("  to go through a pull request instead, land with `waggle land --as NAME`")
+        more = format_count(hidden, "more line")
+        lines.append(f"  … and {more}. To read the whole message, run `waggle status --json`.")
     return lines

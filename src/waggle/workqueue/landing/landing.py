@@ -20,7 +20,7 @@ from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
 from waggle.base.git.transport import build_noninteractive_env
 from waggle.base.utils.process import Job
-from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.base.utils.text import quote_title, sanitize_line, shorten_id
 from waggle.isolation.worktree import run_dirs
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.isolation.worktree.hooks import find_commit_hooks, has_push_hook
@@ -36,7 +36,7 @@ from waggle.workqueue.settings.git_policy import find_required_signoff_trailer, 
 
 SIGNING_TIMEOUT_S = 120.0
 """For one commit; long enough to type a PIN or touch a hardware key."""
-_SKIP_HOOKS = "`waggle land --no-verify` skips the hooks."
+_SKIP_HOOKS = "To land without running your commit hooks, run `waggle land --no-verify`."
 
 
 class HookRejectedError(FailedError):
@@ -106,8 +106,9 @@ def announce_skipped_push_hook(
     """Call `warn` if the user has a `pre-push` hook, which waggle's pushes skip."""
     if has_push_hook(repository, environ):
         warn(
-            "your pre-push hook is skipped, because it could run agents' code outside the sandbox. "
-            "To enforce its checks, add them to `tests` or `slow_tests` in .waggle.toml"
+            "waggle pushes without running your pre-push hook, because the hook could run "
+            "agents' code outside the sandbox. To have the hook's checks run before changes "
+            "land, add them to `tests` or `slow_tests` in .waggle.toml."
         )
 
 
@@ -212,10 +213,9 @@ async def _run_hooks_and_get_message(
     candidates = parse_landed_candidates([commit.message])
     if not candidates:  # a revert, which `git revert` does not submit to these hooks either
         return commit.message
-    candidate, subject = (
-        shorten_id(candidates[0]),
-        sanitize_line(commit.message.partition("\n")[0], 60),
-    )
+    candidate = shorten_id(candidates[0])
+    subject = commit.message.partition("\n")[0]
+    change = f"{quote_title(subject)} ({candidate})"
     os.makedirs(directory, exist_ok=True)
     scratch = tempfile.mkdtemp(prefix="hooks-", dir=directory)
     checkout, log = os.path.join(scratch, "run"), os.path.join(scratch, "hooks.log")
@@ -226,7 +226,8 @@ async def _run_hooks_and_get_message(
     except SetupError as error:
         raise WaggleError(
             "environment",
-            f"nothing landed: the hooks cannot check {candidate} because {error.message}",
+            f"nothing landed, because your commit hooks could not check the change {change}. The "
+            f"project has to be set up before they run, and that failed: {error.message}",
             f"{error.next_step} {_SKIP_HOOKS}",
         ) from error
     finally:
@@ -234,7 +235,8 @@ async def _run_hooks_and_get_message(
     if outcome.blocker:
         raise WaggleError(
             "environment",
-            f"nothing landed, candidate {candidate} was not checked: {outcome.blocker}",
+            f"nothing landed, because your commit hooks could not check the change {change}. "
+            f"{outcome.blocker}",
             f"{outcome.next_step} {_SKIP_HOOKS}",
         )
     if outcome.rejection:
@@ -242,9 +244,10 @@ async def _run_hooks_and_get_message(
         reason = " ".join(re.sub(r"[^\w.,:;()/+=-]", " ", outcome.rejection).split())[:200]
         rejected = HookRejectedError(
             "failed",
-            f"nothing landed because of candidate {candidate} ({subject}): {outcome.rejection}",
-            f"Run `waggle reject {candidate} --reason {shlex.quote(reason)}`. The rest can"
-            " land then, and `waggle work` retries its task.",
+            f"nothing landed, because your commit hooks did not accept the change {change}: "
+            f"{outcome.rejection}",
+            f"Run `waggle reject {candidate} --reason {shlex.quote(reason)}`. The other changes "
+            "can then land, and `waggle work` has an agent try this change's task again.",
         )
         rejected.candidate, rejected.rejection = candidates[0], outcome.rejection
         raise rejected
@@ -277,15 +280,20 @@ async def _write_commit(
     cause = " / ".join(filter(None, map(str.strip, result.stderr.splitlines())))[-400:]
     if result.status is None:
         cause = f"signing timed out after {SIGNING_TIMEOUT_S:g} s"
-    next_step = "Check `git config user.name` and `git config user.email`, then land again."
+    next_step = (
+        "Check `git config user.name` and `git config user.email`, and then run `waggle land` "
+        "again."
+    )
+    problem = "git could not write the commits"
     if sign:
+        problem = "git could not sign the commits, which your setting commit.gpgsign requires"
         next_step = (
-            "Check user.signingkey, user.name and user.email, and unlock the key in ssh-agent or"
-            " gpg-agent, because waggle cannot ask for a passphrase. Then land again."
+            "Check the git settings user.signingkey, user.name and user.email. Unlock the key in "
+            "ssh-agent or gpg-agent, because waggle cannot ask for a passphrase. Then run `waggle "
+            "land` again."
         )
-    action = "sign the commits, which commit.gpgsign requires" if sign else "write the commits"
     raise WaggleError(
         "environment",
-        f"nothing landed: git could not {action}: {sanitize_line(cause, 400)}",
+        f"nothing landed, because {problem}: {sanitize_line(cause, 400)}",
         next_step,
     )

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from waggle.base.actions import format_actions
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import end_sentence, join_sentences, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.pools import list_invitations
 from waggle.core.state.start_gate import find_start_block
@@ -15,7 +16,10 @@ from waggle.workqueue.integration.landing_rules import LandingRules
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
-UNBLOCK_STEP = "Revert it manually with `git revert`, or approve the candidate again."
+UNBLOCK_STEP = (
+    "To undo the rejected change, revert it yourself with `git revert`. To keep it instead, "
+    "approve it again with `waggle approve CANDIDATE`."
+)
 
 
 def require_fetched_log(failed_fetch: str, other_step: str = "") -> None:
@@ -23,8 +27,13 @@ def require_fetched_log(failed_fetch: str, other_step: str = "") -> None:
     if failed_fetch:
         raise WaggleError(
             "unreachable",
-            f"nothing landed, because a rejection may be missing here: {failed_fetch}",
-            f"`waggle sync` shows more. Once that works, land again. {other_step}".rstrip(),
+            "nothing landed, because waggle could not sync completely. "
+            f"{end_sentence(failed_fetch)} Someone may have rejected one of the changes on "
+            "another device, and this device would not know",
+            join_sentences(
+                "To see the details, run `waggle sync`. Once that works, run `waggle land` again.",
+                other_step,
+            ).rstrip(),
         )
 
 
@@ -36,18 +45,24 @@ def accept_stale_log(space: LocalSpace, failed_fetch: str, *, is_allowed: bool) 
     if not failed_fetch:
         return ""
     if not _has_trusted_peers(space):
-        return (
-            f"{failed_fetch}. This device trusts no other, so it went by its own log. Newer "
-            "entries that a copy of this clone has sent, including trust decisions, were not seen."
+        return join_sentences(
+            "waggle could not sync first.",
+            failed_fetch,
+            "It continued anyway, because this device trusts no other device. If a copy of this "
+            "clone has recorded newer decisions, such as trusting a device, waggle has not seen "
+            "them.",
         )
     if not is_allowed:
         require_fetched_log(
             failed_fetch,
-            "If you know that nobody has rejected these changes, pass --allow-stale-log.",
+            "If you know that nobody has rejected these changes, run `waggle land "
+            "--allow-stale-log`.",
         )
-    return (
-        f"{failed_fetch}. What other devices have sent there since the last sync, such as a "
-        "rejection or a failed review, was not seen."
+    return join_sentences(
+        "waggle could not sync first, and continued because of --allow-stale-log.",
+        failed_fetch,
+        "If another device has recorded a rejection or a failed review since the last sync, "
+        "waggle has not seen it.",
     )
 
 
@@ -66,12 +81,21 @@ def require_no_hold(space: LocalSpace, *, is_unattended: bool) -> None:
     if block is None:
         return
     if not block.is_pause:
-        raise WaggleError("environment", f"nothing landed: {block.reason}", "Then land again.")
+        raise WaggleError(
+            "environment",
+            f"nothing landed. {end_sentence(block.cause)} No change lands from this device until "
+            "that is resolved",
+            join_sentences(format_actions(block.actions), "Afterwards, run `waggle land` again."),
+        )
     if is_unattended:
         raise WaggleError(
             "not_allowed",
-            f"nothing landed, because {block.reason}",
-            "`waggle land` lands during a pause.",
+            f"nothing landed. {end_sentence(block.cause)} A worker does not land changes during a "
+            "pause",
+            join_sentences(
+                format_actions(block.actions),
+                "To land the changes during the pause, run `waggle land`.",
+            ),
         )
 
 
@@ -85,7 +109,7 @@ def require_still_wanted(space: LocalSpace, candidates: Sequence[str]) -> None:
     for item in candidates:
         candidate = queue.candidates.get(item)
         if candidate is None:
-            change = "its device is no longer trusted"
+            change = "the device that made it is no longer trusted"
         elif candidate.rejected:
             change = "it was rejected"
         elif queue.tasks[candidate.task].dropped:
@@ -94,15 +118,16 @@ def require_still_wanted(space: LocalSpace, candidates: Sequence[str]) -> None:
             continue
         raise WaggleError(
             "busy",
-            f"nothing landed: candidate {shorten_id(item)} was about to land, but {change}",
-            "Run the command again to land the rest.",
+            f"nothing landed. The change {shorten_id(item)} was about to land, but in the "
+            f"meantime {change}",
+            "To land the other changes, run the command again.",
         )
 
 
 def explain_project_hold(repository: Repository, snapshot: Snapshot) -> str:
     """Return which state of the project keeps finished changes from landing, or "" if none does."""
     if snapshot.branch.blocked_reason:
-        return f"{snapshot.branch.blocked_reason}. {UNBLOCK_STEP}"
+        return join_sentences(snapshot.branch.blocked_reason, UNBLOCK_STEP)
     queue = snapshot.queue
     in_review = [
         queue.candidates[item.candidate]

@@ -11,12 +11,18 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
-from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.base.utils.text import (
+    end_sentence,
+    format_truncated_list,
+    quote_title,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes.skipped_tests import SkippedTests
+from waggle.core.votes.stored_reasons import describe_failing_tests
 from waggle.isolation.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
 from waggle.isolation.worktree import commits
-from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.workqueue.integration.blame import explain_test_count_shortfall, list_unpassed_goals
 from waggle.workqueue.integration.branch import build_candidate_commit
 from waggle.workqueue.integration.landing_rules import LandingRules
@@ -27,7 +33,10 @@ from waggle.workqueue.landing.landing_holds import UNBLOCK_STEP
 from waggle.workqueue.records.branch import TreeCheck
 from waggle.workqueue.scheduling.snapshot import Snapshot
 
-_FIND_CULPRIT_HINT = "`waggle work` finds the candidate at fault; `waggle reject ID` removes one."
+_FIND_CULPRIT_HINT = (
+    "To find the change that is at fault, run `waggle work`. If you know which one it is, leave "
+    "it out with `waggle reject ID`."
+)
 
 RunTests = Callable[[WorkSettings, BranchPrefix], TreeCheck]
 """Tests the tip of some commits with the given settings, and logs the run."""
@@ -84,19 +93,20 @@ def take_tested_snapshot(
         name = fresh.target.name
         raise WaggleError(
             "busy",
-            f"nothing landed: {name} moved to {fresh.target.commit[:12]} while the tests ran",
+            f"nothing landed, because {name} moved to {fresh.target.commit[:12]} while the tests "
+            "ran. The changes have not been tested on top of that commit",
             f"Run the command again. {explain_moving_target(name)}",
         )
     if fresh.tip != snapshot.tip:
         raise WaggleError(
             "busy",
-            "nothing landed: the queue changed while the tests ran",
-            "Run the command again to test the current branch.",
+            "nothing landed, because the set of accepted changes changed while the tests ran",
+            "To test and land the changes that are accepted now, run the command again.",
         )
     raise WaggleError(
         "failed",
-        "nothing landed: the branch runs fewer tests than expected from the target and its "
-        "candidates",
+        "nothing landed, because some tests no longer run when the changes are merged. Fewer "
+        f"tests ran than {fresh.target.name} and the changes have between them",
         _FIND_CULPRIT_HINT,
     )
 
@@ -104,9 +114,9 @@ def take_tested_snapshot(
 def explain_moving_target(name: str) -> str:
     """Return what a landing waits for while others push to the target `name`."""
     return (
-        f"Only a tested tree lands, so landing waits until {name} stays unchanged for two test "
-        "runs: its own and that of the branch. `waggle land --as NAME` pushes a branch for a pull "
-        "request without waiting for that."
+        f"waggle lands only what it has tested, so {name} must stay unchanged for two test runs: "
+        "one without the changes and one with them. To avoid that wait, run `waggle land --as "
+        "NAME`, which pushes the changes to a new branch for a pull request."
     )
 
 
@@ -138,10 +148,10 @@ def plan_and_test_candidate_landing(
     if shortfall := explain_test_count_shortfall(queue, snapshot.trees[0], tree, candidates):
         raise WaggleError(
             "failed",
-            f"nothing was pushed: {shortfall} with {shorten_id(candidate)} on "
-            f"{snapshot.target.name}",
-            "A test may shadow another of the same name. Run `waggle work` to have an agent "
-            "rebase it.",
+            "nothing was pushed, because some tests no longer run when the change "
+            f"{shorten_id(candidate)} is merged into {snapshot.target.name}: {shortfall}",
+            "One test may be hiding another that has the same name. To have an agent rebase the "
+            "change, run `waggle work`.",
         )
     return LandingPlan(
         tip=tip,
@@ -174,8 +184,10 @@ def merge_race_candidate(
         name = shorten_id(candidate)
         raise WaggleError(
             "failed",
-            f"candidate {name} needs a review: {sanitize_line(reason, 300)}",
-            f"Read `waggle diff {name}`, then run `waggle apply {name}`.",
+            f"the change {name} needs your review before it can land. "
+            f"{end_sentence(sanitize_line(reason, len(reason)))} Your branch was not changed",
+            f"To read the change, run `waggle diff {name}`. If it is right, run `waggle apply "
+            f"{name}` to copy it into your working tree.",
         )
     if settings.slow_tests or (head != race_base and settings.tests):
         prefix = BranchPrefix(onto=head, tip=tip, candidates=(winner,))
@@ -191,14 +203,19 @@ def count_awaiting_review(snapshot: Snapshot, included: Sequence[str] = ()) -> i
         *snapshot.branch.candidate_by_task,
         *(queue.candidates[candidate].task for candidate in included),
     }
-    return sum(task in snapshot.tasks and not queue.tasks[task].dropped for task in tasks)
+    return sum(
+        snapshot.tasks[task].state != "failed"
+        for task in tasks
+        if task in snapshot.tasks and not queue.tasks[task].dropped
+    )
 
 
 def _require_tests_passed(check: TreeCheck) -> None:
     if check.exit:
         raise WaggleError(
             "failed",
-            f"nothing landed: {format_failing(check.failing)} on the branch",
+            "nothing landed, because the changes do not pass the tests when they are merged. "
+            f"{describe_failing_tests(check.failing)} Your branch was not changed",
             _FIND_CULPRIT_HINT,
         )
 
@@ -207,7 +224,8 @@ def _require_unblocked_branch(snapshot: Snapshot) -> None:
     if snapshot.branch.blocked_reason:
         raise WaggleError(
             "failed",
-            f"nothing landed: {snapshot.branch.blocked_reason}",
+            f"nothing landed. {end_sentence(snapshot.branch.blocked_reason)} No change can land "
+            "until you resolve that",
             UNBLOCK_STEP,
         )
 
@@ -219,10 +237,11 @@ def _refuse_forge_candidates(queue: QueueState, candidates: Sequence[str]) -> No
             task = shorten_id(candidate.task)
             raise WaggleError(
                 "not_allowed",
-                f"nothing was pushed: the branch would contain the change of task {task}, which "
-                "comes from an issue and lands only through its own pull request",
-                f"Merge that pull request first. `waggle show {task}` shows its state, and "
-                "`waggle forge sync` opens it once the change is ready.",
+                "nothing was pushed, because the branch would contain the change for "
+                f"{quote_title(queue.tasks[candidate.task].title)} (task {task}). That task comes "
+                "from an issue, so its change lands only through its own pull request",
+                f"Merge that pull request first. To see its state, run `waggle show {task}`. If "
+                "it does not exist yet, `waggle forge sync` opens it once the change is ready.",
             )
 
 
@@ -251,26 +270,30 @@ def _merge_candidates_onto(
         if candidate is None:
             raise WaggleError(
                 "not_found",
-                f"{shorten_id(candidate_id)} is not a commit, or comes from a device that you do "
-                "not trust",
-                "Inspect it with `waggle show`. To accept a device's candidates, run "
-                "`waggle members trust`.",
+                f"nothing was changed, because the candidate {shorten_id(candidate_id)} cannot "
+                "land. Either it is not a code change, or it comes from a device that you do not "
+                "trust",
+                f"To see which is the case, run `waggle show {shorten_id(candidate_id)}`. To "
+                "accept the candidates of a device, trust it with `waggle members trust`.",
             )
         if candidate.lacks_agent_review:
             name = shorten_id(candidate_id)
             raise WaggleError(
                 "failed",
-                f"nothing was changed: the reviewer has not seen {name}, or reached no decision",
-                f"`waggle work` has only a task's leading candidate reviewed. Read `waggle diff "
-                f"{name}`, run `waggle approve {name}`, and repeat this command.",
+                f"nothing was changed, because the candidate {name} has not passed review. The "
+                "reviewer has not seen it, or reached no decision",
+                "`waggle work` sends only the best candidate of each task to the reviewer. To "
+                f"review this one yourself, run `waggle diff {name}`. If it is right, run `waggle "
+                f"approve {name}`, and then repeat this command.",
             )
         changes = tree.merge(candidate.base, candidate.commit)
         if isinstance(changes, MergeConflict):
             raise WaggleError(
                 "failed",
-                f"{shorten_id(candidate_id)} now conflicts with the target: "
+                f"nothing was changed, because the change {shorten_id(candidate_id)} now "
+                "conflicts with the branch that it would land on, in "
                 f"{format_truncated_list(changes.paths, 5)}",
-                "Nothing was changed. Run `waggle work` to have an agent rebase it.",
+                "To have an agent rebase the change, run `waggle work`.",
             )
         if changes:
             new_commits.append(

@@ -28,8 +28,8 @@ _COMMITS_MAX = 20
 _DERIVED_BRANCHES = ("waggle/next", "waggle/review")
 """These may be pushed, but the local ones always show the queue."""
 _OTHER_NAME_STEP = (
-    "If the rule is about the branch, choose another name. If it is about a change, remove that "
-    "with `waggle reject CANDIDATE`."
+    "If the remote objects to the branch, choose another name with --as. If it objects to one of "
+    "the changes, leave that change out with `waggle reject CANDIDATE`."
 )
 
 
@@ -73,8 +73,10 @@ def require_overwritable_branch(
     if name == target.name:
         raise WaggleError(
             "would_lose",
-            f"{name} is the target branch; it was not touched",
-            "Run `waggle land` to move it, or choose another name.",
+            "nothing was pushed, because --as needs a separate branch for the pull request, and "
+            f"{name} is the branch that the changes are meant for",
+            f"Choose another name with --as. To land the changes directly on {name}, run `waggle "
+            "land`.",
         )
     ref, pushed = f"refs/heads/{name}", refs.read_pull_request_commits(repository).get(name, [])
     local = "" if name in _DERIVED_BRANCHES else open_common_git(repository).find_commit(ref)
@@ -85,9 +87,10 @@ def require_overwritable_branch(
         if commit and commit != tip and commit not in pushed:
             raise WaggleError(
                 "would_lose",
-                f"branch {name} {location} is at {commit[:12]}, which `waggle land` on this device"
-                " did not put there; it was not touched",
-                "Choose another name.",
+                f"nothing was pushed, because the branch {name} already exists {location}, and "
+                f"overwriting it could lose work. It is at {commit[:12]}, which `waggle land` on "
+                "this device did not put there",
+                "Choose another name with --as.",
             )
     return PullRequestBranch(
         name=name,
@@ -117,8 +120,10 @@ def update_and_push_branch(
     if moves_locally and (directory := find_checkout_dir(repository, branch.ref)):
         raise WaggleError(
             "would_lose",
-            f"branch {branch.name} is checked out in {directory}; it was not touched",
-            "Switch to another branch there and run the command again, or choose another name.",
+            f"nothing was pushed, because the branch {branch.name} is checked out in {directory}, "
+            "and waggle does not move a branch that is in use",
+            "Switch to another branch there and run the command again, or choose another name "
+            "with --as.",
         )
     pushed = refs.read_pull_request_commits(repository)
     commits = (*pushed.get(branch.name, [])[-_COMMITS_MAX:], branch.remote_commit, commit)
@@ -139,7 +144,7 @@ def update_and_push_branch(
             )
         raise WaggleError(
             "unreachable",
-            f"branch {branch.name} was updated locally, but the push to {branch.remote} {outcome}: "
-            f"{failure.text}",
+            f"the branch {branch.name} was updated locally, but the push to {branch.remote} "
+            f"{outcome}: {failure.text}",
             next_step,
         )

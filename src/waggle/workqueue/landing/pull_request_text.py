@@ -1,6 +1,8 @@
 """The Markdown text for a pull request: what to check in each change, and then the evidence.
 
 Titles, prompts, test names and reports are other people's and agents' text, so they are escaped.
+A hash of the briefing and the evidence is stored in each pull request. If their wording changes,
+devices with different versions rewrite the description in turn.
 """
 
 from __future__ import annotations
@@ -15,9 +17,11 @@ from waggle.agents.records.runs import list_run_usage
 from waggle.base.utils.inert_markdown import format_code_span, quote_as_text, render_inert_markdown
 from waggle.base.utils.markdown import escape_markdown
 from waggle.base.utils.text import (
+    end_sentence,
     format_count,
     format_dollars,
     format_test_names,
+    join_sentences,
     shorten_id,
     shorten_test_name,
     truncate_at_word,
@@ -36,6 +40,7 @@ from waggle.core.votes.skipped_tests import (
     describe_skipped_tests,
     format_skipped_count,
 )
+from waggle.core.votes.stored_reasons import explain_reason
 from waggle.core.votes.verdicts import (
     NAMES_MAX,
     NO_PROOF_REASON,
@@ -227,8 +232,10 @@ def _quote(label: str, text: str, chars_max: int = REPORT_CHARS_MAX) -> Iterator
 def _explain_draft(candidate: QueuedCandidate, finding: RankingFinding) -> Iterator[str]:
     if candidate.awaits_review:
         yield (
-            f"This is a draft because it needs review: {escape_markdown(candidate.review)}. "
-            f"If it is right, mark it as ready, or run `waggle approve {shorten_id(candidate.id)}`."
+            "This is a draft because it needs review. "
+            f"{end_sentence(escape_markdown(explain_reason(candidate.review)))} If the change is "
+            "right, mark this pull request as ready, or run `waggle approve "
+            f"{shorten_id(candidate.id)}`."
         )
     for rival, agent in finding_text.list_choices(finding).items():
         if rival != candidate.id:
@@ -270,13 +277,16 @@ def summarize_tests(
         return "No tests were run because the project has no test command."
     if already_failing:
         names = format_test_names(already_failing, NAMES_MAX)
-        summary = f"No new test failures. Already failing: {names}."
+        summary = (
+            "The changes break no test. These tests fail, but also failed without the changes: "
+            f"{names}."
+        )
     elif skipped:
         summary = "The tests that ran pass."
     else:
         summary = "All tests pass."
     if skipped:
-        summary += f" {describe_skipped_tests(skipped)}."
+        summary = join_sentences(summary, describe_skipped_tests(skipped))
     return summary
 
 
@@ -301,13 +311,26 @@ def describe_evidence(
         if named is not None and not named.issuperset(skipped.files):
             text = describe_skipped_tests(skipped)
             named.update(skipped.files)
-        lines.append(f"{escape_markdown(text)}.")
+        lines.append(end_sentence(escape_markdown(text)))
     if finding.kind != "none":
-        lines.append(f"Several agents tried this task. {escape_markdown(finding.line)}.")
+        lines.append(
+            f"Several agents tried this task. {end_sentence(escape_markdown(finding.line))}"
+        )
     else:
         lines.append("No other agent's solution confirms it.")
     yield "\n".join(f"- {line}" for line in lines)
     yield from describe_finding(finding)
+
+
+def _explain_verdict_reason(verdict: Verdict) -> str:
+    """Return the reason of `verdict` in Markdown, or "" if it only repeats the verdict."""
+    if verdict.reason.startswith(NO_PROOF_REASON):
+        detail = verdict.reason.removeprefix(NO_PROOF_REASON).lstrip("; ")
+        return f"Note that {escape_markdown(detail)}" if detail else ""
+    explanation = explain_reason(verdict.reason)
+    if verdict.kind == "needs_input" or explanation == verdict.reason:
+        return f"Reason: {escape_markdown(verdict.reason)}" if verdict.reason else ""
+    return escape_markdown(explanation)
 
 
 def _describe_verdict(verdict: Verdict) -> Iterator[str]:
@@ -320,11 +343,7 @@ def _describe_verdict(verdict: Verdict) -> Iterator[str]:
         tests = _format_names(verdict.proving_tests)
         yield f"{outcome} without this change, and passes with it:{tests}"
     if verdict.kind != "verified":
-        # The reason of an unverified change may only repeat what the sentence says.
-        reason = verdict.reason.removeprefix(NO_PROOF_REASON).lstrip("; ")
-        yield _VERDICT_SENTENCES[verdict.kind] + (
-            f": {escape_markdown(reason)}." if reason else "."
-        )
+        yield join_sentences(_VERDICT_SENTENCES[verdict.kind], _explain_verdict_reason(verdict))
     for sentence, names in (
         ("Tests that fail with this change", verdict.failing_tests),
         ("Existing tests whose expectations it changes", verdict.changed_expectations),

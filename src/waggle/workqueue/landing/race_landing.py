@@ -9,16 +9,16 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.git.subprocess_git import Git
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import end_sentence, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import is_forge_task
 from waggle.core.state.tasks import Task
+from waggle.core.votes.stored_reasons import describe_failing_tests
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.baselines import load_current_baseline
 from waggle.testrunner.suites.clean_runs import find_clean_runner
 from waggle.testrunner.suites.suite_run import explain_invalid_run, find_known_failures
 from waggle.testrunner.suites.suite_runner import SuiteRunner
-from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.task_targets import find_task_target, map_tasks_to_landings
@@ -44,8 +44,9 @@ def plan_race_landing(
     if is_forge_task(space.refresh_view(), task.id):
         raise WaggleError(
             "not_allowed",
-            "nothing landed: a task from an issue lands only through its pull request",
-            f"Run `waggle approve {shorten_id(candidate_id)}`, then `waggle forge sync`.",
+            "this task comes from an issue, so its change can land only through a pull request",
+            f"To open the pull request, run `waggle approve {shorten_id(candidate_id)}`, and then "
+            "`waggle forge sync`.",
         )
     target = _find_current_branch(repository)
     name = target.name
@@ -61,9 +62,12 @@ def plan_race_landing(
         if failing and settings.slow_tests:
             raise WaggleError(
                 "failed",
-                f"{format_failing(failing)} with the winner",
-                f"`waggle apply {shorten_id(candidate_id)}` copies it into your working tree. To "
-                "excuse a test that failed before, commit it to `known_failures` in .waggle.toml.",
+                "the winning change did not pass the tests that run before it lands. "
+                f"{describe_failing_tests(failing)} Your branch was not changed",
+                "To copy the change into your working tree anyway, run `waggle apply "
+                f"{shorten_id(candidate_id)}`. To have waggle ignore a test that already failed "
+                "before the change, add it to `known_failures` in .waggle.toml and commit that "
+                "file.",
             )
         return check
 
@@ -86,7 +90,7 @@ def _find_current_branch(repository: Repository) -> Target:
     if not ref:
         raise WaggleError(
             "environment",
-            "nothing landed: HEAD is not on a branch",
+            "no branch is checked out (HEAD is detached), so there is no branch to land on",
             "Check out a branch, or copy the candidate into your working tree with `waggle apply`.",
         )
     name = ref.removeprefix("refs/heads/")
@@ -97,12 +101,15 @@ def _require_first_landing(space: LocalSpace, task: str, candidate: str, branch:
     """Raise `failed` if `task` is meant for another target than `branch`, or has landed before."""
     onto = find_task_target(space, task)
     if onto and onto != branch:
-        reason = f"the task is for {onto}, but {branch} is checked out"
+        reason = f"the task is meant for the branch {onto}, but {branch} is checked out"
     elif landed_on := map_tasks_to_landings(space).get(task):
-        reason = f"the log already records a landing of this task on {min(landed_on)}"
+        reason = f"a change for this task has already landed on {min(landed_on)}"
     else:
         return
-    next_step = f"`waggle apply {shorten_id(candidate)}` copies it into your working tree."
+    next_step = (
+        "To copy the winning change into your working tree anyway, run `waggle apply "
+        f"{shorten_id(candidate)}`."
+    )
     raise WaggleError("failed", reason, next_step)
 
 
@@ -118,14 +125,19 @@ async def require_winner_to_pass_clean(
         return
     before = (await clean.test_commit(base, "base")).suite
     after = (await clean.test_commit(tip, "branch")).suite
-    problem = after.setup_error or explain_invalid_run(before, after)
+    problem = ""
+    if cause := after.setup_error or explain_invalid_run(before, after):
+        problem = end_sentence(f"The run failed because {cause}")
     excuses = runner.settings.excuses
     unexcused = after.failing - find_known_failures(before, excuses)
     if failing := [name for name in unexcused if not excuses.is_expected(name)]:
-        problem = format_failing(failing)
+        problem = describe_failing_tests(failing)
     if problem:
         raise WaggleError(
             "failed",
-            f"with the winner and a fresh setup instead of your ignored code, {problem}",
-            "`waggle apply` copies it into your working tree, where you can regenerate that code.",
+            "the winning change did not pass the tests in a fresh checkout. waggle ran them "
+            "there, after a fresh setup, because the race's tests had used code in your working "
+            f"tree that git ignores, such as generated code. {problem} Your branch was not changed",
+            "To copy the change into your working tree, run `waggle apply`. You can then "
+            "regenerate the ignored code there, and run the tests again.",
         )

@@ -13,6 +13,7 @@ from msgspec import Struct
 from waggle.base.actions import Reason
 from waggle.base.errors import WaggleError
 from waggle.base.git.remote_errors import find_prompt_step
+from waggle.base.utils.text import end_sentence
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.votes.candidate_entries import split_candidates
 from waggle.isolation.worktree import lfs
@@ -81,9 +82,11 @@ class TargetMover(Struct, frozen=True, kw_only=True):
     def _record_refusal(self, space: LocalSpace, error: PushRefusedError) -> None:
         """Keep the remote's refusal for the list of what needs a person."""
         refusal = error.refusal
+        problem = end_sentence(clean_host_text(space, error.message))
+        cause = f"The last attempt to land changes on {self.target.name} failed: {problem}"
         landing = RefusedLanding(
             onto=self.target.name,
-            reason=Reason(clean_host_text(space, error.message), refusal.remedies),
+            reason=Reason(cause, refusal.remedies),
             candidates=(refusal.candidate,) if refusal.candidate else tuple(self.candidates),
             is_about_branch=refusal.is_about_branch,
             since_ms=space.runtime.now_ms(),
@@ -97,22 +100,32 @@ class TargetMover(Struct, frozen=True, kw_only=True):
             failure = try_fetch_branch(space.repository, target.remote, target.name, environ)
             if failure is not None:
                 # The user's own `git fetch` can ask for a password, and then shows no error.
-                otherwise = f"`git fetch {target.remote}` shows why. Once it works, land again."
+                otherwise = (
+                    f"To see why, run `git fetch {target.remote}`. Once that works, run `waggle "
+                    "land` again."
+                )
                 raise WaggleError(
                     "unreachable",
-                    f"nothing landed: {target.name} could not be fetched from {target.remote}",
+                    f"nothing landed, because waggle could not fetch {target.name} from "
+                    f"{target.remote}",
                     find_prompt_step(failure.text) or otherwise,
                 )
         if self._record_and_send(space, LandingStarted, commit):
             return
         if not self.is_unattended:
-            self.warn("the log was not sent, so other devices lack the record of this landing")
+            self.warn(
+                "waggle could not push its log, but continues with the landing. Your other "
+                "devices will have no record of this landing until this device syncs. To try "
+                "that again, run `waggle sync`."
+            )
         elif not self.send_log():  # the worker's own sync may have been in the way
             self._record_and_send(space, LandingRefused, commit)
             raise WaggleError(
                 "unreachable",
-                "nothing landed: the log, which records each landing first, could not be sent",
-                "`waggle sync` shows why. `waggle land` lands even without sending it.",
+                "nothing landed, because waggle could not push its log. A worker lands changes "
+                "only after it has announced the landing to your other devices through that log",
+                "To see why the push failed, run `waggle sync`. To land the changes without "
+                "announcing them first, run `waggle land`.",
             )
 
     def _record_and_send(self, space: LocalSpace, kind: type[LandingEntry], commit: str) -> bool:

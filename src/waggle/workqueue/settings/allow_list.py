@@ -47,7 +47,8 @@ def _read_checkout_hosts(checkout: Checkout) -> tuple[str, ...] | None:
         return uncommitted
     if data and uncommitted != committed:
         checkout.warn(
-            f"your change to `network` in {policy.POLICY_FILE} applies once it is committed",
+            f"Your change to `network` in {policy.POLICY_FILE} is not committed, so agents still "
+            "get the committed list of allowed hosts. To apply the change, commit it.",
         )
     return committed
 
@@ -61,9 +62,11 @@ def announce_allow_list(checkout: Checkout, sandbox: Sandbox) -> None:
     if not sandbox.policy.services and policy.parse_service_policy(read_checkout_file(checkout)):
         raise WaggleError(
             "invalid",
-            f"nothing was started: your {policy.POLICY_FILE} has [services], but the target "
-            "branch's has not, so agents would use your own servers",
-            "Commit the file to the target branch, and push it if that has a remote.",
+            f"nothing was started, because the [services] in your {policy.POLICY_FILE} are "
+            "missing from that file on the branch that agents work from. Agents would use the "
+            "servers on your machine instead of their own",
+            f"Commit {policy.POLICY_FILE} to the branch that the changes land on, and push it if "
+            "that branch has a remote.",
         )
     checks.require_usable_services(sandbox)
     warnings = (

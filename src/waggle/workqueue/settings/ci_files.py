@@ -17,5 +17,8 @@ def filter_ci_paths(paths: Iterable[str]) -> list[str]:
 def explain_ci_change(paths: Iterable[str]) -> str:
     """Return which CI configuration a change of `paths` touches, or "" if it touches none."""
     if ci_paths := filter_ci_paths(paths):
-        return f"it changes the CI configuration in {format_truncated_list(ci_paths, 3)}"
+        return (
+            f"The change edits the CI configuration ({format_truncated_list(ci_paths, 3)}), so it "
+            "needs a person's approval."
+        )
     return ""

@@ -46,7 +46,8 @@ def detect_test_commands(
     packages = [package for package in find_packages(checkout, near, setup) if package.is_run]
     if root is None or not packages:
         message = (
-            "no tests were found, so candidates will not be tested; specify a command with --test"
+            "waggle found no tests in this project, so the agents' changes will not be tested. To "
+            "have them tested, give a test command with --test."
         )
         checkout.warn(message)
         return ()
@@ -55,8 +56,11 @@ def detect_test_commands(
         project = Project(root, checkout.environ).enter(package.directory)
         command = strip_leading_cd(package.directory, package.command)
         if build := suggest_build_options(project, command):
-            message = "compiled code is tested as it is built now; if agents may change it, pass"
-            checkout.warn(f"{message} {build}")
+            checkout.warn(
+                "The tests use the compiled code that you have already built, so they will not "
+                "notice an agent's changes to its source. To rebuild it for each change, pass "
+                f"{build}"
+            )
     return tuple(checkout.make_command_portable(package.command) for package in packages)
 
 
@@ -175,7 +179,7 @@ def describe_check(check: ProjectCheck) -> str:
     if step.script and (variables := dict(list_relevant_variables(step.variables))):
         parts.append(f"with {format_truncated_list(variables, 3)}")
     if check.reason:
-        parts.append(f"({sanitize_line(check.reason)})")
+        parts.append(f"({sanitize_line(check.reason, len(check.reason))})")
     return " ".join(parts)
 
 
@@ -193,10 +197,16 @@ def summarize_unrun_checks(steps: Sequence[ProjectCheck]) -> str:
     keys = [step.keys[-1] for step in steps if not step.is_automation]
     if not keys:
         count = format_count(len(steps), "step")
-        return f"CI has {count} that waggle does not run, but none looks like a check"
+        return (
+            f"Your CI has {count} that waggle does not run. None looks like a test or another "
+            "check."
+        )
     listed = format_truncated_list(keys, 3)
     count = format_count(len(keys), "step")
-    return f"waggle does not run {count} of this project's checks: {listed}"
+    return (
+        f"waggle does not run {count} of this project's checks: {listed}. A change can therefore "
+        "pass in waggle and still fail those checks."
+    )
 
 
 def announce_unrun_checks(
@@ -214,4 +224,7 @@ def announce_unrun_checks(
     )
     checks = build_proposal(checkout, settings).checks
     if unrun := [check for check in checks if check.state == "not run"]:
-        checkout.warn(f"{summarize_unrun_checks(unrun)}; see `waggle doctor --quick`")
+        checkout.warn(
+            f"{summarize_unrun_checks(unrun)} To see the steps and how to add them, run `waggle "
+            "doctor --quick`."
+        )

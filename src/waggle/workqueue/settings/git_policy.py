@@ -29,7 +29,8 @@ def find_required_signoff_trailer(
     except GitFailedError as error:
         raise WaggleError(
             "environment",
-            "commits need a sign-off, but git does not know your name and email address",
+            "waggle cannot add the Signed-off-by line that commits in this repository need, "
+            "because git does not know your name and email address",
             "Set them with `git config user.name NAME` and `git config user.email ADDRESS`.",
         ) from error
     return f"Signed-off-by: {identity.rpartition('>')[0]}>"

@@ -23,7 +23,6 @@ from waggle.testrunner.discovery.service_proposal import (
 from waggle.testrunner.ecosystems import servers
 from waggle.testrunner.ecosystems.project_files import Project, is_skipped_path
 
-_TABLE_HINT = "add this at the end of .waggle.toml and commit it"
 FILES_MAX = 50
 DIRECTORY_FILES_MAX = 30
 """Maximum number of files that are considered in one ignored directory, shallowest first."""
@@ -60,12 +59,24 @@ def warn_about_local_servers(sandbox: Sandbox, warn: Callable[[str], None]) -> N
             table = finder.build_table(server, [item for _, item in named[port]])
         is_only = kind and len(peers) == 1 and not sandbox.policy.services
         header = f"services.{kind}" if is_only else f"services.{kind or 'server'}-{port}"
-        close = f"remove {port} from --port and `ports`, " if port in sandbox.policy.ports else ""
-        command = "" if kind else ", with the COMMAND that starts the server on {port}"
-        risk = "where a server on this machine is listening: agents can change its data"
+        remedy = (
+            "To give every run its own server instead, add the table below at the end of "
+            ".waggle.toml and commit it."
+        )
+        if port in sandbox.policy.ports:
+            remedy += f" Also remove {port} from --port and from the setting `ports`."
+        if not kind:
+            remedy += (
+                " Replace COMMAND with one that starts the server on the port {port}, which "
+                "waggle fills in."
+            )
         for line in (  # an event is shown on one line
-            f"{sanitize_line(server.file)} names port {port}, {risk}",
-            f"to give every run its own server instead, {close}{_TABLE_HINT}{command}:",
+            (
+                "Agents can change the data of a server that is running on this machine. "
+                f"{sanitize_line(server.file)} names port {port}, where that server is listening, "
+                "and agents can reach it."
+            ),
+            remedy,
             *format_tables({header: table}).splitlines(),
         ):
             warn(line)

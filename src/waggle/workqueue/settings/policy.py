@@ -128,7 +128,12 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
         paths = list(changed)
         protected = filter_protected_paths(paths, (POLICY_FILE, *self.review))
         protected = list(dict.fromkeys([*protected, *self.filter_service_files(paths)]))
-        return f"it changes {format_truncated_list(protected, 3)}" if protected else ""
+        if not protected:
+            return ""
+        return (
+            f"The change edits {format_truncated_list(protected, 3)}, which agents may change only "
+            "with a person's approval."
+        )
 
     def explain_risk_hold(self, risk: Risk | None) -> str:
         """Return why a change with the grade `risk` needs a person's approval, or "" if not."""
@@ -136,9 +141,15 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
             return ""
         setting = f'`hold_risk = "{self.hold_risk}"`'
         if risk is None:
-            return f"no reviewer has graded its risk, and the project sets {setting}"
+            return (
+                "The change needs a person's approval, because no reviewer has graded its risk, "
+                f"and {POLICY_FILE} sets {setting}."
+            )
         if RISKS.index(risk) >= RISKS.index(self.hold_risk):
-            return f"the reviewer graded its risk as {risk}, and the project sets {setting}"
+            return (
+                f"The reviewer graded the change's risk as {risk}. {POLICY_FILE} sets {setting}, "
+                "so such a change needs a person's approval."
+            )
         return ""
 
     def requires_approval(self, changed: Iterable[str], risk: Risk | None) -> bool:
@@ -155,7 +166,16 @@ class LoadedPolicy(Struct, frozen=True, kw_only=True):
     """A policy with the warnings that loading it produced."""
 
     policy: WorkPolicy
-    warnings: tuple[str, ...] = ()
+    unknown_settings: tuple[str, ...] = ()
+    """A clause about each setting that this version lacks. A draft's prompt quotes these."""
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """What a person is told about `unknown_settings`."""
+        return tuple(
+            f"{clause}. waggle ignores it, so check its spelling, or upgrade waggle."
+            for clause in self.unknown_settings
+        )
 
 
 # --- reading -------------------------------------------------------------------------------------
@@ -199,7 +219,7 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
         f"{sanitize_line(path, 80)} is not a setting in this version"
         for path in _list_unknown_settings(document)
     ]
-    return LoadedPolicy(policy=_convert_policy(document), warnings=tuple(unknown))
+    return LoadedPolicy(policy=_convert_policy(document), unknown_settings=tuple(unknown))
 
 
 def _convert_policy(document: Mapping[str, Any]) -> WorkPolicy:
@@ -390,12 +410,14 @@ def _is_own_key(table: str, name: str, value: object) -> bool:
 
 def _make_policy_error(commit: str, line: int, problem: str) -> WaggleError:
     place = f", line {line}" if line else ""
-    return WaggleError(
-        "invalid",
-        f"{POLICY_FILE}{place}: {problem}",
-        "Nothing was started. Fix the file"
-        + (f" and commit it to the branch that is now at {shorten_id(commit)}." if commit else "."),
-    )
+    # Without a commit, this also goes to the agent that drafts the file.
+    next_step = "Nothing was started. Fix the file."
+    if commit:
+        next_step = (
+            "Nothing was started. waggle reads the committed file, so fix it and commit it to the "
+            f"branch that is now at {shorten_id(commit)}. If that branch has a remote, push it too."
+        )
+    return WaggleError("invalid", f"{POLICY_FILE}{place}: {problem}", next_step)
 
 
 def _find_policy_error(document: Mapping[str, Any]) -> str | None:
@@ -560,8 +582,10 @@ def require_allowed_agent(policy: WorkPolicy, agent: str) -> None:
     ):
         raise WaggleError(
             "not_allowed",
-            f"{POLICY_FILE} allows only {', '.join(policy.agents)}, not {agent!r}",
-            "Use one of these agents, or change that file on the target branch.",
+            f"the agent {agent!r} may not work on this project, because the setting `agents` in "
+            f"{POLICY_FILE} allows only {', '.join(policy.agents)}",
+            "Use one of those agents, or add this one to `agents` and commit the file to the "
+            "branch that the changes land on.",
         )
 
 

@@ -116,14 +116,20 @@ def warn_about_unused_settings(checkout: Checkout) -> None:
     defaults = WorkPolicy()
     for name in ("agents", "budget"):
         if getattr(committed.policy, name) != getattr(defaults, name):
-            message = f"a race does not apply `{name}` in {POLICY_FILE}; only `waggle work` does"
+            message = (
+                f"This race ignores the setting `{name}` in {POLICY_FILE}, which applies only to "
+                "`waggle work`."
+            )
             checkout.warn(message)
     with suppress(WaggleError):  # A mistake is reported once it is committed.
         local = policy.parse_policy(read_checkout_file(checkout)).policy
         if not committed.policy.services:  # a first table applies immediately
             local = replace(local, services={})
         if changed := describe_test_settings_change(committed.policy, local):
-            checkout.warn(f"your change to {changed} applies once it is committed")
+            checkout.warn(
+                f"Your change to {changed} is not committed, so waggle still uses the committed "
+                "settings. To apply the change, commit it."
+            )
 
 
 def collect_test_options(cwd: str, request: object, kind: type[Options]) -> Options:
@@ -178,7 +184,9 @@ def reuse_saved_options(
     if unset and requires_variables:
         raise WaggleError(
             "not_found",
-            f"no tests were run: they had --env {unset[0]} before, but it is not set now",
+            f"no tests were run, because the environment variable {unset[0]} is not set. The "
+            f"earlier race or worker passed it to the tests with --env {unset[0]}, and they might "
+            "skip themselves without it",
             f"Export {unset[0]} and run the command again. If the tests do not need it, an empty "
             "value will do.",
         )
@@ -188,7 +196,11 @@ def reuse_saved_options(
     ):
         saved = replace(saved, sandbox=None, no_box=False)
     elif is_unconfined:
-        message = "the sandbox stays disabled, as for the agents; WAGGLE_SANDBOX=auto enables it"
+        message = (
+            "This command runs the agents' code without a sandbox, because the earlier race or "
+            "worker had the sandbox disabled. To use the sandbox, set the environment variable "
+            "WAGGLE_SANDBOX=auto."
+        )
         checkout.warn(message)
     return replace(
         saved,

@@ -138,7 +138,8 @@ def _resolve_choice(checkout: Checkout, options: SandboxOptions) -> SandboxChoic
         raise WaggleError(
             "usage",
             f"--no-sandbox contradicts --sandbox {options.choice}; nothing was started",
-            "Use only one of them. A resumed race keeps the one that it was started with.",
+            "Use only one of the two options. A resumed race keeps the option that it was "
+            "started with.",
         )
     if options.is_disabled:
         return "none"
@@ -146,7 +147,8 @@ def _resolve_choice(checkout: Checkout, options: SandboxOptions) -> SandboxChoic
     if choice not in get_args(SandboxChoice):
         raise WaggleError(
             "usage",
-            f"WAGGLE_SANDBOX is {choice!r}, which is not a sandbox backend; nothing was started",
+            f"nothing was started, because the environment variable WAGGLE_SANDBOX is {choice!r}, "
+            "which is not a kind of sandbox that waggle knows",
             f"Unset it, or set it to one of: {', '.join(get_args(SandboxChoice))}.",
         )
     return cast("SandboxChoice", choice)
@@ -159,7 +161,8 @@ def _resolve_passed_variables(checkout: Checkout, names: tuple[str, ...]) -> tup
     if not all(re.fullmatch(r"[^\s=]+", name) for name in (*names, *standing)):
         raise WaggleError(
             "usage",
-            "--env and WAGGLE_ENV take a variable's name without its value; nothing was started",
+            "nothing was started, because --env and WAGGLE_ENV take only a variable's name, "
+            "without its value",
             "Export the variable in your shell, then pass --env NAME.",
         )
     for position, name in enumerate(names, 1):
@@ -167,7 +170,8 @@ def _resolve_passed_variables(checkout: Checkout, names: tuple[str, ...]) -> tup
             label = name if re.fullmatch(r"[A-Z_]+|[a-z_]+", name) else f"--env number {position}"
             raise WaggleError(
                 "not_found",
-                f"cannot pass {label} to agents and tests: no such variable is set",
+                f"nothing was started, because waggle cannot pass {label} to agents and tests: no "
+                "such variable is set",
                 "Export the variable in your shell, or correct its name in --env.",
             )
     return (*names, *standing)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from waggle.base.errors import WaggleError
 from waggle.base.shared_types import ProposedServices
-from waggle.base.utils.text import format_truncated_list, sanitize_line
+from waggle.base.utils.text import end_sentence, format_truncated_list, sanitize_line
 from waggle.isolation.sandbox.service_spec import USUAL_PORTS
 from waggle.testrunner.discovery.service_proposal import (
     PORT_MIN,
@@ -34,21 +34,31 @@ def propose_services(checkout: Checkout) -> tuple[ProposedServices | None, set[s
     try:
         proposed = policy.parse_policy(toml.encode()).policy
     except WaggleError as error:
-        return ProposedServices(notes=(f"no services are proposed: {error.message}",)), set()
+        note = (
+            "waggle proposes no [services] tables, because the ones that it derived from "
+            f"your files are not valid: {end_sentence(error.message)} If your tests need a "
+            "server, see docs/how-to/test-an-application.md."
+        )
+        return ProposedServices(notes=(note,)), set()
     keys = list_service_keys(current) | list_service_keys(proposed)
     notes = [
-        f"{item.image} in {item.file} adds the {item.extension} extension; install it for the "
-        f"{item.kind} server on this machine"
+        f"The image {item.image} in {item.file} includes the {item.extension} extension. waggle "
+        f"uses the {item.kind} server that is installed on this machine instead of that image, so "
+        "install the extension for that server."
         for item in finder.containers
         if item.extension and item.kind in list_service_keys(proposed)
     ]
     notes += [
-        f"remove {port} from `ports`, because a service replaces it"
+        f"Remove {port} from `ports` in .waggle.toml. A service now gives each run its own "
+        "server, so agents no longer need to reach yours."
         for port in current.ports
         if port in keys
     ]
     if any(service.databases for service in proposed.services.values()):
-        notes.append("the database starts empty; set its `init` to the command that migrates it")
+        notes.append(
+            "The proposed database starts empty in every run. To create its tables, set `init` "
+            "in its [services] table to the command that runs your migrations."
+        )
     others = {
         f"{item.image} ({item.file})": None
         for item in finder.containers
@@ -57,14 +67,17 @@ def propose_services(checkout: Checkout) -> tuple[ProposedServices | None, set[s
     if others:
         listed = format_truncated_list(others, LISTED_MAX, 80)
         notes.append(
-            f"waggle has no preset for {listed}. If the tests need one, write a separate compose "
-            "file for it, because yours may contain your data: "
-            "see docs/how-to/test-an-application.md"
+            f"waggle has no built-in service for {listed}, so it will not start that for the "
+            "tests. If the tests need it, write a separate compose file for it, because yours "
+            "may contain your data. See docs/how-to/test-an-application.md."
         )
     if finder.unread:
         listed = format_truncated_list(finder.unread, LISTED_MAX, 160)
-        notes.append(f"these may define other servers or settings, but were not read: {listed}")
-    lines = tuple(dict.fromkeys(sanitize_line(note, 1000) for note in notes))
+        notes.append(
+            f"waggle did not read {listed}. If your tests need servers or settings that are "
+            "defined there, add them to .waggle.toml yourself."
+        )
+    lines = tuple(dict.fromkeys(sanitize_line(note, len(note)) for note in notes))
     return ProposedServices(toml=toml, notes=lines), keys
 
 

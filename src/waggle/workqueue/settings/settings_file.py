@@ -31,7 +31,8 @@ class LocalPolicyFile:
         if not self._work_tree or os.path.islink(self._path) or not os.path.isfile(self._path):
             raise WaggleError(
                 "environment",
-                f"nothing was changed: {POLICY_FILE} must be a regular file in a working tree",
+                "nothing was changed, because waggle can write its settings only if "
+                f"{POLICY_FILE} is a regular file in a working tree",
                 "Run the command in a checkout in which that file is missing or is a regular "
                 "file, not a symbolic link.",
             )
@@ -46,7 +47,8 @@ class LocalPolicyFile:
         if self._read() != self.content:
             raise WaggleError(
                 "would_lose",
-                f"{POLICY_FILE} was edited while this command ran",
+                f"waggle did not write its settings to {POLICY_FILE}, because the file was edited "
+                "while this command ran",
                 "Your edit was kept. Run the command again.",
             )
         if content == self.content:
@@ -74,8 +76,10 @@ def edit_settings(content: bytes, edit: Callable[[SettingsTable], None]) -> byte
             return edited.replace("\n", "\r\n" if "\r\n" in text else "\n").encode()
     raise WaggleError(
         "invalid",
-        f"nothing was written: waggle cannot add to the layout of {POLICY_FILE}",
-        "Write `tests` as a list and each table under its own header, such as [services.NAME].",
+        f"nothing was written, because waggle cannot safely add settings to {POLICY_FILE} in the "
+        "way that the file is laid out",
+        "Write `tests` as a list, and put each table under its own header, such as "
+        "[services.NAME]. Then run the command again.",
     )
 
 

@@ -7,6 +7,7 @@ import asyncio
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import join_sentences
 from waggle.isolation.sandbox import canary, forge_tokens
 from waggle.isolation.sandbox.network import gateway
 from waggle.testrunner.runs.runner import TestEnvironment
@@ -32,17 +33,19 @@ def restrict_for_forge_tasks(test_env: TestEnvironment) -> TestEnvironment:
     sandbox = restricted.sandbox
     problem = ""
     if not sandbox.capabilities.restricts_network:
-        problem = sandbox.fallback_reason or "this sandbox cannot enforce it"
+        problem = sandbox.fallback_reason or "this sandbox cannot restrict the network"
     elif hosts is None:  # the canary has so far run only with an open network
         result = canary.run_canary(sandbox)
-        problem = result.start_error or " and ".join(f"its canary {item}" for item in result.failed)
+        failures = (f"waggle's test program in the sandbox {item}" for item in result.failed)
+        problem = result.start_error or " and ".join(failures)
     if problem:
         raise WaggleError(
             "environment",
-            "tasks from a forge do not run on this device, because they need a sandbox with the "
-            f"network allow-list: {problem}",
-            "Run without --no-box and see `waggle doctor` for how to get a sandbox, or leave these "
-            "tasks to another device.",
+            "tasks that come from issues do not run on this device. Other people wrote their "
+            "text, so their agents need a sandbox that limits the network to allowed hosts, and "
+            f"that does not work here: {problem}",
+            "If you passed --no-sandbox (or --no-box), omit it. To see how to get a working "
+            "sandbox, run `waggle doctor`. Otherwise, leave these tasks to another device.",
         )
     gateway.require_enforceable_allow_list(sandbox)
     return restricted
@@ -70,7 +73,7 @@ class ForgeGuard:
             environments.base_env = await asyncio.to_thread(restrict_for_forge_tasks, before)
         except WaggleError as error:
             environments.base_env, self.refusal = withhold_forge_tokens(before), error
-            return f"{error.message}. {error.next_step}"
+            return join_sentences(f"This worker skips some tasks: {error.message}", error.next_step)
         self.is_engaged = True
         self._was_network_open = before.sandbox.policy.allowed_hosts is None
         sandbox = environments.base_env.sandbox

@@ -35,7 +35,10 @@ from waggle.workqueue.taskfile.snapshot import EDITABLE_FIELDS, QueueSnapshot, R
 from waggle.workqueue.taskfile.tag_spellings import list_seq_numbers
 from waggle.workqueue.taskfile.term_tags import get_fixed_terms, is_same_check
 
-_UNKNOWN_DEPENDENCY_REASON = "[depends:{}] is not a valid line in this file, or creates a cycle"
+_UNKNOWN_DEPENDENCY_REASON = (
+    "[depends:{}] refers to no valid line in this file, or makes tasks wait for each other in a "
+    "cycle"
+)
 ANY_BULLET_HINT = "a new `- ` line adds a task with or without a checkbox"
 """What the header promises if the file had no plain bullets left when it was rendered."""
 CHECKBOX_HINT = "a new `- [ ]` line adds a task"
@@ -183,12 +186,16 @@ class _Comparison:
         if line.seq not in self.rows:
             if line.seq in self.snapshot.numbers:
                 raise LineError(
-                    f"[seq:{line.seq}] belongs to a task that is not listed in this file"
+                    f"[seq:{line.seq}] is already the number of a task that is not listed in this "
+                    "file. To add a new task, give the line an unused number, or none"
                 )
             if not line.title:
                 raise LineError("it has no title")
         elif line.tests:
-            raise LineError("[test:...] is only for new tasks; a task's tests cannot be changed")
+            raise LineError(
+                "[test:...] is only for new tasks, because a task's tests cannot be changed. "
+                "Remove that tag from the line"
+            )
         elif looks_done(line, source_text) and line.title != self.rows[line.seq].line.title:
             raise LineError(LOOKS_DONE_REASON)
         return line
@@ -202,7 +209,7 @@ class _Comparison:
         original = parse_line(format_line(row.line))
         if line.title and not _has_same_fixed_tags(line, original):
             reason = (
-                f"{FIXED_TAGS_REASON}; to replace the task, give "
+                f"{FIXED_TAGS_REASON}. To replace the task, give "
                 f"this line an unused [seq:N] and delete any other line with [seq:{row.line.seq}]. "
                 + TERMS_EDIT_HINT.format(task=shorten_id(row.task))
             )
@@ -310,7 +317,10 @@ class _Comparison:
                 if other.start < item.start < other.stop or item.start < other.start < item.stop
             ]
             if related:
-                reason = f"it belongs with line {related[0]}, which was not imported"
+                reason = (
+                    f"it is nested in line {related[0]} or contains it, and that line was not "
+                    "imported. Fix that line first"
+                )
                 self.refused.append(UnimportedPart(new_line.number, new_line.source_text, reason))
             else:
                 kept.append(new_line)

@@ -113,7 +113,9 @@ def read_limited_bytes(path: str) -> bytes | None:
         return None
     except OSError as error:
         raise WaggleError(
-            "environment", f"cannot read {path}: {error.strerror}", "Specify another path."
+            "environment",
+            f"cannot read {path}: {error.strerror}",
+            "Make sure that it is a file that you may read, or give another path.",
         ) from error
     if len(data) > FILE_BYTES_MAX:
         raise WaggleError(

@@ -10,7 +10,7 @@ from itertools import chain
 from msgspec import Struct, field
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import end_sentence, format_count
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import tasks
 from waggle.core.state.task_entries import State
@@ -100,7 +100,8 @@ def _import_rendered_file(
     rendered = header.parse_rendered_file(source.text)
     if rendered is not None and rendered.name != "queue":
         raise build_format_error(
-            f"it is waggle's list of {rendered.name}", "Only QUEUE.md can be imported."
+            f"it is the list of {rendered.name} that `waggle render` wrote",
+            "Of the files that `waggle render` writes, only QUEUE.md can be imported.",
         )
     writer = None if options.dry_run else destination.open_writer()
     existing = parse_queue_file(destination.open_space(), source.path, source.text)
@@ -125,7 +126,8 @@ def _rewrite_file(space: LocalSpace, existing: QueueFile, outcome: ImportOutcome
         header.write_if_changed(existing.path, text)
     else:
         outcome.notes.append(
-            "the file changed during the import and was not rewritten: import it again"
+            "The file was edited during the import, so waggle did not update it, and may have "
+            "missed that edit. Run `waggle import` on the file again."
         )
 
 
@@ -220,7 +222,10 @@ def _find_tasks_from_elsewhere(
     ]
     if records:
         count = format_count(len(records), "task")
-        task_list.notes.append(f"recognized {count} from an import under another name")
+        task_list.notes.append(
+            f"waggle recognized {count} in this file from an earlier import, for example under "
+            "another file name, and adds no duplicates."
+        )
     return records
 
 
@@ -228,13 +233,16 @@ def _check_options_apply(task_list: ParsedTaskList, options: ImportOptions) -> N
     if options.rewrite and task_list.format != "markdown":
         raise WaggleError(
             "usage",
-            f"--rewrite would damage a {task_list.format} file; nothing was changed",
-            "Import it without --rewrite. Later imports still follow its edits.",
+            "nothing was changed, because --rewrite works only on plain Markdown lists, and "
+            f"would damage this {task_list.format} file",
+            "Import the file without --rewrite. If you edit it later, import it again to apply "
+            "the edits.",
         )
     if options.tag and task_list.format != "task-master":
         raise WaggleError(
             "usage",
-            "--tag applies only to Task Master files; nothing was changed",
+            "nothing was changed, because --tag applies only to Task Master files, and this file "
+            "is not one",
             "Import it without --tag.",
         )
 
@@ -252,7 +260,8 @@ def _check_renumbering_is_safe(source: Source, plan: ListPlan) -> None:
         if has_numbers or re.search(r"\[\s*(seq|depends)\s*:", text, re.IGNORECASE):
             raise WaggleError(
                 "invalid",
-                f"cannot parse line {refusal.line} of {source.path}: {refusal.reason}; nothing was "
-                "changed",
-                "Fix that line and import again, because all lines are renumbered together.",
+                f"nothing was changed, because line {refusal.line} of {source.path} cannot be "
+                f"imported: {end_sentence(refusal.reason)} That line refers to task numbers, "
+                "which --rewrite is about to replace",
+                "Fix that line, and run the command again.",
             )

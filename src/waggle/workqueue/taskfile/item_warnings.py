@@ -46,11 +46,18 @@ def explain_doubtful_item(
     for text in (without_code, *labels, *_STATUS_FIELD.findall(details)):
         if mark := _HOLD_MARK.search(text):
             return (
-                f"it is marked {mark['word'] or mark[0]}, but would be open; to keep it from "
-                "starting, move it under a heading `On hold` or give it that status"
+                f"This item is marked {mark['word'] or mark[0]}, but would become an open task "
+                "that an agent can start. To prevent that, move it under a heading `On hold`, or "
+                "give it that status."
             )
     if _STRUCK_OUT.search(without_code):
-        return "it is struck out, but would be open; if it is not wanted, delete it"
+        return (
+            "This item is struck out, but would become an open task that an agent can start. If "
+            "you do not want that, delete it from the file."
+        )
     if _ABOUT_THE_FILE.search(without_code) or (is_introduction and title.endswith(".")):
-        return "it may be prose about the file; if so, move it under a heading `Notes`"
+        return (
+            "This item looks like a remark about the file, but would become a task. If it is not "
+            "a task, move it under a heading `Notes`."
+        )
     return ""

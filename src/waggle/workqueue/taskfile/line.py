@@ -13,7 +13,6 @@ from urllib.parse import quote, unquote
 
 from msgspec import Struct, structs
 
-from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import SAMPLES_MAX
 from waggle.core.state.task_entries import INDEPENDENT_ATTEMPTS_MAX, State, TaskAdd
 from waggle.workqueue.taskfile.tag_spellings import (
@@ -63,13 +62,17 @@ _MARKUP = re.compile(
     r"|\\u\{([0-9a-f]{1,6})\}|\\([!-/:-@\[-`{-~])"
 )
 _LIVE_MARKUP = re.compile(r"<(?=[A-Za-z/!?])|!(?=\[)")
-LOOKS_DONE_REASON = "it looks done: start it with [x], or with [ ] if it is not done"
+LOOKS_DONE_REASON = (
+    "it has no checkbox, but its text makes the task look done. If it is done, start the line "
+    "with [x]. If it is not done, start it with [ ]"
+)
 FIXED_TAGS_REASON = (
     "[answer], [lead:...], [check:...], [schema:...], [explain], [vote-on:...] and "
     "[attempts:...] cannot be changed on an existing task by editing its line"
 )
 TERMS_EDIT_HINT = (
-    "Until it has started, a command such as `waggle task edit {task} --answer` changes it in place"
+    "Until the task has started, you can also change it with a command such as `waggle task edit "
+    "{task} --answer`"
 )
 NO_BULLET_REASON = "it has no bullet, so it is kept as a note; start it with `- ` to make it a task"
 
@@ -325,7 +328,8 @@ def _build_line(
     lead, attempts = _parse_lead_and_attempts(attributes)
     if attempts > 1 and not lead and any(attributes.get("agent", ())):  # a lead can sample one
         raise LineError(
-            "[attempts:...] needs several agents, but [agent:...] names one; remove one"
+            "[attempts:...] needs several agents, but [agent:...] gives the task to one agent. "
+            "Remove one of the two tags"
         )
     return QueueLine(
         wants_answer="answer" in attributes,
@@ -352,9 +356,15 @@ def _require_valid_question_tags(attributes: dict[str, list[str]]) -> None:
     if attributes.get("explain"):
         raise LineError(f"[explain] takes no value; {AS_TITLE_HINT}")
     if "vote-on" in attributes and "schema" not in attributes:
-        raise LineError("[vote-on:...] names a field of a record, so it needs [schema:...]")
+        raise LineError(
+            "[vote-on:...] names a field of the answer, so the line also needs a [schema:...] "
+            "that defines that field"
+        )
     if "answer" in attributes and "test" in attributes:
-        raise LineError("[test:...] applies to changes, but [answer] asks for text; remove one")
+        raise LineError(
+            "[test:...] applies to a code change, but [answer] asks for an answer in text. Remove "
+            "one of the two tags"
+        )
 
 
 def _split_numbers(text: str) -> list[str]:
@@ -371,7 +381,7 @@ def _parse_lead_and_attempts(attributes: dict[str, list[str]]) -> tuple[int, int
     """Return the lead and the attempts that the line's task gets, including their defaults."""
     if not attributes.keys() & TERM_NAMES:
         return 0, _parse_count(attributes, "attempts", INDEPENDENT_ATTEMPTS_MAX) or 1
-    from waggle.core.state.question_terms import apply_terms  # slow to load
+    from waggle.core.state.question_terms import TermsError, apply_terms  # slow to load
 
     for name in sorted(TERM_NAMES):
         if not all(value.strip() for value in attributes.get(name, ())):
@@ -384,7 +394,7 @@ def _parse_lead_and_attempts(attributes: dict[str, list[str]]) -> tuple[int, int
             schema=attributes.get("schema", [""])[0],
             check=attributes["check"][0] if "check" in attributes else None,
         )
-    except WaggleError as error:
+    except TermsError as error:
         raise LineError(describe_refused_terms(error)) from error
     return body.lead, body.attempts
 

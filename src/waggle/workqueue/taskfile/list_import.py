@@ -183,8 +183,11 @@ class ListImporter:
                 if changes.get("lost_depends") and step.item.agent:
                     names = format_truncated_list(changes["lost_depends"], 3)
                     self.outcome.notes.append(
-                        f"line {step.item.line}: another device's import made it depend on "
-                        f"{names}, so if {step.item.agent} is an effect, it is on hold"
+                        f"The task on line {step.item.line} no longer depends on {names}, "
+                        "although another device's import of this file said that it does. If "
+                        f"{step.item.agent} is an effect (a command such as a deployment), it is "
+                        "on hold, so that it cannot run too early. To see what to do, run "
+                        "`waggle status`."
                     )
 
     def _list_lost_dependencies(

@@ -8,7 +8,7 @@ from typing import Any
 from msgspec import Struct, field
 
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.text import format_count, format_truncated_list, shorten_id
+from waggle.base.utils.text import end_sentence, format_count, format_truncated_list, shorten_id
 from waggle.core.state import prompts
 from waggle.core.state.dependency_gaps import fit_names
 from waggle.core.state.prompts import NOTES_SEPARATOR
@@ -148,7 +148,10 @@ def plan_import(
     _defer_blocked_items(task_list)
     if dropped := _drop_orphaned_subtasks(task_list.tasks):
         names = format_truncated_list(dropped, 10)
-        outcome.notes.append(f"part of a task that is cancelled or on hold, so dropped: {names}")
+        outcome.notes.append(
+            "These sub-tasks are marked as dropped, because their parent task is cancelled or on "
+            f"hold: {names}. No agent will work on them."
+        )
     _check_items(task_list.tasks)
     outcome.notes += work_units.merge_test_first_steps(task_list, keeps_items=keeps_items)
     items = task_list.tasks
@@ -159,12 +162,18 @@ def plan_import(
         for index, item in enumerate(items)
         if item.optional and not (with_optional or is_finished(item) or index in matches)
     }
-    reason = "it is optional; --optional imports it"
+    reason = (
+        "The plan marks these tasks as optional. To import them too, run the command with "
+        "--optional."
+    )
     outcome.skipped += [describe_item(items[index], reason) for index in sorted(excluded)]
     containers = work_units.find_containers(items) - matches.keys()
     for index in sorted(containers):
         items[index].problem = ""
-        reason = f"its type, {items[index].kind}, only groups other tasks"
+        reason = (
+            f"An item of the type {items[index].kind} only groups other tasks, so it needs no task "
+            "of its own."
+        )
         outcome.skipped.append(describe_item(items[index], reason))
     work_units.bypass_containers(items, containers)
     ordering = order_tasks(items, excluded | containers)
@@ -182,15 +191,19 @@ def plan_import(
     parents = {item.parent for item in items if item.parent and not is_finished(item)}
     if unknown_parents := sorted(parents - index_references(items).keys()):
         names = format_truncated_list(unknown_parents, 10)
-        outcome.notes.append(f"these parents are not in the file, so they do not wait: {names}")
+        outcome.notes.append(
+            f"Some tasks name a parent task that is not in the file: {names}. The sub-tasks are "
+            "imported anyway, but no parent task waits for them."
+        )
     for step in plan.steps:
         if step.unknown_depends:
             names = format_truncated_list(step.unknown_depends, 10)
-            reason = f"it depends on {names}, which the file does not identify"
+            problem = f"depends on {names}, which waggle cannot match to a task in the file."
+            consequence = describe_unknown_dependency(step.item.agent)
             if task_list.format == "markdown":  # Lines that are done often get deleted.
-                consequence = describe_unknown_dependency(step.item.agent)
-                outcome.notes.append(f"line {step.item.line}: {reason}, {consequence}")
+                outcome.notes.append(f"The task on line {step.item.line} {problem} {consequence}")
             else:
+                reason = f"It {problem} {consequence}"
                 outcome.unresolved.append(describe_item(step.item, reason))
     return plan
 
@@ -215,7 +228,7 @@ def _match_and_check_fixed_tags(
         return _match_and_check_fixed_tags(task_list, remaining)
     for item, task in changed:
         item.problem = item.problem or (
-            f"{FIXED_TAGS_REASON}; to replace the task, run "
+            f"{FIXED_TAGS_REASON}. To replace the task, run "
             f"`waggle task remove {shorten_id(task.id)}` and import again. "
             + TERMS_EDIT_HINT.format(task=shorten_id(task.id))
         )
@@ -245,9 +258,11 @@ def _mention_unchanged_tasks(
 ) -> None:
     """Add to the problem of each invalid line that its task from an earlier import is open."""
     for index, record in matches.items():
-        if items[index].is_unparsed and record.task.visible and record.task.state == "open":
+        item = items[index]
+        if item.is_unparsed and record.task.visible and record.task.state == "open":
             task = shorten_id(record.task.id)
-            items[index].problem += f". Its task {task} from an earlier import can still start"
+            problem = end_sentence(item.problem)
+            item.problem = f"{problem} Its task {task} from an earlier import can still start"
 
 
 def describe_item(item: SourceTask, reason: str) -> UnimportedPart:
@@ -310,8 +325,8 @@ def _check_items(items: Sequence[SourceTask]) -> None:
             item.problem = f"{item.id} appears twice"
         elif item.status == "unknown":
             item.problem = (
-                f"its status {item.status_text!r} is unknown; say what it means with "
-                f'--status "{item.status_text}=open" (or done, or dropped)'
+                f"its status {item.status_text!r} is unknown to waggle. Say what that status "
+                f'means with --status "{item.status_text}=open" (or =done, or =dropped)'
             )
 
 
@@ -329,7 +344,10 @@ def _build_steps(
     for index in ordering.cyclic:
         names = [name for name in items[index].depends if indexes.get(name) in ordering.cyclic]
         through = format_truncated_list(names, 3) or "its sub-tasks"
-        items[index].problem = f"it is in a dependency cycle, or waits for one, through {through}"
+        items[index].problem = (
+            "it could never start, because it is in a dependency cycle, or waits for one, "
+            f"through {through}. Remove one of the dependencies in that cycle"
+        )
     for index in ordering.order:
         item = items[index]
         depends = {other: items[other].reference for other in sorted(ordering.depends[index])}
@@ -337,7 +355,9 @@ def _build_steps(
             depends[other] for other in depends if items[other].problem and other not in matches
         ]
         if len(depends) > DEPENDS_MAX:
-            item.problem = f"it depends on more than {DEPENDS_MAX} tasks"
+            item.problem = (
+                f"it depends on more than {DEPENDS_MAX} tasks, which is the limit for one task"
+            )
         elif blockers and not (item.problem or is_finished(item)):
             item.problem = f"it depends on {blockers[0]}, which was not imported"
         if item.problem:
@@ -413,11 +433,16 @@ def _plan_missing_items(
     missing = [r for r in records if not r.is_retired and r.task.id not in matched]
     unfinished = [r for r in missing if r.task.visible and r.task.state == "open"]
     if task_list.is_export or task_list.format in {"csv", "github"}:
-        reason = "an export may list only some issues"
+        reason = "An export may list only some of the issues, so a missing one is not removed."
     elif plan.outcome.refused:
-        reason = "they may be among the lines that were not imported"
+        reason = (
+            "waggle removes no task while some lines cannot be imported, because the task may be "
+            "on one of them."
+        )
     elif all(record.is_retired for record in records if record.task.id in matched):
-        reason = "the file is now a different list"
+        reason = (
+            "None of the file's earlier tasks is left in it, so waggle takes it for a new list."
+        )
         plan.retirements.extend(missing)
     else:
         removed = {record.task.id for record in unfinished}
@@ -427,31 +452,40 @@ def _plan_missing_items(
         if done:
             names = [f"{shorten_id(task.id)} {task.body.title}" for task in done]
             plan.outcome.notes.append(
-                f"kept {format_count(len(done), 'done task')} that the file no longer has "
-                f"({format_truncated_list(names, 3, 50)}). To keep a change from landing, run "
-                "`waggle task edit ID --state dropped`"
+                f"Kept {format_count(len(done), 'done task')} that the file no longer has: "
+                f"{format_truncated_list(names, 3, 50)}. Deleting a line does not withdraw a "
+                "finished change. To keep such a change from landing, run `waggle task edit ID "
+                "--state dropped`."
             )
         return
     if unfinished:
         titles = format_truncated_list([record.task.body.title for record in unfinished], 3, 40)
         count = format_count(len(unfinished), "open task")
-        plan.outcome.notes.append(f"kept {count} that the file no longer has ({titles}): {reason}")
+        plan.outcome.notes.append(
+            f"Kept {count} that the file no longer has: {titles}. {reason} To remove a task "
+            "yourself, run `waggle task remove ID`."
+        )
 
 
 def _list_status_notes(steps: Sequence[ImportStep]) -> Iterator[str]:
     new_items = [step.item for step in steps if step.record is None]
     descriptions = {
-        "in progress, so imported as open": [i for i in new_items if i.status == "started"],
-        "blocked or on hold, so imported as dropped": [
-            i for i in new_items if i.status == "deferred"
-        ],
-        "removed in waggle, so not added again": [
-            step.item for step in steps if step.record and not step.record.task.visible
-        ],
+        (
+            "These tasks are in progress according to the file, and are imported as open, so an "
+            "agent may start them"
+        ): [i for i in new_items if i.status == "started"],
+        (
+            "These tasks are blocked or on hold according to the file, and are imported as "
+            "dropped, so no agent will start them"
+        ): [i for i in new_items if i.status == "deferred"],
+        (
+            "These tasks are still in the file, but were removed in waggle earlier, so they are "
+            "not added again"
+        ): [step.item for step in steps if step.record and not step.record.task.visible],
     }
     for description, items in descriptions.items():
         if items:
-            yield f"{description}: {format_truncated_list([i.reference for i in items], 10)}"
+            yield f"{description}: {format_truncated_list([i.reference for i in items], 10)}."
 
 
 def preview_plan(plan: ListPlan) -> ImportOutcome:

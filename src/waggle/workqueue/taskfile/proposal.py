@@ -85,9 +85,10 @@ def read_proposal(answer: ClientAnswer, log_path: str) -> StoredProposal:
     if answer.is_too_long:
         raise WaggleError(
             "failed",
-            f"the plan of {answer.command.name} is larger than the limit of "
+            f"the plan that {answer.command.name} wrote is larger than the limit of "
             f"{format_byte_limit(ANSWER_BYTES_MAX)}",
-            f"Nothing was added. Plan a smaller goal. The agent's output is in {log_path}.",
+            "No tasks were added. Run `waggle plan` with a smaller goal. The agent's output is "
+            f"in {log_path}.",
         )
     proposal = _parse_proposal(answer)
     if answer.process_end.exit or not proposal.lines:
@@ -98,8 +99,10 @@ def read_proposal(answer: ClientAnswer, log_path: str) -> StoredProposal:
         )
         raise WaggleError(
             "failed",
-            f"{proposal.agent} {problem}: {answer.summary.last_message or 'no output'}",
-            f"Nothing was added. The full output is in {log_path}.",
+            f"there is no plan, because the agent {proposal.agent} {problem}. Its last message: "
+            f"{answer.summary.last_message or 'no output'}",
+            f"No tasks were added. The agent's full output is in {log_path}. Read it, and then "
+            "run `waggle plan` again.",
         )
     return proposal
 

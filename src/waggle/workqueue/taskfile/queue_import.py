@@ -74,7 +74,10 @@ def resolve_new_terms(changes: QueueEdits, resolve_terms: TermResolver) -> Queue
 def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
     notes = []
     if prose := existing.layout.prose_line_count:
-        notes.append(f"ignored {format_count(prose, 'line')} of text without bullets")
+        notes.append(
+            f"Ignored {format_count(prose, 'line')} of text without bullets. To make a line a "
+            "task, start it with `- [ ]`."
+        )
     questions = [new for new in changes.adds if new.line.wants_answer]
     notes += filter(
         None, (describe_misplaced_term(new.number, new.line.title) for new in questions)
@@ -84,8 +87,9 @@ def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
         is_unchanged = entry.number in changes.task_by_line and entry.number not in edited
         if is_unchanged and has_near_miss(entry.item.text):
             notes.append(
-                f"line {entry.number}: what looks like a tag is part of its task's title and has "
-                "no effect; if it is meant as one, write it as in [depends:1], without a backslash"
+                f"Line {entry.number} has text that looks like a tag, but it is part of the "
+                "task's title and has no effect. If you meant a tag, write it before the title "
+                "and without a backslash, as in [depends:1]."
             )
     skipped = list_unread_blocks(existing.layout.blocks)
     for note in changes.notes:
@@ -217,7 +221,7 @@ class QueueImporter:
         except KeyError as error:
             raise WaggleError(
                 "not_found",
-                f"the line for [depends:{error.args[0]}] was not imported",
+                f"it depends on the line with [seq:{error.args[0]}], which was not imported",
                 "Fix that line.",
             ) from error
 
@@ -278,9 +282,9 @@ class QueueImporter:
             numbers = ", ".join(new_line.unknown_dependencies)
             fields["note"] = f"imported with [depends:{numbers}], which matched no line in the file"
             self.outcome.notes.append(
-                f"line {new_line.number}: no line has the number {numbers}, "
-                f"{describe_unknown_dependency(line.agent)}; this is recorded in the note of "
-                f"{shorten_id(task)}"
+                f"The task on line {new_line.number} depends on {numbers}, but no line has that "
+                f"number. {describe_unknown_dependency(line.agent)} This is also recorded in the "
+                f"note of task {shorten_id(task)}."
             )
         if fields:
             self._append_entry(TaskEdit(task=task, over=(task,), **fields), f"state {key_suffix}")

@@ -199,8 +199,8 @@ def _format_blocked_hint(db: sqlite3.Connection, task: Task, numbers: Mapping[st
         return ""
     states = ", ".join(f"{numbers[dependency.id]} ({dependency.state})" for dependency in blockers)
     return (
-        f"this task waits for {states}: remove that from [depends:...], or see `waggle task show "
-        f"{shorten_id(task.id)}`"
+        f"This task cannot start, because it waits for {states}, which will not be done. Remove "
+        f"that from [depends:...]. For details, run `waggle task show {shorten_id(task.id)}`."
     )
 
 

@@ -38,21 +38,36 @@ def read_set_steps(text: str, *, refuses_notes: bool = True) -> list[ImportStep]
     try:
         task_list = Source(path=_LIST_NAME, text="\n".join(lines)).read_tasks(None, ())
     except WaggleError as error:
-        raise _refuse("no line starts with `- ` or with a tag such as [seq:1]") from error
+        raise _refuse(
+            "the list has no tasks, because no line starts with `- ` or with a tag such as [seq:1]"
+        ) from error
     plan = plan_import(task_list, (), origin=_LIST_NAME, statuses={}, keeps_items=True)
-    for part in (*plan.outcome.refused, *plan.outcome.skipped):
+    for part in plan.outcome.refused:
         raise _refuse(f"line {part.line}: {part.reason}")
+    for part in plan.outcome.skipped:
+        raise _refuse(
+            f"line {part.line} is not a task. {part.reason} This list may have only tasks"
+        )
     for step in plan.steps:
         if step.unknown_depends:
-            raise _refuse(f"line {step.item.line}: no line has [seq:{step.unknown_depends[0]}]")
+            raise _refuse(
+                f"line {step.item.line} depends on {step.unknown_depends[0]}, but no line has "
+                f"[seq:{step.unknown_depends[0]}]"
+            )
         if step.item.status != "open":
-            raise _refuse(f"line {step.item.line}: it is marked as {step.item.status}")
+            raise _refuse(
+                f"line {step.item.line} is marked as {step.item.status}, but every task in this "
+                "list must be open"
+            )
         if step.item.agent:
             validate_name("agent name", step.item.agent)
     if refuses_notes and plan.outcome.notes:
-        raise _refuse(plan.outcome.notes[0])
+        raise _refuse(
+            "the list may not be read as you meant it. An import would say: "
+            f"“{plan.outcome.notes[0]}”"
+        )
     if not plan.steps:
-        raise _refuse("it has no task")
+        raise _refuse("the list has no task")
     return plan.steps
 
 
@@ -61,7 +76,10 @@ def _mark_task_line(number: int, line: str) -> str:
     if not line[:1].strip() or get_bullet_prefix(line):
         return line
     if not starts_with_attribute(line):  # Markdown would add it to the title above it
-        raise _refuse(f"line {number} is neither indented nor starts with `- ` or a known tag")
+        raise _refuse(
+            f"line {number} is neither a task nor part of one. Start a task with `- ` or a tag "
+            "such as [seq:1], and indent any further lines of its text"
+        )
     return f"- {line}"
 
 

@@ -44,7 +44,9 @@ class Source(Struct, frozen=True, kw_only=True):
         if self.files is not None:
             if not any(map(backlog.is_backlog_task, self.files.values())):
                 raise build_format_error(
-                    "it is a directory without Backlog.md tasks", "Name the file to import."
+                    "it is a directory, and waggle can import a directory only if it has "
+                    "Backlog.md tasks",
+                    "Give the path of the file that lists the tasks.",
                 )
             return backlog.read_backlog(self.files)
         result = detect.read_task_list(
@@ -70,8 +72,9 @@ def load_source(path: str) -> Source:
     if data is None:
         raise WaggleError(
             "not_found",
-            f"{path} does not exist",
-            "Name a task file, or create one with `waggle render DIR` and edit DIR/QUEUE.md.",
+            f"nothing was imported, because {path} does not exist",
+            "Give the path of a file that lists tasks. To create one, run `waggle render DIR`, "
+            "and add your tasks to DIR/QUEUE.md.",
         )
     text, encoding = decode_task_file(path, data)
     return Source(path=path, text=header.convert_mac_line_ends(text), encoding=encoding)
@@ -90,7 +93,9 @@ def _read_markdown_files(root: str) -> dict[str, str]:
         check_limit(sum(file.stat().st_size for file in files), FILE_BYTES_MAX, "bytes")
     except OSError as error:
         raise WaggleError(
-            "environment", f"cannot read {root}: {error.strerror}", "Specify another path."
+            "environment",
+            f"cannot read {root}: {error.strerror}",
+            "Make sure that you may read it, or give another path.",
         ) from error
     return {
         os.path.relpath(path, root): _normalize_text(header.read_text_file(path) or "")

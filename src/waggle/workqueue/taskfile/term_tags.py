@@ -5,11 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from operator import attrgetter
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 from urllib.parse import quote, unquote
 
-from waggle.base.errors import UsageError, WaggleError
+from waggle.base.errors import WaggleError
 from waggle.core.state.task_entries import TaskAdd
+
+if TYPE_CHECKING:
+    from waggle.core.state.question_terms import TermsError
 
 TERM_NAMES: Final = frozenset({"lead", "check", "schema", "vote-on"})
 EXPLAIN_TAG = re.compile(r"\[\s*explain\s*\](?!\()\s*", re.IGNORECASE)
@@ -17,7 +20,8 @@ EXPLAIN_TAG = re.compile(r"\[\s*explain\s*\](?!\()\s*", re.IGNORECASE)
 HIDDEN_CHECK = "..."
 """Replaces another device's check, which a copy of its line would make this device's own."""
 HIDDEN_CHECK_REASON = (
-    f"[check:{HIDDEN_CHECK}] stands for another device's command; write out the command to run"
+    f"[check:{HIDDEN_CHECK}] is only a placeholder for a check that another device added. Replace "
+    "the dots with the command that should check the answers"
 )
 TERM_TAG_START = re.compile(r"\[\s*(lead|check|schema|vote-on)\s*:(?!//)", re.IGNORECASE)
 _BRACKET_OR_QUOTED = re.compile(r"""'[^']*'|"(?:\\.|[^"\\])*+"|\\.|[\[\]]""")
@@ -97,20 +101,26 @@ def require_voted_fields(terms: TaggedTerms) -> None:
     """Raise `invalid` unless the resolved schema of `terms` has the fields that they vote on."""
     if not terms.vote_on:
         return
-    from waggle.core.state.question_terms import require_record_fields  # slow to load
+    from waggle.core.state.question_terms import TermsError, require_record_fields  # slow to load
 
     try:
         require_record_fields(terms.vote_on, terms.schema)
-    except UsageError as error:
+    except TermsError as error:
         raise WaggleError("invalid", describe_refused_terms(error), "Correct the line.") from error
 
 
-def describe_refused_terms(error: WaggleError) -> str:
+def describe_refused_terms(error: TermsError) -> str:
     """Return `error`, which names options, as the problem of a line with tags."""
-    problem = error.message.removesuffix("; nothing was done")
-    remedy = error.next_step[:1].lower() + error.next_step[1:].removesuffix(".")
-    text = f"{problem}; {remedy}".replace("--answer", "[answer]")
-    return _OPTION.sub(lambda match: f"[{match[1]}:{match[2] or '...'}]", text)
+    # The caller ends the last sentence.
+    text = f"{error.problem}. {error.next_step}".rstrip(".")
+    return _OPTION.sub(_format_option_as_tag, text)
+
+
+def _format_option_as_tag(option: re.Match[str]) -> str:
+    name, value = option.groups()
+    if name in {"answer", "explain"}:
+        return f"[{name}]"
+    return f"[{name}:{value or '...'}]"
 
 
 def is_same_check(tagged: str, stored: str) -> bool:
@@ -134,5 +144,6 @@ def describe_misplaced_term(number: int, title: str) -> str:
     else:
         return ""
     return (
-        f"line {number}: {tag} is part of the title and has no effect; tags come before the title"
+        f"On line {number}, {tag} is part of the title and has no effect. To use it as a tag, put "
+        "it before the title."
     )

@@ -70,13 +70,16 @@ def merge_test_first_steps(task_list: ParsedTaskList, *, keeps_items: bool) -> I
     if merged:
         pairs = [f"{name} with {target.reference}" for name, target in merged.items()]
         yield (
-            "a failing test cannot be accepted alone, so these steps are imported together: "
-            + format_truncated_list(pairs, 10)
+            "Some steps only write a test that fails until a later step is done. waggle accepts "
+            "no change whose tests fail, so it imports each of them together with that later "
+            f"step, as one task: {format_truncated_list(pairs, 10)}."
         )
     if alone := [name for name, test in tests.items() if name not in merged and _is_open(test)]:
         yield (
-            "a change whose tests fail is not accepted, so join any test that precedes its code "
-            f"with the step that makes it pass: {format_truncated_list(alone, 10)}"
+            "These steps may only write tests for code that does not exist yet: "
+            f"{format_truncated_list(alone, 10)}. waggle accepts no change whose tests fail, so "
+            "such a task would fail. In the file, combine each of them with the step that makes "
+            "its tests pass."
         )
 
 

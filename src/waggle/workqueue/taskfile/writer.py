@@ -140,8 +140,9 @@ class EntryWriter:
             if not holder.startswith(own_prefix):
                 raise WaggleError(
                     "not_allowed",
-                    "only the other device's agent can release its claim",
-                    "To take the task over, add [agent:NAME] to the line.",
+                    "the task is claimed by an agent on another device, and only that agent can "
+                    "release its claim. To take the task over, add [agent:NAME] to the line",
+                    "Then run `waggle import` on the file again.",
                 )
             claims_by_agent.setdefault(holder.removeprefix(own_prefix), []).append(claim)
         for number, (name, claims) in enumerate(sorted(claims_by_agent.items())):
@@ -150,10 +151,13 @@ class EntryWriter:
 
 
 def describe_unknown_dependency(assignee: str) -> str:
-    """Return the end of a sentence that says what an unknown dependency means for its task."""
+    """Return what an unknown dependency means for its task, in whole sentences."""
     if assignee:
-        return f"so an agent does not wait for it, but if {assignee} is an effect, it is on hold"
-    return "so it does not wait for it"
+        return (
+            f"An agent will start the task without waiting for that dependency. But if {assignee} "
+            "is an effect (a command such as a deployment), it stays on hold."
+        )
+    return "The task will start without waiting for that dependency."
 
 
 @contextmanager

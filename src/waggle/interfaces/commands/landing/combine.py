@@ -8,13 +8,17 @@ from typing import Annotated
 
 from waggle.agents.reviews.judging import Origin, judge_candidate, record_judgement
 from waggle.agents.runs.edit_offers import combine_edits, publish_edits
+from waggle.base.actions import UserAction
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_test_names, sanitize_line, shorten_id
-from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict, format_verdict
+from waggle.base.utils.text import format_test_names, shorten_id
+from waggle.core.votes.verdicts import Verdict
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import arg, operation, opt
-from waggle.interfaces.commands.output.verdict_text import format_idle_files
+from waggle.interfaces.commands.output.verdict_text import (
+    format_idle_files,
+    format_verdict_sentences,
+)
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.task_tests import compare_with_rivals
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
@@ -36,16 +40,34 @@ class Combined(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _format_combined(result: Combined) -> Iterator[str]:
+def _format_combined(result: Combined) -> Iterator[str | UserAction]:
     first, second = map(shorten_id, result.of)
-    status = "passes its tests" if result.passed else "did not pass"
-    status = f"fails {format_test_names(result.failing, 3)}" if result.failing else status
-    yield f"candidate {shorten_id(result.candidate)} (merge of {first} and {second}): {status}"
-    if result.verdict is not None:
-        yield sanitize_line(format_verdict(result.verdict), REASON_CHARS_MAX)
-        yield from format_idle_files(result.verdict)
     name = shorten_id(result.candidate)
-    yield f"View it with `waggle diff {name}`, or rank it first with `waggle approve {name}`."
+    yield f"Merged {first} and {second} into the new candidate {name}. {_describe_tests(result)}"
+    if result.verdict is not None:
+        yield format_verdict_sentences(result.verdict)
+        yield from format_idle_files(result.verdict)
+    yield UserAction(
+        label="See the change",
+        command="diff",
+        operands=(name,),
+        outcome="see the merged change",
+        is_reading=True,
+    )
+    yield UserAction(
+        label="Approve",
+        command="approve",
+        operands=(name,),
+        outcome="choose it over the task's other candidates",
+    )
+
+
+def _describe_tests(result: Combined) -> str:
+    if result.failing:
+        return f"Its tests fail when waggle runs {format_test_names(result.failing, 3)}."
+    if result.passed:
+        return "It passes its tests."
+    return "It did not pass waggle's checks."
 
 
 @operation(
@@ -63,7 +85,12 @@ def combine(
     second: Annotated[str, arg("RESULT", "candidate B, whose change is merged into A")],
     *,
     take: Annotated[
-        tuple[str, ...], opt("which version of a file to use if both changed it", "PATH=A|B")
+        tuple[str, ...],
+        opt(
+            "for a file that both candidates changed, use the version of candidate A or B "
+            "instead of merging the two",
+            "PATH=A|B",
+        ),
     ] = (),
 ) -> Combined:
     """Merge two candidates and test the result."""
@@ -108,8 +135,10 @@ def _parse_take_options(take: Sequence[str], first: str, second: str) -> dict[st
         if not path or side not in {"A", "B", first, second}:
             raise WaggleError(
                 "usage",
-                f"--take {option} must have the form PATH=A or PATH=B",
-                f"For example, `--take README.md=B`. A is {first} and B is {second}.",
+                f"nothing was merged, because --take {option} does not have the form PATH=A or "
+                "PATH=B",
+                "Name a file and the candidate whose version to use, as in `--take README.md=B`. "
+                f"A is {first} and B is {second}.",
             )
         use_first[os.path.normpath(path)] = side in {"A", first}
     return use_first
@@ -121,4 +150,8 @@ def _offer_combined_edits(context: Context, merged: str, parts: list[str]) -> No
         if edits := combine_edits(context.space, parts):
             publish_edits(context.space, edits, merged, context.agent)
     except WaggleError as error:
-        context.emit("warning", f"the merge lacks the edits to shared files: {error.message}")
+        context.emit(
+            "warning",
+            "The merged candidate has the code of both candidates, but not their edits to shared "
+            f"files (see `waggle share`). waggle could not combine those edits: {error.message}.",
+        )

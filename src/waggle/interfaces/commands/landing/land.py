@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Annotated
 
-import msgspec
 from msgspec.structs import replace
 
 from waggle.base.errors import AmbiguousError, NotFoundError, WaggleError
 from waggle.base.git.subprocess_git import Git
-from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
+from waggle.base.utils.text import shorten_id
 from waggle.core.state.task_lists import has_forge_tasks
 from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import get_task_id
-from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
+from waggle.interfaces.commands.landing.landed import Landed, format_landed
 from waggle.interfaces.commands.landing.output import (
     BranchShape,
     build_branch_model,
@@ -28,8 +26,6 @@ from waggle.interfaces.commands.landing.output import (
     list_conflicting_candidates,
 )
 from waggle.interfaces.commands.landing.risky_changes import (
-    RiskyChange,
-    format_risky_changes,
     list_risky_changes,
 )
 from waggle.interfaces.commands.landing.suites import (
@@ -38,15 +34,13 @@ from waggle.interfaces.commands.landing.suites import (
     run_and_record_tests,
 )
 from waggle.interfaces.commands.operation import arg, operation, opt
-from waggle.interfaces.commands.output.notice_text import format_notices, format_other_targets
 from waggle.interfaces.commands.output.untrusted_candidates import (
     count_untrusted_candidates,
-    format_untrusted_candidates,
 )
 from waggle.interfaces.commands.results.lookup import load_candidate
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.testrunner.runs.settings import Excuses
-from waggle.workqueue.attention.queue_notices import QueueNotice, build_notices
+from waggle.workqueue.attention.queue_notices import build_notices
 from waggle.workqueue.decisions.selection import refuse_text
 from waggle.workqueue.integration.target import Target, build_update_command, describe_rename
 from waggle.workqueue.integration.task_targets import (
@@ -57,7 +51,6 @@ from waggle.workqueue.integration.task_targets import (
 )
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan, saved_settings
-from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice
 from waggle.workqueue.landing.landing import (
     MovedTarget,
     announce_skipped_push_hook,
@@ -79,7 +72,12 @@ from waggle.workqueue.settings.precedence import load_or_create_work_settings
 
 _ID = re.compile("[0-9a-f]{8,64}")
 OntoOpt = Annotated[
-    str | None, opt("the target branch, like the argument", "BRANCH", flag="--onto")
+    str | None,
+    opt(
+        "the branch that the changes land on; the same as giving BRANCH as an argument",
+        "BRANCH",
+        flag="--onto",
+    ),
 ]
 
 
@@ -108,15 +106,20 @@ def next_(
     context: Context,
     onto: Annotated[
         str | None,
-        arg("[BRANCH]", "the target branch; default: the one `work` used, or the remote's"),
+        arg(
+            "[BRANCH]",
+            "the branch that the changes land on; default: the one that `waggle work` used, or "
+            "else the remote's default branch",
+        ),
     ] = None,
     *,
     branch: OntoOpt = None,
 ) -> BranchShape:
-    """Show what would land, what conflicts and what waits.
+    """Show which changes would land, and what holds up the rest.
 
-    The integration branch `waggle/next` is the target branch plus one commit for each accepted
-    candidate. Each further target has its own, `waggle/onto/BRANCH/next`.
+    waggle collects the accepted changes on the branch `waggle/next`, which is your branch plus one
+    commit for each change. `waggle land` lands them. If some tasks are meant for a second branch,
+    their changes are collected on `waggle/onto/BRANCH/next`.
     """
     snapshot = refresh_queue_snapshot(
         context, _choose_branch_argument(onto, branch), is_complete=False
@@ -127,110 +130,10 @@ def next_(
 # --- landing -------------------------------------------------------------------------------------
 
 
-class Landed(Model, frozen=True, kw_only=True):
-    """The outcome of landing: which branch moved, and to which commit."""
-
-    branch: str
-    commit: str
-    before: str | None
-    """The branch's previous commit, or None for a new branch."""
-    results: list[str]
-    text: str
-    """Suggested text for a pull request."""
-    pushed: bool
-    """Whether it was pushed to a remote, rather than only updated locally."""
-    taken_back: tuple[str, ...] = ()
-    """Landed candidates that were later rejected and are now reverted."""
-    signed: bool = False
-    """Whether the commits were signed, as `commit.gpgsign` requires."""
-    tested: bool = True
-    """False if the project has no test command."""
-    already_failing: tuple[str, ...] = ()
-    """Tests that fail on `commit` and are excused because the target failed them too."""
-    awaiting_review: int = 0
-    """The number of candidates that did not land because they await review."""
-    in_pull_requests: int = 0
-    """The number of candidates that land only through a forge's pull requests, or after them."""
-    test_commands: tuple[str, ...] = ()
-    """The commands with which `commit` was tested."""
-    untrusted: dict[str, int] = msgspec.field(default_factory=dict)
-    """The number of passing candidates that are ignored, by the untrusted device that made them."""
-    remote: str | None = None
-    """The remote that has the branch, if there is one."""
-    update_command: str = ""
-    """The command that brings the local branch up to date after a push to the target."""
-    notices: tuple[QueueNotice, ...] = ()
-    """The tasks that do not start or land until a person acts."""
-    other_targets: dict[str, int] = msgspec.field(default_factory=dict)
-    """The number of tasks that have yet to land on each other branch."""
-    awaiting_rebase: int = 0
-    """The number of candidates that did not land because they conflict or break the tests."""
-    high_risk: tuple[RiskyChange, ...] = ()
-    """The candidates that landed although a reviewer graded their risk as high."""
-    host_notice: HostNotice | None = None
-    """What the host said when it accepted the push of the target."""
-    stale_log: str = ""
-    """Which remote of the log was away, and what was therefore not seen."""
-    skipped_tests: SkippedTests | None = None
-    """The tests that were skipped when `commit` passed."""
-
-
-def _format_landed(result: Landed) -> Iterator[str]:
-    changes = format_count(len(result.results), "candidate")
-    if result.taken_back:
-        changes += (
-            f", {format_truncated_list(list(map(shorten_id, result.taken_back)), 3)} reverted"
-        )
-    if result.signed:
-        changes += ", signed"
-    pushed = f"pushed to {result.remote}/{result.branch}"
-    if result.text:
-        local = "created locally" if result.before is None else "updated locally"
-        moved = pushed if result.pushed else local
-        action = "is up to date" if result.before == result.commit else moved
-        yield f"Branch {result.branch} {action} at {result.commit[:12]}: {changes}."
-    elif result.before == result.commit:
-        yield f"Nothing to land: {result.branch} is up to date, so nothing was pushed."
-    else:
-        before = (result.before or "")[:12]
-        subject = f"Landed and {pushed}, which" if result.pushed else result.branch
-        yield f"{subject} moved from {before} to {result.commit[:12]}: {changes}."
-        yield summarize_tests(result.already_failing, result.skipped_tests, tested=result.tested)
-        yield from (f"  tested with: {sanitize_line(line)}" for line in result.test_commands)
-        yield from format_risky_changes(result.high_risk)
-        if result.update_command:
-            yield f"Your local branch has not moved. To update it, run `{result.update_command}`."
-    if result.host_notice:
-        yield from format_host_notice(result.host_notice)
-    if result.stale_log:
-        yield f"Warning: {result.stale_log}"
-    yield from _format_what_did_not_land(result)
-    if result.text:
-        yield from ("Text for its pull request:", "", *result.text.splitlines())
-
-
-def _format_what_did_not_land(result: Landed) -> Iterator[str]:
-    yield from format_untrusted_candidates(result.untrusted)
-    yield from format_notices(result.notices)
-    yield from format_other_targets(result.other_targets)
-    if result.awaiting_review:
-        waiting = format_count(result.awaiting_review, "candidate")
-        yield f"Still waiting for review: {waiting}. See `waggle status`."
-    if result.awaiting_rebase:
-        waiting = format_count(result.awaiting_rebase, "candidate")
-        yield (
-            f"Left out until an agent rebases them: {waiting}. `waggle work` does that, unless "
-            "`waggle status` lists their tasks as failed."
-        )
-    if result.in_pull_requests:
-        waiting = format_count(result.in_pull_requests, "candidate")
-        yield f"Waiting for pull requests to be merged: {waiting}. See `waggle status`."
-
-
 @operation(
     "land",
     example="waggle land",
-    show=_format_landed,
+    show=format_landed,
     progress_style="progress",
     is_repeatable=True,
     race_refusal="only a person can decide what lands",
@@ -238,25 +141,42 @@ def _format_what_did_not_land(result: Landed) -> Iterator[str]:
 def land(
     context: Context,
     what: Annotated[
-        str | None, arg("[BRANCH|RESULT]", "the branch to update; with --as, the candidate to push")
+        str | None,
+        arg(
+            "[BRANCH|RESULT]",
+            "the branch to land on; with --as, the one candidate to push instead of all accepted "
+            "changes",
+        ),
     ] = None,
     *,
     as_: Annotated[
-        str | None, opt("push to a branch of this name, for a pull request", "NAME")
+        str | None,
+        opt(
+            "push the changes to a separate branch of this name, so that you can open a pull "
+            "request from it",
+            "NAME",
+        ),
     ] = None,
-    no_verify: Annotated[bool, opt("skip your commit hooks")] = False,
+    no_verify: Annotated[bool, opt("do not run your git commit hooks on the changes")] = False,
     onto: OntoOpt = None,
     allow_stale_log: Annotated[
-        bool, opt("land although a remote of the log is away and may have a rejection")
+        bool,
+        opt(
+            "land even if waggle cannot sync with a remote; a change that someone rejected on "
+            "another device may then land"
+        ),
     ] = False,
 ) -> Landed:
-    """Move your branch to the tested waggle/next, or push it.
+    """Land the accepted changes on your branch, or push them.
 
-    The branch moves to exactly what was tested, or not at all. The commits go through your commit
-    hooks, and are signed and signed off if git is configured for that. With `--as NAME`, one
-    candidate or all of them are pushed to a new branch, and the text for a pull request is printed.
+    waggle collects these changes on the branch `waggle/next`; `waggle next` lists them. Your branch
+    moves to exactly the code that was tested, or does not move at all. The commits go through your
+    commit hooks, and are signed and signed off if git is configured for that.
 
-    If the branch is on a remote, this pushes to it and leaves your local branch as it is.
+    If your branch is on a remote, this pushes to the remote and leaves your local branch as it is.
+
+    With `--as NAME`, your branch does not move. waggle pushes all accepted changes, or the one
+    candidate that you name, to the branch NAME, and prints a text for a pull request.
     """
     if as_ is not None:
         require_valid_branch_name(context.repository, as_)
@@ -294,8 +214,9 @@ class _LandingSync:
         if allows_stale_log and not self._is_person:
             raise WaggleError(
                 "not_allowed",
-                "nothing landed: an agent or an invited worker cannot use --allow-stale-log",
-                "Ask the operator to land.",
+                "nothing landed, because an agent or an invited worker may not use "
+                "--allow-stale-log",
+                "Ask the person who runs waggle for this repository to run `waggle land`.",
             )
         self._context = context
         self._allows_stale_log = allows_stale_log
@@ -326,7 +247,8 @@ def _choose_branch_argument(argument: str | None, option: str | None) -> str:
     if argument and option and argument != option:
         raise WaggleError(
             "usage",
-            f"two target branches were given, {argument!r} and {option!r}; nothing was changed",
+            "nothing was changed, because the command takes one branch, and you gave two: "
+            f"{argument!r} and --onto {option!r}",
             "Run the command once for each of them.",
         )
     return argument or option or ""
@@ -376,6 +298,9 @@ def _build_branch_report(context: Context, snapshot: Snapshot) -> Landed:
 
 
 def _build_empty_report(snapshot: Snapshot) -> Landed:
+    # A task can have several conflicting attempts, of which at most one will land.
+    left_out = {candidate.task for candidate in list_conflicting_candidates(snapshot)}
+    failed = {task for task in left_out if snapshot.tasks[task].state == "failed"}
     return Landed(
         branch=snapshot.target.name,
         commit=snapshot.target.commit,
@@ -387,7 +312,8 @@ def _build_empty_report(snapshot: Snapshot) -> Landed:
         already_failing=snapshot.already_failing,
         skipped_tests=snapshot.skipped_tests,
         awaiting_review=landing_plan.count_awaiting_review(snapshot),
-        awaiting_rebase=len(list_conflicting_candidates(snapshot)),
+        awaiting_rebase=len(left_out - failed),
+        failed_tasks=len(failed),
     )
 
 
@@ -495,8 +421,9 @@ def _push_branch(
         if queued.is_for_other_target:
             raise WaggleError(
                 "invalid",
-                f"nothing was pushed: {shorten_id(candidate)} is for {queued.onto}",
-                f"Run the command with{format_onto_option(queued.onto)}.",
+                f"nothing was pushed, because the change {shorten_id(candidate)} is meant for the "
+                f"branch {queued.onto}, not for {snapshot.target.name}",
+                f"Run the command again with{format_onto_option(queued.onto)}.",
             )
         planned = _test_and_plan_single_landing(context, snapshot, candidate)
     if planned.commit == snapshot.target.commit:

@@ -10,16 +10,17 @@ import msgspec
 from waggle.agents.races.offered_answers import list_offered_answers
 from waggle.agents.races.running import format_running_details, list_running_agents
 from waggle.agents.records.runs import filter_unjudged_tasks, list_race_tasks
-from waggle.base.actions import format_actions
+from waggle.base.actions import format_action_lines
 from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
     format_local_time,
     format_truncated_list,
+    join_sentences,
+    quote_title,
     sanitize_line,
     shorten_id,
-    shorten_prose,
 )
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.log.format.entry import format_writer
@@ -39,6 +40,7 @@ from waggle.interfaces.commands.output.change_rows import (
     build_review_row,
     format_change_rows,
     format_readiness,
+    format_verdict_totals,
 )
 from waggle.interfaces.commands.output.notice_text import format_notices, format_other_targets
 from waggle.interfaces.commands.output.offered_answers import (
@@ -61,6 +63,7 @@ from waggle.workqueue.integration.task_targets import (
     count_tasks_of_other_targets,
     format_onto_option,
 )
+from waggle.workqueue.landing.landing_holds import UNBLOCK_STEP
 from waggle.workqueue.scheduling.queue_findings import load_finding
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_order import describe_deferred_retry, find_deferred_retries
@@ -111,6 +114,10 @@ class QueuedTaskState(Model, frozen=True, kw_only=True):
     """What its agents answered instead of changing files, if that is what it waits with."""
     stage: TaskStage | None = None
     """The state that every view shows for the task."""
+    is_approved: bool = False
+    """Whether a person has approved `result`."""
+    explains_conflict: bool = False
+    """Whether `why` says why its latest candidate cannot be merged."""
 
 
 TaskStanding = QueuedTaskState  # the released name
@@ -243,20 +250,28 @@ def _build_task_status_model(
     queue, scheduled = snapshot.queue, snapshot.tasks[task]
     candidate = queue.candidates.get(scheduled.candidate or "")
     reason = scheduled.reason
+    reason_is_shown = True
     if scheduled.state == "running":
+        reason_is_shown = False
         agents = map(format_running_details, list_running_agents(space, task))
         reason = "; ".join(agents) or label_writer(reason, space.replica)
         if scheduled.progress:
-            reason += f"; {scheduled.progress}"
+            reason = join_sentences(reason, scheduled.progress)
     elif scheduled.state == "ready" and filter_unjudged_tasks(space.refresh_view(), [task]):
-        reason = "its agent has finished; `waggle work` judges the change"
+        reason_is_shown = False
+        reason = (
+            "Its agent has finished, but the change has not been tested or reviewed yet. `waggle "
+            "work` does that."
+        )
     elif task in deferred_retries:
         reason = describe_deferred_retry(scheduled)
     elif scheduled.state == "ready" and scheduled.ready_ms > space.runtime.now_ms():
-        reason = f"will retry at {format_local_time(scheduled.ready_ms)} ({reason})"
+        reason = join_sentences(
+            f"A worker will try this task again at {format_local_time(scheduled.ready_ms)}.", reason
+        )
     elif scheduled.state == "waiting" and not reason:
         titles = [queue.tasks[other].title for other in scheduled.waits_for if other in queue.tasks]
-        reason = f"for {format_truncated_list(titles, 3)}"
+        reason = f"It is waiting for {format_truncated_list([*map(quote_title, titles)], 3)}."
     return QueuedTaskState(
         task=task,
         title=queue.tasks[task].title,
@@ -268,6 +283,8 @@ def _build_task_status_model(
         commit=candidate.commit if candidate else None,
         stands_on=tuple(other for other in queue.tasks[task].depends if other in placed),
         verdict=candidate.verdict if candidate else None,
+        is_approved=candidate is not None and candidate.approved,
+        explains_conflict=scheduled.explains_conflict and reason_is_shown,
         waits_for=scheduled.waits_for,
         offered_answers=list_offered_answers(space, task, scheduled.reason)
         if scheduled.state == "needs_input"
@@ -324,10 +341,9 @@ def format_branch_status(branch: BranchShape) -> Iterator[str]:
 
 def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
     if branch.results or branch.taken_back:
-        name, _ = get_queue_branches(branch.selector)
-        yield f"{_format_headline(branch)} ({name})"
+        yield _format_headline(branch)
     elif not branch.stuck and not branch.has_only_answers:
-        yield f"nothing to land: {branch.onto} is up to date"
+        yield f"Nothing to land: {branch.onto} already has every accepted change."
     # Always list unproven changes, which could otherwise be mistaken for finished features.
     shown = [
         ChangeRow(task, _list_warnings_and_links(task))
@@ -336,19 +352,28 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
     ]
     yield from format_change_rows(shown)
     if len(shown) < len(branch.results):
-        yield f"  and {len(branch.results) - len(shown)} more: see {_format_json_command(branch)}"
+        yield (
+            f"  … and {len(branch.results) - len(shown)} more. To list them all, run "
+            f"{_format_json_command(branch)}."
+        )
     if shown:
-        yield f"  {verdict_text.format_label_counts(task.verdict for task in branch.results)}"
+        yield f"  {format_verdict_totals(branch.results)}"
         first = shorten_id(shown[0].change.result or "")
-        yield f"  the full report and the test evidence: `waggle show {first}`"
+        yield (
+            "  To read the full report and the test results of a change, run `waggle show` with "
+            f"its id, as in `waggle show {first}`."
+        )
     if branch.already_failing:
         yield f"  {verdict_text.format_already_failing(branch.already_failing, branch.onto)}"
     if branch.skipped_tests:
         yield f"  {describe_skipped_tests(branch.skipped_tests)}"
     if branch.taken_back:
-        yield f"reverted: {format_truncated_list([*map(shorten_id, branch.taken_back)], 5)}"
+        reverted = format_truncated_list([*map(shorten_id, branch.taken_back)], 5)
+        yield (
+            f"The next landing reverts {reverted}, which had already landed and then got rejected."
+        )
     if branch.stuck:
-        yield f"nothing can land: {branch.stuck}"
+        yield join_sentences("Nothing can land.", branch.stuck, UNBLOCK_STEP)
 
 
 def _format_json_command(branch: BranchShape) -> str:
@@ -357,14 +382,19 @@ def _format_json_command(branch: BranchShape) -> str:
 
 def _format_headline(branch: BranchShape) -> str:
     count = len(branch.results) + bool(branch.taken_back)
+    name, _ = get_queue_branches(branch.selector)
     if branch.stuck:
-        return f"{format_count(count, 'change')} cannot land"
-    return format_readiness(count, "land", tested=branch.tested, tests_fail=branch.tests_fail)
+        return f"{format_count(count, 'change')} on {name} cannot land."
+    readiness = format_readiness(count, "land", tested=branch.tested, tests_fail=branch.tests_fail)
+    return f"{readiness} The branch {name} has what would land on {branch.onto}:"
 
 
 def _list_warnings_and_links(task: QueuedTaskState) -> list[str]:
-    warnings = iter_warning_lines(task.verdict, verdict_text.NAMES_SHOWN) if task.verdict else ()
-    lines = [sanitize_line(line, len(line)) for line in warnings]
+    lines = []
+    if task.verdict:
+        verdict = verdict_text.explain_caveats(task.verdict)
+        warnings = iter_warning_lines(verdict, verdict_text.NAMES_SHOWN)
+        lines += [sanitize_line(line, len(line)) for line in warnings]
     unproven = verdict_text.format_unverified_warning(task.verdict)
     if unproven and (reason := verdict_text.format_reason(task.verdict)) != unproven:
         lines.append(reason)  # It names test files that did not run.
@@ -385,11 +415,15 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
     if not branch.in_review and not branch.held:
         return
     if branch.in_review:
-        held = f", {len(branch.held)} held" if branch.held else ""
         _, name = get_queue_branches(branch.selector)
-        yield f"on {name}: {len(branch.in_review)} in review{held}"
+        heading = (
+            f"{_count_changes(branch.in_review)} in review, and will not land until you approve."
+        )
+        if branch.held:
+            heading += f" {_count_changes(branch.held)} finished, but held for the reason below."
+        yield f"{heading} The branch {name} has the code:"
     else:
-        yield f"{len(branch.held)} finished and blocked"
+        yield f"{_count_changes(branch.held)} finished, but cannot land yet:"
     rows = [
         build_review_row(task, _list_warnings_and_links(task))
         for task in sort_riskiest_first(branch.in_review)
@@ -399,22 +433,32 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         behind = format_truncated_list(
             [names.get(other, shorten_id(other)) for other in task.waits_for], 5
         )
-        reason = f"blocked by {behind}" if behind else f"blocked: {sanitize_line(task.why)}"
+        reason = f"held: {sanitize_line(task.why, len(task.why))}"
+        if behind:
+            reason = f"held: This change depends on {behind}, which must be accepted first."
         rows.append(ChangeRow(task, [reason, *_list_warnings_and_links(task)]))
     yield from format_change_rows(rows)
     # One command for all would take a side in each disagreement.
     candidates = [task.result or "" for task in branch.in_review if not list_choices(task.finding)]
     if candidates:
-        yield f"read why: `waggle show {shorten_id(candidates[0])}`"
-        label = "approve all" if len(candidates) > 1 else "approve it"
+        first = shorten_id(candidates[0])
+        yield (
+            "To see why a change needs review, run `waggle show` with its id, as in `waggle show "
+            f"{first}`."
+        )
+        subject = "all changes in review" if len(candidates) > 1 else "the change"
         if len(candidates) < len(branch.in_review):
-            label = "approve the undisputed"
-        yield f"{label}: `{verdict_text.format_approve_command(candidates)}`"
+            subject = "only the changes on which the agents do not disagree"
+        yield f"To approve {subject}, run `{verdict_text.format_approve_command(candidates)}`."
+
+
+def _count_changes(tasks: Collection[QueuedTaskState]) -> str:
+    return "1 change is" if len(tasks) == 1 else f"{len(tasks)} changes are"
 
 
 def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
     counts = verdict_text.format_counts(branch.stages)
-    yield f"all queued tasks: {counts}" if counts else "no tasks queued"
+    yield f"All queued tasks: {counts}." if counts else "No tasks are queued."
     listed_elsewhere = {*branch.open_races, *(notice.task for notice in branch.notices)}
     unfinished = [
         (task, conflicting)
@@ -426,22 +470,29 @@ def _format_unfinished_tasks(branch: BranchShape) -> Iterator[str]:
         state: str = task.stage or task.state
         if task.state == "needs_input":
             state = get_waiting_label(task.offered_answers)
-        heading = f"{state:<8} task {shorten_id(task.task)} {shorten_prose(task.title, 50)}"
+        heading = f"{state:<8} task {shorten_id(task.task)} {quote_title(task.title)}"
         if task.state == "needs_input":
             yield heading
             yield from format_question_or_answers(task.task, task.why, task.offered_answers)
             continue
         yield from verdict_text.format_heading_with_reason(heading, task.why)
         yield from _format_finding(task)
-        if conflicting is not None and not task.why.endswith(conflicting.why):
+        if conflicting is not None and not task.explains_conflict:
             yield (
-                f"  {shorten_id(conflicting.result)} cannot be merged: "
+                f"  Its change {shorten_id(conflicting.result)} cannot be merged. "
                 f"{sanitize_line(conflicting.why, len(conflicting.why))}"
             )
     if len(unfinished) > shown:
-        yield f"and {len(unfinished) - shown} more: see {_format_json_command(branch)}"
+        yield (
+            f"… and {len(unfinished) - shown} more. To list all unfinished tasks, run "
+            f"{_format_json_command(branch)}."
+        )
     if failed := [task.task for task, _ in unfinished if task.state == "failed"]:
-        yield format_actions(list_failure_actions(failed[0]))
+        yield from format_action_lines(list_failure_actions(failed[0]))
     if branch.open_races:
         races, first = format_count(len(branch.open_races), "open race"), branch.open_races[0]
-        yield f"not part of the queue: {races}: `waggle choose {shorten_id(first)}`"
+        yield (
+            f"Apart from the queue, there {'is' if len(branch.open_races) == 1 else 'are'} "
+            f"{races}. To see how the candidates of a race rank, run `waggle choose "
+            f"{shorten_id(first)}`."
+        )

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from waggle.base.actions import UserAction
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import shorten_id, shorten_prose
+from waggle.base.utils.text import quote_title, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import find_task
 from waggle.core.votes.briefings import read_highest_risks
 from waggle.core.votes.candidates import list_tasks_of
-
-TITLE_CHARS_MAX = 60
 
 
 class RiskyChange(Model, frozen=True, kw_only=True):
@@ -35,8 +34,14 @@ def list_risky_changes(space: LocalSpace, candidates: Sequence[str]) -> tuple[Ri
     return tuple(changes)
 
 
-def format_risky_changes(changes: Sequence[RiskyChange]) -> Iterator[str]:
-    """Yield a line for each of the landed `changes`."""
+def format_risky_changes(changes: Sequence[RiskyChange]) -> Iterator[str | UserAction]:
+    """Yield a sentence for each of the landed `changes`, and the command that shows it."""
     for change in changes:
-        title = shorten_prose(change.title, TITLE_CHARS_MAX)
-        yield f"landed with high risk: {title} (`waggle show {shorten_id(change.result)}`)"
+        yield f"{quote_title(change.title)} has landed, and the reviewer graded it as high risk."
+        yield UserAction(
+            label="See the change",
+            command="show",
+            operands=(shorten_id(change.result),),
+            outcome="check that change",
+            is_reading=True,
+        )

@@ -18,9 +18,9 @@ from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.workqueue.goals.branch_runs import describe_waiver, run_met_goal_test
 from waggle.workqueue.goals.needs import read_goal_needs
-from waggle.workqueue.integration.blame import describe_goal_failure
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.integration.goal_chains import list_goals
+from waggle.workqueue.integration.goal_failures import explain_goal_failure
 from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.records.branch import TreeCheck
@@ -58,7 +58,11 @@ async def build_tests_and_run_baseline(
     test_env = build_environment(context.checkout, context.space, config, runs_queue_branch=True)
     tests = build_tests(context, test_env, config.settings, directory)
     if not tests.has_result_for(target_commit):
-        context.emit("testing", f"the target at {target_commit[:12]}, which has no baseline yet")
+        context.emit(
+            "testing",
+            f"commit {target_commit[:12]} without the agents' changes, to see which tests already "
+            "fail",
+        )
     context.space.append(Draft(body=await tests.establish_baseline(target_commit)), context.agent)
     return tests
 
@@ -76,8 +80,8 @@ def run_and_record_tests(
 
     async def test_tip() -> TreeCheck:
         tests = await build_tests_and_run_baseline(context, work_settings, prefix.onto, "land")
-        candidates = format_count(len(prefix.candidates), "candidate")
-        context.emit("testing", f"{candidates} on the branch")
+        changes = format_count(len(prefix.candidates), "change")
+        context.emit("testing", f"the merged result of {changes}, before landing")
         check = await tests.run_on_branch(prefix)
         context.space.append(Draft(body=check), context.agent)
         if not check.exit:
@@ -92,15 +96,20 @@ async def _require_goal_tests_pass(
 ) -> None:
     goals = list_goals(context.space.read_snapshot())
     for goal in (goal for goal in goals if goal.question in prefix.due_goals):
-        context.emit("testing", f"the test of the met goal {shorten_id(goal.question)}")
+        context.emit(
+            "testing",
+            f"whether the goal {shorten_id(goal.question)}, which was already met, still passes "
+            "its test",
+        )
         run = await run_met_goal_test(tests, goal, prefix.tip)
         context.space.append(Draft(body=run), context.agent)
         if not run.passed:
             raise WaggleError(
                 "failed",
-                f"nothing landed: {describe_goal_failure(goal.question, run.failure)}",
-                "Run `waggle work`, which finds the change that breaks it and has that redone. "
-                + describe_waiver(goal.question),
+                "nothing landed, because the changes would break a goal that was already met (task "
+                f"{shorten_id(goal.question)}). {explain_goal_failure(run.failure).rstrip('.')}",
+                "To find the change that breaks the goal and have an agent redo it, run `waggle "
+                f"work`. {describe_waiver(goal.question)}",
             )
 
 

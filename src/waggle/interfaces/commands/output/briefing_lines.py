@@ -71,12 +71,15 @@ def format_briefing(briefing: Briefing, *, brief: bool = False) -> Iterator[str]
         yield from quote_text(briefing.report, brief=brief)
     for text, role in list_follow_ups(briefing):
         if brief:
-            yield f"the {role} suggests a follow-up:"
+            yield f"the {role} suggests a follow-up task:"
             yield from quote_text(text)
         else:
             title = sanitize_line(text, len(text))
             separator = "-- " if title.startswith("-") else ""
-            yield f"the {role} suggests a follow-up; a person who wants it can run:"
+            yield (
+                f"the {role} suggests a follow-up task, which waggle has not added. To add it, a "
+                "person can run:"
+            )
             yield f"  waggle task add {separator}{shlex.quote(title)}"
 
 

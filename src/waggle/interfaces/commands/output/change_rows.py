@@ -10,7 +10,7 @@ from typing import Protocol
 
 from msgspec import Struct
 
-from waggle.base.utils.text import count_columns, format_count, shorten_id
+from waggle.base.utils.text import count_columns, end_sentence, format_count, shorten_id
 from waggle.core.votes.briefing_text import (
     BriefedChange,
     format_line_counts,
@@ -57,6 +57,9 @@ class ListedChange(BriefedChange, Protocol):
     @property
     def verdict(self) -> Verdict | None: ...
 
+    @property
+    def is_approved(self) -> bool: ...
+
 
 class ChangeRow(Struct, frozen=True):
     """A change, with waggle's own lines about it, which are never shortened."""
@@ -84,13 +87,26 @@ def build_review_row(change: ListedChange, details: Sequence[str] = ()) -> Chang
 
 
 def format_readiness(count: int, action: str, *, tested: bool, tests_fail: bool) -> str:
-    """Say whether `count` changes are ready for `action`, such as "land", as far as it is known."""
+    """Return sentences on whether `count` changes are ready for `action`, such as "land"."""
     subject = "1 change is" if count == 1 else f"{count} changes are"
+    if tested and count == 1:
+        return f"{subject} ready to {action}, and has been tested."
     if tested:
-        return f"{subject} ready to {action}, tested together"
+        return f"{subject} ready to {action}, tested together."
     if tests_fail:
-        return f"{subject} not ready to {action}: tests fail, and `waggle work` finds the cause"
-    return f"{subject} waiting to {action}, not tested together yet"
+        return (
+            f"{subject} not ready to {action}, because tests fail on the merged result. To find "
+            "the change at fault, run `waggle work`."
+        )
+    return f"{subject} waiting to {action}. The merged result has not been tested yet."
+
+
+def format_verdict_totals(changes: Sequence[ListedChange]) -> str:
+    """Return a sentence that counts the accepted `changes` by their verdicts."""
+    labels = verdict_text.format_label_counts(
+        (change.verdict for change in changes), (change.is_approved for change in changes)
+    )
+    return end_sentence(f"In total: {labels}")
 
 
 def format_change_rows(rows: Sequence[ChangeRow], lines_max: int | None = None) -> Iterator[str]:
@@ -135,8 +151,14 @@ def _format_grades(rows: Sequence[ChangeRow]) -> list[str]:
 def _format_title(row: ChangeRow, columns: int) -> str:
     """Return the title, with whatever sets the change apart from one that is simply verified."""
     change = row.change
-    label = verdict_text.format_label(change.verdict, accepted=row.is_accepted)
-    tags = [] if label in {"verified", "needs review"} else [label]
+    label = verdict_text.format_label(
+        change.verdict, accepted=row.is_accepted, by_person=change.is_approved
+    )
+    tags = []
+    if label not in {"verified", "needs review"}:
+        tags.append(label)
+    elif change.is_approved:
+        tags.append("approved by a person")
     tags += list_finding_tags(change.finding)
     if follow_ups := list_follow_ups(change.briefing):
         tags.append(format_count(len(follow_ups), "follow-up"))

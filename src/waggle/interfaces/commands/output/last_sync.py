@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from waggle.core.sync.last_sync import LastSync, read_last_sync
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.output.local_time import localize_time
 
 
 def find_last_sync(context: Context) -> LastSync | None:
@@ -16,12 +17,12 @@ def find_last_sync(context: Context) -> LastSync | None:
 
 
 def describe_last_sync(last_sync: LastSync) -> str:
-    """Return `last_sync` as a few words."""
+    """Return when this device last synced, and what that means for the report above."""
     if last_sync.is_connected:
-        return "syncing live with another device"
+        return "This device is syncing live with another device."
     if last_sync.at is None:
-        return "not synced yet"
-    return f"last synced {last_sync.at}"
+        return "This device has not synced yet, so work on other devices may be missing here."
+    return f"This device last synced at {localize_time(last_sync.at)}."
 
 
 def format_last_sync(last_sync: LastSync | None) -> Iterator[str]:

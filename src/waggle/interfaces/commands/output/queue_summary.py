@@ -19,9 +19,10 @@ from waggle.base.utils.text import (
     format_local_time,
     format_test_names,
     format_truncated_list,
+    join_sentences,
+    quote_title,
     sanitize_line,
     shorten_id,
-    shorten_prose,
 )
 from waggle.core.log.format.device_labels import format_device, label_agent
 from waggle.core.log.space import LocalSpace
@@ -39,6 +40,7 @@ from waggle.interfaces.commands.output.change_rows import (
     ChangeRow,
     format_change_rows,
     format_readiness,
+    format_verdict_totals,
 )
 from waggle.interfaces.commands.states.forge_links import read_forge_links
 from waggle.interfaces.commands.states.stage_reader import read_queue_stages
@@ -49,17 +51,13 @@ from waggle.workqueue.scheduling.queue_findings import load_finding
 from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 
 DAY_MS = 24 * 3600 * 1000
-_NOT_COUNTED = frozenset({"failed", "needs input", "in review", "dropped", "removed"})
-"""The stages that the line of counts omits. `status` lists the first three above it."""
+_NOT_COUNTED = frozenset({"dropped", "removed"})
+"""The stages that `status` shows nowhere, so that its line of counts omits them too."""
 ROWS_MAX = 3
 CHANGES_MAX = 10
 TESTS_MAX = 10
 TEST_CHARS_MAX = 50
-TITLE_CHARS_MAX = 60
-
-
 UNREVIEWED_TITLES_MAX = 2
-UNREVIEWED_TITLE_CHARS_MAX = 24
 
 
 def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | None:
@@ -174,6 +172,7 @@ def _build_waiting_task_models(
             result=cached_task.result,
             holds_up=blocked_counts[task],
             verdict=verdicts.get(cached_task.result or ""),
+            is_approved=cached_task.is_approved,
             waits_for=cached_task.waits_for,
             briefing=leaderboard.load_briefing(space, cached_task.result),
             finding=load_finding(space, task, cached_task.result)
@@ -191,37 +190,49 @@ def _build_waiting_task_models(
 def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
     """Yield the number of tasks in each state, and the paused agents."""
     for task in summary.attempting[:ROWS_MAX]:
-        yield f"attempts task {shorten_id(task.task)} {shorten_prose(task.title, TITLE_CHARS_MAX)}"
-        yield f"  {sanitize_line(task.why, 1000)}"
+        yield (
+            f"attempts {quote_title(task.title)} (task {shorten_id(task.task)}) gets several "
+            "attempts, and has no winner yet."
+        )
+        yield f"  {sanitize_line(task.why, len(task.why))}"
     if len(summary.attempting) > ROWS_MAX:
-        yield f"… {len(summary.attempting) - ROWS_MAX} more with several attempts: `waggle next`"
-    counts = [
-        f"{count} {stage}" for stage, count in summary.stages.items() if stage not in _NOT_COUNTED
-    ]
-    price = (
-        f", {format_dollars(summary.cost_microusd)} in the last 24 hours"
-        if summary.cost_microusd
-        else ""
-    )
-    yield (
-        f"queue    {', '.join(counts) or 'nothing is left for agents'}{price}, as of {summary.seen}"
-    )
+        more = format_count(len(summary.attempting) - ROWS_MAX, "more task")
+        yield f"… and {more} with several attempts. To list all tasks, run `waggle next`."
+    yield f"queue    {_describe_totals(summary)}"
     if summary.unjudged:
-        finished = format_count(len(summary.unjudged), "finished change")
-        yield f"  waiting for tests or review: {finished}; `waggle work` continues there"
+        finished = format_count(len(summary.unjudged), "change")
+        yield (
+            f"  Agents have finished {finished} that waggle has yet to test or review. If no "
+            "worker is running, run `waggle work` to continue."
+        )
     if summary.deferred_retries:
         failed = format_count(len(summary.deferred_retries), "task")
-        yield f"  will retry after the earlier tasks: {failed}; `waggle next` lists the failures"
+        yield (
+            f"  An attempt failed on {failed}. A worker will try again after the earlier tasks in "
+            "the queue. To see what failed, run `waggle next`."
+        )
     for agent in summary.resting[:ROWS_MAX]:
-        until = f" until {agent.until}" if agent.until else ""
-        name = label_agent(agent.name)
-        yield f"paused   {name}{until}: {sanitize_line(agent.why, len(agent.why))}"
+        until = f"until {agent.until}" if agent.until else "for now"
+        pause = f"The agent {label_agent(agent.name)} gets no new work {until}."
+        yield f"paused   {pause} Reason: {sanitize_line(agent.why, len(agent.why))}"
+
+
+def _describe_totals(summary: QueueSummary) -> str:
+    """Return how many tasks are in each state that `status` shows, and the recent cost."""
+    counts = {stage: count for stage, count in summary.stages.items() if stage not in _NOT_COUNTED}
+    totals = f"No tasks are left for agents, as of {summary.seen}."
+    if counts:
+        tasks = format_count(sum(counts.values()), "task")
+        totals = f"{tasks} as of {summary.seen}: {verdict_text.format_counts(counts)}."
+    if summary.cost_microusd:
+        totals += f" Agents cost {format_dollars(summary.cost_microusd)} in the last 24 hours."
+    return totals
 
 
 def format_landing(summary: QueueSummary, lines_max: int) -> Iterator[str]:
     """Yield what would land. To stay within `lines_max`, shorten the agents' words, then the list.
 
-    The riskiest change and the warnings are shown in any case.
+    The riskiest change and waggle's own sentences are shown in any case.
     """
     headlines = list(_format_headlines(summary))
     warnings = list(_format_landing_warnings(summary))
@@ -234,85 +245,105 @@ def format_landing(summary: QueueSummary, lines_max: int) -> Iterator[str]:
         table = list(format_change_rows(rows, spare_lines - 1))
     yield from headlines
     yield from table
-    if len(table) < spare_lines or _lacks_proof(summary):
-        yield from _format_tally(summary, len(summary.results) - len(rows))
+    yield from _format_tally(summary, len(summary.results) - len(rows))
     yield from warnings
 
 
 def _format_headlines(summary: QueueSummary) -> Iterator[str]:
     if summary.stuck:  # an item says why
         if summary.results:
-            yield f"{format_count(len(summary.results), 'change')} cannot land: `waggle next`"
+            yield (
+                f"{format_count(len(summary.results), 'change')} cannot land. To see why, run "
+                "`waggle next`."
+            )
         return
     describe = partial(format_readiness, tested=summary.tested, tests_fail=summary.tests_fail)
     if local_count := summary.to_land - summary.via_pull_requests:
-        reading = "`waggle next` lists all"
-        if len(summary.results) == 1:
-            reading = f"`waggle show {shorten_id(summary.results[0].result or '')}`"
-        next_step = "" if summary.tests_fail else f": {reading}, `waggle land`"
-        yield describe(local_count, "land") + next_step
+        yield join_sentences(describe(local_count, "land"), _suggest_landing(summary, local_count))
     if summary.via_pull_requests:
         yield describe(summary.via_pull_requests, "merge through pull requests")
 
 
-def _lacks_proof(summary: QueueSummary) -> bool:
-    """Return whether the tally says more than that all changes are ready."""
-    if summary.needs_local_test or summary.tests_fail or summary.via_pull_requests:
-        return True
-    return any(verdict_text.format_unverified_warning(task.verdict) for task in summary.results)
+def _suggest_landing(summary: QueueSummary, count: int) -> str:
+    if summary.tests_fail:
+        return ""
+    changes = "it" if count == 1 else "them"
+    reading = f"To list {changes}, run `waggle next`."
+    if len(summary.results) == 1 == count:
+        reading = f"To read it, run `waggle show {shorten_id(summary.results[0].result or '')}`."
+    verb = "land" if summary.tested else "test and land"
+    return f"{reading} To {verb} {changes}, run `waggle land`."
 
 
 def _format_tally(summary: QueueSummary, omitted_count: int) -> Iterator[str]:
     """Yield one line with the verdicts of all changes, and where they were tested together."""
     parts = []
     if omitted_count:
-        parts.append(f"… {omitted_count} more: `waggle next`")
+        parts.append(f"… and {omitted_count} more, which `waggle next` lists.")
     if summary.results:
-        parts.append(verdict_text.format_label_counts(task.verdict for task in summary.results))
+        parts.append(format_verdict_totals(summary.results))
     devices = ["this device"] if summary.tested_here else []
     devices += [f"device {format_device(device)}" for device in summary.tested_by]
     if devices:
-        caveat = " (invited, so `waggle land` tests it again)" if summary.needs_local_test else ""
-        parts.append(f"tested on {format_truncated_list(devices, ROWS_MAX)}{caveat}")
+        parts.append(f"The tests ran on {format_truncated_list(devices, ROWS_MAX)}.")
+        if summary.needs_local_test:
+            parts.append(
+                "Only invited workers ran them, so `waggle land` first runs them again here."
+            )
     if parts:
-        yield f"  {'; '.join(parts)}"
+        yield f"  {join_sentences(*parts)}"
 
 
 def _format_landing_warnings(summary: QueueSummary) -> Iterator[str]:
     if summary.to_land > len(summary.results):
-        yield "  one change reverts work that has landed: `waggle next`"
+        yield (
+            "  One of the changes reverts work that has already landed. To see which work, run "
+            "`waggle next`."
+        )
     verdicts = [task.verdict for task in summary.results if task.verdict]
     if packages := sorted({name for verdict in verdicts for name in verdict.added_packages}):
-        yield f"  added packages: {format_truncated_list(packages, 10)}"
+        yield (
+            "  The changes add these packages as dependencies: "
+            f"{format_truncated_list(packages, 10)}"
+        )
     if strays := sorted({path for verdict in verdicts for path in verdict.stray_files}):
-        yield f"  stray files: {format_truncated_list(strays, 10)}"
+        yield (
+            "  The changes add files that an agent may have left behind by accident: "
+            f"{format_truncated_list(strays, 10)}"
+        )
     yield from format_unreviewed_changes(summary.unreviewed)
     if summary.already_failing:
-        label = f"tests    already failing on {sanitize_line(summary.onto)}: "
+        label = (
+            f"tests    Ignored, because they are already failing on {sanitize_line(summary.onto)}: "
+        )
         yield _fill_line_with_tests(label, summary.already_failing)
     if summary.skipped_tests:
         yield f"tests    {describe_skipped_tests(summary.skipped_tests)}"
     if summary.flaky_tests:
-        yield _fill_line_with_tests("flaky    ", summary.flaky_tests)
+        label = "flaky    These tests both failed and passed on the same code in the last week: "
+        yield _fill_line_with_tests(label, summary.flaky_tests)
 
 
 def _fill_line_with_tests(label: str, tests: Sequence[str]) -> str:
-    """Return `label` and as many of `tests` as fit on the line; `--json` has all of them."""
+    """Return `label` and as many of `tests` as one line could hold; `--json` has all of them."""
     for count in range(TESTS_MAX, 0, -1):
-        line = label + format_test_names(tests, count, TEST_CHARS_MAX)
-        if len(line) <= get_output_columns():
+        names = format_test_names(tests, count, TEST_CHARS_MAX)
+        if len(names) <= get_output_columns():
             break
-    return line
+    return label + names
 
 
 def format_unreviewed_changes(changes: Sequence[UnreviewedChange]) -> Iterator[str]:
     """Yield a line for those of `changes` that would land, and one for those that have."""
     if waiting := [change for change in changes if not change.landed]:
-        yield f"  not reviewed by an agent: {_format_titles(waiting)}"
+        yield (
+            f"  No agent has reviewed {_format_titles(waiting)}, which would land without that "
+            "review."
+        )
     if landed := [change for change in changes if change.landed]:
-        yield f"landed   not reviewed by an agent: {_format_titles(landed)}"
+        yield f"landed   {_format_titles(landed)} landed without a review by an agent."
 
 
 def _format_titles(changes: Sequence[UnreviewedChange]) -> str:
-    titles = [shorten_prose(change.title, UNREVIEWED_TITLE_CHARS_MAX) for change in changes]
+    titles = [quote_title(change.title) for change in changes]
     return format_truncated_list(titles, UNREVIEWED_TITLES_MAX)

@@ -13,7 +13,13 @@ import msgspec
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
 from waggle.base.utils import local_files
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
+from waggle.base.utils.text import (
+    end_sentence,
+    format_count,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.core.state.fences import update_fences
 from waggle.core.state.task_entries import State, TaskAdd
 from waggle.core.state.tasks import list_tasks_by_id, read_latest_edits
@@ -31,6 +37,8 @@ from waggle.workqueue.taskfile.formats.model import UnimportedPart
 from waggle.workqueue.taskfile.importer import ImportDestination, ImportOptions, import_task_file
 from waggle.workqueue.taskfile.writer import EntryWriter, PlannedChange
 
+NOTE_CHARS_MAX = 2000
+"""Room for all of waggle's own words. Only a long quotation from the file can exceed it."""
 SKIPPED_SHOWN_MAX = 10
 """How many skipped lines are printed for each reason. A dry run prints all."""
 
@@ -66,7 +74,6 @@ class Imported(Model, frozen=True, kw_only=True):
 
 
 def _format_imported(result: Imported) -> Iterator[str]:
-    kind = "" if result.format in {"queue", "markdown"} else f" (read as {result.format})"
     if result.dry_run:
         for change in result.planned:
             yield _format_planned_change(change)
@@ -74,24 +81,48 @@ def _format_imported(result: Imported) -> Iterator[str]:
                 yield f"  warning: {change.warning}"
         actions: list[str] = [change.action for change in result.planned]
         added, edited, removed = map(actions.count, ("add", "edit", "remove"))
-        yield f"dry run: would add {added}, edit {edited} and remove {removed}{kind}"
+        yield (
+            f"This dry run changed nothing. An import would add {format_count(added, 'task')}, "
+            f"edit {edited} and remove {removed}."
+        )
     else:
         counts = len(result.added), len(result.edited), len(result.removed)
-        yield "{} added, {} edited, {} removed".format(*counts) + kind
+        yield "Tasks: {} added, {} edited, {} removed.".format(*counts)
+    if result.format not in {"queue", "markdown"}:
+        yield f"The file was read as the format {result.format}."
     if result.goal:
-        yield f"task {shorten_id(result.goal)} checks the plan's goal once its tasks have ended"
-    yield from (sanitize_line(note, 400) for note in result.notes)
+        yield (
+            f"When the plan's tasks have ended, task {shorten_id(result.goal)} checks whether its "
+            "goal is met."
+        )
+    yield from (sanitize_line(note, NOTE_CHARS_MAX) for note in result.notes)
     yield from _format_skipped(result.skipped, None if result.dry_run else SKIPPED_SHOWN_MAX)
-    for verdict, parts in (
-        ("lacks a dependency", result.unresolved),
-        ("was not imported", result.not_read),
-    ):
-        for part in parts:
-            subject = f"line {part.line}" if part.line else "a task"
-            yield f"{subject} {verdict}: {sanitize_line(part.reason, 400)}"
-            yield f"  {sanitize_line(part.text, 100)}"
+    yield from _format_problems(result)
+
+
+def _format_problems(result: Imported) -> Iterator[str]:
+    """Yield the tasks that lack a dependency, and the lines that were not imported."""
+    for part in result.unresolved:
+        subject = f"The task on line {part.line}" if part.line else "A task"
+        yield f"{subject} lacks a dependency. {sanitize_line(part.reason, NOTE_CHARS_MAX)}"
+        yield f"  {sanitize_line(part.text, 100)}"
+    verb = "cannot be" if result.dry_run else "was not"
+    for part in result.not_read:
+        subject = f"Line {part.line}" if part.line else "A task"
+        yield end_sentence(
+            f"{subject} {verb} imported: {sanitize_line(part.reason, NOTE_CHARS_MAX)}"
+        )
+        yield f"  {sanitize_line(part.text, 100)}"
     if result.not_read and result.rewritten:
-        yield "those lines are still in the file; fix them and import again"
+        yield (
+            "The lines that were not imported are still in the file. Fix them there, and run "
+            "`waggle import` on the file again."
+        )
+    elif result.not_read:
+        yield (
+            "Fix these problems, and run `waggle import` on the file again. Importing a file "
+            "again adds no duplicates."
+        )
 
 
 def _format_planned_change(change: PlannedChange) -> str:
@@ -106,12 +137,15 @@ def _format_skipped(skipped: Sequence[UnimportedPart], limit: int | None) -> Ite
     ordered = sorted(skipped, key=lambda part: part.reason)
     for reason, group in groupby(ordered, key=lambda part: part.reason):
         parts = list(group)
-        yield f"skipped {format_count(len(parts), 'item')}: {reason}"
+        yield f"Skipped {format_count(len(parts), 'item')}. {reason}"
         for part in parts[:limit]:
             place = f"line {part.line}: " if part.line else ""
             yield f"  {place}{sanitize_line(part.text, 100)}"
         if limit is not None and len(parts) > limit:
-            yield f"  and {len(parts) - limit} more, which --dry-run lists"
+            yield (
+                f"  … and {len(parts) - limit} more. To list them all, run the command with "
+                "--dry-run."
+            )
 
 
 @operation(
@@ -127,19 +161,43 @@ def import_queue(  # noqa: PLR0913 - the command's options
         str, arg("[FILE]", "the file or directory to import (default: QUEUE.md)")
     ] = QUEUE_FILE,
     *,
-    test: Annotated[tuple[str, ...], opt("the test command for new tasks", "CMD")] = (),
+    test: Annotated[
+        tuple[str, ...],
+        opt(
+            "the command that tests the changes of the new tasks, unless a task's line names its "
+            "own",
+            "CMD",
+        ),
+    ] = (),
     dry_run: Annotated[bool, opt("show what would change, and write nothing")] = False,
     status: Annotated[
-        tuple[str, ...], opt("what one of the file's statuses means, as in 'QA=done'", "NAME=STATE")
+        tuple[str, ...],
+        opt(
+            "treat tasks that have the status NAME in the file as open, done or dropped, as in "
+            "'QA=done'",
+            "NAME=STATE",
+        ),
     ] = (),
     optional: Annotated[bool, opt("also import the tasks that a plan marks as optional")] = False,
-    tag: Annotated[str | None, opt("the Task Master tag (default: master)", "NAME")] = None,
+    tag: Annotated[
+        str | None,
+        opt("for a Task Master file, import the tasks under this tag (default: master)", "NAME"),
+    ] = None,
     rewrite: Annotated[
-        bool, opt("write task numbers into a Markdown list, and keep it up to date")
+        bool,
+        opt(
+            "let waggle edit your Markdown list: it numbers the tasks, and updates the file on "
+            "this and later imports"
+        ),
     ] = False,
     onto: OntoOpt = None,
     routine: Annotated[
-        str | None, opt("run this routine now: add its tasks, and read no file", "NAME")
+        str | None,
+        opt(
+            "instead of reading a file, run this routine now; a routine is a list of tasks in "
+            ".waggle.toml that repeats on a schedule",
+            "NAME",
+        ),
     ] = None,
 ) -> Imported:
     """Import tasks from a list, plan or export.
@@ -149,16 +207,19 @@ def import_queue(  # noqa: PLR0913 - the command's options
     Jira or Linear. Importing a file again applies its edits and adds no duplicates. A file that
     waggle did not generate is left unchanged unless you pass --rewrite.
 
-    If you trust other devices, their logs are fetched first.
+    If you trust other devices, waggle first fetches their tasks, in case they imported the file.
 
-    With --routine, the operator adds the tasks of a routine in .waggle.toml outside its schedule.
+    With --routine, waggle reads no file. It adds the tasks of a routine in .waggle.toml now,
+    without waiting for the routine's schedule. Only the operator, not an agent, may do that.
     """
     if routine is not None:
         if path != QUEUE_FILE or any((test, status, optional, tag, rewrite, onto)):
             raise WaggleError(
                 "usage",
-                "--routine takes its tasks from .waggle.toml as they are; nothing was added",
-                "Omit the file and the options for it.",
+                "nothing was added, because --routine takes its tasks from .waggle.toml, and "
+                "cannot be combined with a file or with options for a file",
+                "Run `waggle import --routine NAME` without the file and without --test, "
+                "--status, --optional, --tag, --rewrite and --onto.",
             )
         return _run_routine(context, routine, dry_run=dry_run)
     options = ImportOptions(
@@ -177,12 +238,13 @@ def import_queue(  # noqa: PLR0913 - the command's options
     imported = import_queue_file(context, path, test, options, onto)
     for failure in fetch_failures:
         imported.notes.append(
-            f"could not fetch first, so other devices' imports may be missing: {failure}; "
-            "run `waggle sync`"
+            f"{end_sentence(failure)} If another device has imported this file too, its tasks may "
+            "now exist twice. Run `waggle sync`."
         )
     if onto and not dry_run:
         imported.notes.append(
-            f"the added tasks are for {onto}; `waggle task edit TASK --onto` moves earlier ones"
+            f"The changes of the new tasks will land on the branch {onto}. Tasks from earlier "
+            f"imports keep their branch. To move one, run `waggle task edit TASK --onto {onto}`."
         )
     return imported
 
@@ -210,8 +272,9 @@ def _parse_status_option(text: str) -> tuple[str, State]:
     if not name.strip() or state.strip().lower() not in get_args(State):
         raise WaggleError(
             "usage",
-            f"--status {text!r} is not NAME=open, NAME=done or NAME=dropped; nothing was changed",
-            "Write it as in --status 'Ready for QA=done'.",
+            f"nothing was changed, because --status {text!r} does not have the form NAME=open, "
+            "NAME=done or NAME=dropped",
+            "Give a status from the file and what it means, as in --status 'Ready for QA=done'.",
         )
     return name.strip(), cast("State", state.strip().lower())
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import join_sentences
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.tasks.shared_attempts import fetch_logs, send_log
@@ -40,21 +41,28 @@ def run_now(context: Context, name: str) -> tuple[list[str], list[str]]:
     # Its tasks order effects with the authority of the target's file, and agents cost money.
     context.load_operator_key()
     notes = [
-        f"could not fetch first, so another device may be running it too: {failure}"
+        join_sentences(
+            failure,
+            "Another device may be running this routine too. To find out, run `waggle sync`.",
+        )
         for failure in fetch_logs(context)
     ]
     target = _fetch_primary_target(context)
     if target.is_stale:
         raise WaggleError(
             "not_run",
-            f"the routine was not run, because {target.name} could not be fetched",
+            f"the routine was not run, because waggle could not fetch {target.name}, whose "
+            ".waggle.toml defines it",
             f"Run the command again once `git fetch {target.remote}` works.",
         )
     run = ManualRun(space, target, name, notes.append)
     tasks = run.add_tasks(context.environ, context.get_stored_idempotency_key())
-    send_log(context, "the routine's tasks were added")
+    send_log(context, "The routine's tasks were added.")
     if not is_worker_running(space.store_dir):
-        notes.append("next: `waggle work` does these tasks; no worker is running in this clone")
+        notes.append(
+            "No worker is running in this clone. To have agents do these tasks here, run `waggle "
+            "work`."
+        )
     return tasks, notes
 
 

@@ -36,7 +36,14 @@ def read_backlog(texts_by_name: Mapping[str, str]) -> ParsedTaskList:
     for name, text in texts_by_name.items():
         match = _FRONT_MATTER.match(text)
         if match is None or not is_backlog_task(text):
-            result.skipped.append(UnimportedPart(0, name, "it has no id, title and status"))
+            result.skipped.append(
+                UnimportedPart(
+                    0,
+                    name,
+                    "A file is a Backlog.md task only if its front matter has an id, a title and "
+                    "a status.",
+                )
+            )
         elif (fields := _parse_front_matter(match[1])) is None:
             result.tasks.append(
                 SourceTask(title=name, problem="its front matter is not valid YAML")

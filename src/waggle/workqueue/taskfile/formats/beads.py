@@ -33,7 +33,14 @@ def read_beads(records: Sequence[tuple[int, Record]]) -> ParsedTaskList | None:
             or record.get("is_template")
         )
         if is_bookkeeping:
-            result.skipped.append(UnimportedPart(line, task.title, "it is not a work item"))
+            result.skipped.append(
+                UnimportedPart(
+                    line,
+                    task.title,
+                    "Beads' own records, such as templates and pinned notes, are not work for an "
+                    "agent.",
+                )
+            )
         else:  # A merge can leave several versions of an issue, of which the last one applies.
             issues[task.reference] = task
     result.tasks = list(issues.values())

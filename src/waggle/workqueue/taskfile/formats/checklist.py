@@ -25,8 +25,10 @@ from waggle.workqueue.taskfile.line import get_bullet_prefix
 from waggle.workqueue.taskfile.markdown import Block, Item
 from waggle.workqueue.taskfile.tag_spellings import iter_tags
 
-NO_CHECKBOX_REASON = "it has no checkbox, so it is a note"
-PLACEHOLDER_REASON = "it is a placeholder"
+NO_CHECKBOX_REASON = (
+    "In this file, a bullet without a checkbox is a note. To make it a task, start it with `- [ ]`."
+)
+PLACEHOLDER_REASON = "A placeholder such as `(none)` or `Nothing yet` is not a task."
 MARKS: Mapping[str, Status] = {
     "": "open", "x": "done", "✓": "done", "✔": "done", "✅": "done", "/": "started",
     "~": "started", "-": "cancelled",
@@ -125,9 +127,12 @@ def list_unread_blocks(blocks: Iterable[Block]) -> list[UnimportedPart]:
     unread = []
     for block in blocks:
         if block.kind == "table":
-            reason = "it is a table that was not read as tasks"
+            reason = (
+                "waggle read no tasks from this table. In a plain task list, a table needs "
+                "columns such as Task and Status."
+            )
         elif block.kind == "other" and block.text and not block.text.startswith(MARK):
-            reason = "it is code, a quotation or HTML"
+            reason = "waggle does not look for tasks in code blocks, quotations or HTML."
         else:
             continue
         unread.append(UnimportedPart(block.start + 1, " ".join(block.text.split())[:200], reason))
@@ -171,8 +176,9 @@ def refuse_unread_dependencies(tasks: Iterable[SourceTask], remedy: str) -> None
         for tag in iter_tags(re.sub(r"`[^`]*`", "", task.title)):
             if tag.name == "depends":
                 task.problem = task.problem or (
-                    f"{tag.text} is not read in this format: {remedy}; to keep it in the title, "
-                    "put it in backticks"
+                    f"waggle does not read {tag.text} as a dependency in this file's format. To "
+                    f"state a dependency, {remedy}. To keep the text in the title, put it in "
+                    "backticks"
                 )
 
 

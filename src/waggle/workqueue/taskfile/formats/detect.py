@@ -70,8 +70,8 @@ def read_task_list(
     header = tracker_csv.find_header(text)
     if header is None:
         raise build_format_error(
-            "no row has both a Summary or Title column and a Status or Issue key column; "
-            + _describe_first_line(text),
+            "waggle read it as CSV, but found no header row with both a Summary or Title column "
+            "and a Status or Issue key column; " + _describe_first_line(text),
             "Export the issues from Jira or Linear in English, or rename the columns.",
         )
     return tracker_csv.read_tracker_csv(text, header)
@@ -106,7 +106,10 @@ def _read_markdown(
         prose_line_count = sum(item.stop - item.start for item in unread if item.kind == "text")
     if prose_line_count:
         lines = format_count(prose_line_count, "line")
-        result.notes.append(f"ignored {lines} of text without bullets")
+        result.notes.append(
+            f"Ignored {lines} of plain text outside the tasks. To make a line a task, write it "
+            "like the file's other tasks."
+        )
     heading_plan.mark_sections(result.tasks, sections)
     return result
 
@@ -144,8 +147,8 @@ def _read_list(
     if not has_rows and all(entry.is_unmarked for entry in document.entries):
         raise build_format_error(
             f"no line starts like a task; {_describe_first_line(text)}",
-            "Start each task with `- `, give a table the columns Task and Status, or generate a "
-            "file to edit with `waggle render DIR`.",
+            "Start each task with `- `, or put the tasks in a table with the columns Task and "
+            "Status. To get a file that you can fill in, run `waggle render DIR`.",
         )
     return result
 

@@ -40,7 +40,11 @@ def read_github(records: Sequence[Record]) -> ParsedTaskList | None:
         task = _read_issue(record, with_repository=len(repositories) > 1)
         if "pull_request" in record or "/pull/" in get_text(record, "url"):
             result.skipped.append(
-                UnimportedPart(0, f"{task.id} {task.title}", "it is a pull request")
+                UnimportedPart(
+                    0,
+                    f"{task.id} {task.title}",
+                    "Only issues become tasks, and pull requests do not.",
+                )
             )
         else:
             result.tasks.append(task)

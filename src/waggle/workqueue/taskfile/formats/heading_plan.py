@@ -120,7 +120,11 @@ def read_heading_plan(
     sequence = StepSequence()
     for task in tasks if is_numbered and not any(task.depends for task in tasks) else ():
         sequence.add_step(task)
-    skipped = checklist.list_skipped_items(outside, (), "it is not under a task's heading")
+    skipped = checklist.list_skipped_items(
+        outside,
+        (),
+        "In this plan, each task has a heading, and items outside those headings are not tasks.",
+    )
     return ParsedTaskList(format="headings", tasks=tasks, skipped=list(skipped))
 
 

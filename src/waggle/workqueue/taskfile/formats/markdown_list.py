@@ -75,11 +75,17 @@ def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) 
             result.skipped.append(UnimportedPart(entry.number, entry.item.text, PLACEHOLDER_REASON))
             continue
         elif entry.is_under_notes and task.title not in known_titles:
-            reason = "its heading marks it as a note"
+            reason = (
+                "Items under a heading such as `Notes` are not tasks. To import one, move it "
+                "under another heading."
+            )
             result.skipped.append(UnimportedPart(entry.number, entry.item.text, reason))
             continue
         elif entry.is_plain and entry.number <= board_start and task.title not in known_titles:
-            reason = "it is above the board's first section"
+            reason = (
+                "Bullets above the first section of a board are read as its introduction. To "
+                "import one, move it into a section."
+            )
             result.skipped.append(UnimportedPart(entry.number, entry.item.text, reason))
             continue
         elif is_note and entry.section in {"open", "blocked"}:
@@ -136,7 +142,14 @@ def _add_tables(
             if not task.title or is_placeholder(task.title):
                 result.skipped.append(UnimportedPart(task.line, text, PLACEHOLDER_REASON))
             elif task.title in listed_titles and not task.id:
-                result.skipped.append(UnimportedPart(task.line, text, "it repeats a list item"))
+                result.skipped.append(
+                    UnimportedPart(
+                        task.line,
+                        text,
+                        "A table row with the same title as a list item would be a duplicate, so "
+                        "only the list item is used.",
+                    )
+                )
             else:
                 result.tasks.append(task)
     result.tasks.sort(key=lambda task: task.line)
@@ -164,7 +177,8 @@ def _refuse_fields(tasks: Sequence[SourceTask], plain_lines: Collection[int]) ->
     fields = [task for name, task in names if counts[name] > 1]
     if len(fields) * 3 > len(tasks) and (counts["status"] > 1 or len(counts) > 1):
         raise build_format_error(
-            f"bullets such as line {fields[0].line} are fields, but of no clear task",
+            "it has bullets that look like fields of a task, such as `Status:` or `Owner:` (the "
+            f"first is on line {fields[0].line}), and waggle cannot tell which task they belong to",
             "Indent each field below the bullet of its task, or give each task a heading.",
         )
 

@@ -75,6 +75,7 @@ class UnimportedPart(Model, frozen=True):
     """Its line number, or 0 if the format has none."""
     text: str
     reason: str
+    """Whole sentences if it was skipped. For an invalid line, a clause that queue files quote."""
 
 
 NotRead = UnimportedPart  # the released name
@@ -112,7 +113,7 @@ def build_format_error(reason: str, next_step: str = "") -> WaggleError:
     return TaskFileFormatError(
         "invalid",
         f"is not a task list: {reason}",
-        next_step or "`waggle import --help` lists the formats that waggle reads.",
+        next_step or "To see the formats that waggle reads, run `waggle import --help`.",
     )
 
 

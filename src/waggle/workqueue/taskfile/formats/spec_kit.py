@@ -44,14 +44,22 @@ def read_spec_kit(
         ]
         stops = {entry.item.start: entry.item.stop for entry in chosen}
         steps = [_read_checkbox(lines, entry, stops) for entry in chosen]
-        reason = "it has no task id, so it is part of a checklist"
+        reason = (
+            "In a spec-kit plan, an item without an id such as T001 is part of a checklist, not a "
+            "task."
+        )
         skipped = checklist.list_skipped_items(items, {entry.line for entry in chosen}, reason)
     else:
         steps, covered = _read_task_headings(sections)
         if len(steps) < 2:
             return None
         outside = (entry for entry in items if entry.item.start not in covered)
-        skipped = checklist.list_skipped_items(outside, (), "it is not under a task's heading")
+        skipped = checklist.list_skipped_items(
+            outside,
+            (),
+            "In this plan, each task has a heading, and items outside those headings are not "
+            "tasks.",
+        )
     tasks = [task for task, _ in steps]
     checklist.resolve_stated_dependencies(tasks, _ID)
     sequence = StepSequence()

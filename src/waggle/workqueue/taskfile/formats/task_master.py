@@ -33,8 +33,8 @@ def read_task_master(document: Record, tag: str | None) -> ParsedTaskList | None
     if tag not in tags:
         raise TaskFileTagError(
             "not_found",
-            f"has no tag {tag!r}, only {format_truncated_list(tags, 20)}",
-            "Choose one with --tag.",
+            f"has no Task Master tag {tag!r}. Its tags are {format_truncated_list(tags, 20)}",
+            "Choose the tag to import with --tag NAME.",
         )
     records = get_records(tags[tag], "`tasks`")
     subtasks = [get_records(record.get("subtasks"), "`subtasks`") for record in records]
@@ -46,7 +46,10 @@ def read_task_master(document: Record, tag: str | None) -> ParsedTaskList | None
         result.tasks += [parent, *(_read_subtask(child, parent, siblings) for child in children)]
     result.skipped = [
         UnimportedPart(
-            0, f"tag {name} ({format_count(len(tags[name]), 'task')})", "import it with --tag"
+            0,
+            f"tag {name} ({format_count(len(tags[name]), 'task')})",
+            "waggle imports one Task Master tag at a time. To import another, run the command "
+            "again with --tag NAME.",
         )
         for name in used
         if name != tag

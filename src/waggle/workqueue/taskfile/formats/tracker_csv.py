@@ -134,10 +134,13 @@ def _find_row_problem(
     cells: Sequence[str], header: Header, columns: Mapping[str, list[int]]
 ) -> str:
     if any(map(str.strip, cells[len(header.names) :])):
-        return f"it has {len(cells)} cells, but the header has {len(header.names)}"
+        return (
+            f"the row has {len(cells)} cells, but the header has {len(header.names)}. A cell that "
+            "contains the separator must be in quotes"
+        )
     identifying = [index for field in ("id", "status") for index in columns[field]]
     if not any(index < len(cells) and cells[index].strip() for index in identifying):
-        return "it has neither a key nor a status"
+        return "the row has neither an issue key nor a status, so it may not be an issue"
     return ""
 
 
