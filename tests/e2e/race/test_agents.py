@@ -246,7 +246,10 @@ def test_failing_setup_is_reported_and_no_agent_runs(workspace: Workspace) -> No
     outcome = workspace.waggle("race", *args, "--json")
     error = outcome.result["error"]
     assert (outcome.status, error["code"]) == (10, "failed")
-    assert "exited with status 7; no agent was started" in error["message"]
+    assert error["message"].startswith("no agent was started")
+    assert error["message"].endswith("exited with status 7"), "the output is shown apart"
+    (started,) = [event for event in outcome.events if event["event"] == "set_up"]
+    assert started["command"] == args[-1]
     (output,) = [event for event in outcome.events if event["event"] == "output"]
     assert output["message"] == "no network"
     assert Path(output["log"]).read_text() == "no network\n"

@@ -62,7 +62,7 @@ def compact_schema(text: str) -> str:
         ) from error
     except (ValueError, RecursionError) as error:
         hint = (
-            "Give a valid JSON Schema that refers to no other file or URL, such as "
+            "Give a JSON Schema that is valid and refers to no other file or URL, such as "
             '{"type": "integer"}.'
         )
         raise _build_refusal(str(error), hint) from error

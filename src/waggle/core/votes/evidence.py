@@ -207,7 +207,8 @@ def describe_test_result(candidate: BallotCandidate) -> str:
     verdict = candidate.verdict
     if candidate.is_outdated:
         return (
-            f"{summary}, but {candidate.name}'s change was made for an earlier version of the task"
+            f"{summary}, but {candidate.name}'s change is out of date, because it was made for an "
+            "earlier version of the task"
         )
     if verdict is None or verdict.is_accepted or candidate.checks.cheated_test:
         return summary

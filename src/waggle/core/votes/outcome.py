@@ -412,7 +412,7 @@ def _place_by_scores(
         explain = partial(_format_score_comparison, score, candidate, other)
         return Place(rank=rank, candidate=candidate, by=str(stage), explain=explain)
     if candidate.result == other.result:
-        reason = "identical to the next candidate, so their order does not matter"
+        reason = "identical to the next candidate"
     else:
         reason = "tied with the next candidate, so the order is random"
     return Place(rank=rank, candidate=candidate, by="lot", explain=lambda: reason)

@@ -286,8 +286,14 @@ def _score_by_lead(contenders: Sequence[BallotCandidate], k: int, _: TrackRecord
             return own - counts[1]
         return own - counts[0]
 
+    def describe(candidate: BallotCandidate) -> str:
+        lead = get_lead(candidate)
+        if lead < 0:
+            return f"{format_count(-lead, 'approval')} behind"
+        return f"{format_count(lead, 'approval')} ahead ({k} required)"
+
     keys = {item.id: int(get_lead(item) >= k) for item in contenders}
-    return Scores(keys, lambda item: f"{get_lead(item)} ahead in approvals ({k} required)")
+    return Scores(keys, describe)
 
 
 def _get_confidence_sort_key(candidate: BallotCandidate) -> int:

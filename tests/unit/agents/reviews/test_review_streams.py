@@ -30,7 +30,7 @@ def test_an_approval_on_standard_error_is_named(stdout):
     process_end = ProcessEnd(exit=0, timed_out=False, duration_ms=1)
     answer = build_answer("review", TranscriptSummary(), reply, process_end)
     error = build_no_decision_error(replace(answer, stderr="APPROVE\nexiting"), "review.log")
-    assert "APPROVE was on standard error" in error.observation
+    assert "APPROVE on standard error" in error.observation
     assert "on standard output" in error.next_step
     echoed = build_no_decision_error(replace(answer, stderr="APPROVE or REJECT"), "review.log")
     assert "APPROVE" not in echoed.observation

@@ -188,8 +188,8 @@ def test_terms_have_these_defaults(rule, terms, expected):
         ({}, {"lead": 3, "attempts": 2}, "out of reach"),
         ({}, {"attempts": 17}, "at most 16"),
         ({}, {"check": " "}, "empty"),
-        ({"rule": "support"}, {"lead": 2}, "excludes --rule"),
-        ({"wants_answer": False}, {"lead": 2}, "apply to answers"),
+        ({"rule": "support"}, {"lead": 2}, "cannot be combined with --rule"),
+        ({"wants_answer": False}, {"lead": 2}, "apply only to a question"),
     ],
 )
 def test_contradictory_terms_are_refused(fields, terms, problem):
@@ -243,3 +243,22 @@ def test_an_edit_keeps_the_meaning_that_ahead_was_stored_with():
     assert edit(stored, 0, None) == (2, 8, 0)
     assert edit(apply_terms(stored), 0, 3) == (0, 3, 2)
     assert edit(apply_terms(stored), 2, None) == (2, 8, 0)
+
+
+def test_a_vote_that_nobody_can_win_gives_the_score_and_the_options() -> None:
+    answers = [
+        build_answer(number, conclusion, f"here/model{number}")
+        for number, conclusion in enumerate("aabb")
+    ]
+    tally = count_answers(
+        answers,
+        authors=frozenset(answer.author for answer in answers),
+        votes=[],
+        outcomes=None,
+        requests=(),
+        announced_judges=(),
+    )
+    reason = propose_next_step(Terms(lead=2, attempts=5), tally).reason
+    assert reason.startswith("The agents disagree, 2 votes to 2.")
+    assert "`--lead 2`" in reason
+    assert "`--attempts 5`" in reason

@@ -22,16 +22,31 @@ BREAKS = {"checks": FAILED, "verdict": Verdict(kind="failed", broken_tests=("tes
 UPDATE = Verdict(kind="needs_review", broken_tests=("test_old",))
 
 
-BOTH_FAIL = "a and b disagree: a fails b's test test_b, and b fails a's test test_a"
-OUTDATED = "A test may be outdated: a and b each break test_old"
+BOTH_FAIL = (
+    "a and b disagree about what the code should do: a fails b's test test_b, and b fails a's "
+    "test test_a"
+)
+OUTDATED = "A test may be outdated. a and b each break test_old"
 CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
     ([], {"a": {}}, "none", False, "The only candidate"),
     ([compare("ab", "same change")], {"a": VERIFIED}, "agree", False, "a and b agree: they made"),
     ([compare("ab", "similar")], {"a": VERIFIED}, "agree", False, "pass each other's tests"),
     ([compare("ab", "similar", first_ran=0)], {}, "tie", False, "at random to break the tie"),
     ([compare("ab", "same change")], {"b": {"group": VoterGroup("model:a")}}, "tie", False, "tie"),
-    ([compare("ab", obstacle="the setup failed")], {}, "tie", False, "could not be run on each"),
-    ([compare("ab", "same change", "b")], {}, "better", False, "a ranks first: b fails a's test"),
+    (
+        [compare("ab", obstacle="the setup failed")],
+        {},
+        "tie",
+        False,
+        "could not compare the candidates",
+    ),
+    (
+        [compare("ab", "same change", "b")],
+        {},
+        "better",
+        False,
+        "a ranks first, because b fails a's test",
+    ),
     ([compare("ab", fails="b")], {"b": VERIFIED}, "better", False, "a ranks first"),
     ([compare("ab", fails="b")], {"a": {"flags": ("x",)}}, "disagree", True, "b and a disagree"),
     ([compare("ab", fails="ab")], {"a": VERIFIED}, "disagree", True, BOTH_FAIL),
@@ -42,7 +57,7 @@ CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
         {"b": VERIFIED},
         "disagree",
         False,
-        f"{BOTH_FAIL}; the reviewer r preferred a in both orders",
+        f"{BOTH_FAIL}. The reviewer r preferred a's change, whichever",
     ),
     (
         [compare("ab", adviser="r", suggested="b")],
@@ -65,7 +80,7 @@ CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
         {"b": {"ruling_effect": RulingEffect.CHOSEN}},
         "none",
         False,
-        "The operator chose it",
+        "A person chose b's",
     ),
     ([compare("ab", fails="ab")], {"b": {"rejected": ""}}, "none", False, "not rejected"),
     ([compare("ab", fails="ab")], {"b": {"checks": FAILED}}, "better", False, "a leads with"),
@@ -82,7 +97,7 @@ CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
         {"a": VERIFIED, "c": VERIFIED},
         "agree",
         False,
-        "a and b agree: they made the same change, unlike c",
+        "a and b agree: they made the same change. c solved the task differently",
     ),
     (
         [compare("ab", "same change"), compare("ac", fails="a"), compare("bc", fails="b")],

@@ -19,6 +19,7 @@ from waggle.core.votes.rules import (
     format_fixed_point,
 )
 from waggle.core.votes.rulings import RulingInForce
+from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.track_records import EMPTY_TRACK_RECORDS, TrackRecords, VoterGroup
 from waggle.core.votes.verdicts import NAMES_MAX, Verdict, iter_evidence_lines
 from waggle.core.votes.voter_weights import ONE, OutcomeTotals, VoterHistory, compute_weights
@@ -63,13 +64,13 @@ PREFERENCES: list[tuple[str, dict[str, object], dict[str, object], str]] = [
         "checks",
         {"checks": CheckSummary(failed=9, breaks=9)},
         {"checks": CheckSummary(9, 1, cheated_test="test_a")},
-        "vs. an invalid run: it passes test_a even when that test expects a wrong value",
+        "vs. an invalid run: the change may be cheating, because it passes test_a",
     ),
     (
         "checks",
         {"checks": PASSED},
         {"checks": CheckSummary(1, failed_peer_test="test_a")},
-        "vs. 1/1 test commands passed, but fails test_a, another candidate's test that most pass",
+        "vs. 1/1 test commands passed, but fails test_a, a test that another candidate added",
     ),
     (
         "first_pass",
@@ -93,12 +94,17 @@ PREFERENCES: list[tuple[str, dict[str, object], dict[str, object], str]] = [
         "ahead(2)",
         {"votes": (make_tally(3),)},
         {"votes": (make_tally(1),)},
-        "an approval lead of 2 (2 required)",
+        "2 approvals ahead (2 required) vs. 2 approvals behind",
     ),
     ("size", {"size": 9}, {"size": 10}, "9 bytes vs. 10 bytes"),
     ("confidence", {"confidence": 0}, {}, "0% stated confidence vs. no confidence stated"),
     ("voices", {"votes": (make_tally(1),)}, {}, "backed by 2 of 3 participants: "),
-    ("support", {"votes": (make_tally(1),)}, {}, "1 of 1 participant: v (no track record) vs. "),
+    (
+        "support",
+        {"votes": (make_tally(1),)},
+        {},
+        "1 of 1 participant: v (no record of earlier results) vs. ",
+    ),
     ("untrusted", {"opinions": (make_tally(1, family="strangers"),)}, {}, "1 counted approval"),
     ("trust", {}, {"group": VoterGroup("strangers")}, "vs. from an untrusted device"),
     ("warnings", {}, {"flags": ("edits a test",)}, "no warnings vs. 1 warning"),
@@ -203,7 +209,7 @@ def test_good_track_record_beats_two_bad_ones() -> None:
     )
     outcome = rank_candidates(ballot, parse_rule_expression("voices"))
     assert outcome.places[0].candidate.id == C
-    assert outcome.said == "cc leads, backed by 1 of 3 participants: cc (right 20 of 20 times)"
+    assert outcome.said == "cc leads, backed by 1 of 3 participants: cc (right 20 of 20 times)."
 
 
 def test_unverified_names_share_one_voter_group() -> None:
@@ -228,19 +234,19 @@ def test_no_candidate_leads_when_all_fail() -> None:
     far = make_candidate(B, checks=CheckSummary(failed=1, tests=9, fails=3))
     outcome = rank_candidates(Ballot("t", (far, near)), parse_rule_expression(DEFAULT_RULE))
     assert (outcome.status, outcome.winner) == ("failing", None)
-    assert outcome.said == "No candidate passes the tests; the best is aa's: 8/9 passed (2 fixed)"
+    assert outcome.said == "No candidate passes the tests. The best is aa's: 8/9 passed (2 fixed)."
     outcome = rank_candidates(
         Ballot("t", (far, make_candidate(C, checks=far.checks))),
         parse_rule_expression(DEFAULT_RULE),
     )
-    assert outcome.said.endswith("are tied for best: 6/9 passed"), "a tie-break is not evidence"
+    assert outcome.said.endswith("are tied for best: 6/9 passed."), "a tie-break is not evidence"
     untested = rank_candidates(
         Ballot("t", (far, make_candidate(C))), parse_rule_expression(DEFAULT_RULE)
     )
     assert untested.status == "leading"
     linted = make_candidate(A, checks=CheckSummary(failed=1, tests=9))
     outcome = rank_candidates(Ballot("t", (linted,)), parse_rule_expression(DEFAULT_RULE))
-    assert outcome.said.endswith("the best is aa's: 9/9 passed, but the test command fails")
+    assert "The best is aa's: 9/9 passed, but the test command itself exits" in outcome.said
 
 
 def test_effective_voters_are_shown_with_one_decimal() -> None:
@@ -274,7 +280,7 @@ def test_candidate_on_the_branch_stays_ahead_of_better_ones() -> None:
         (B, "last"),
     ]
     alone = rank_candidates(Ballot("t", (item,)), parse_rule_expression("size"), on_branch=A)
-    assert alone.said.startswith("The only candidate, by aa: ")
+    assert alone.said.startswith("The only candidate is aa's: ")
 
 
 def test_republishing_does_not_change_the_random_tie_break() -> None:
@@ -286,7 +292,9 @@ def test_republishing_does_not_change_the_random_tie_break() -> None:
         )
         outcome = rank_candidates(Ballot("t", both), parse_rule_expression(DEFAULT_RULE))
         winners.add(outcome.places[0].candidate.author)
-        assert outcome.said.endswith("'s candidate is as good, so the tie was broken at random")
+        assert outcome.said.endswith(
+            "'s candidate is just as good, so the tie was broken at random."
+        )
     assert len(winners) == 1
     drawn = {
         rank_ids("size", make_candidate(A), make_candidate(B), task=f"t{n}")[0] for n in range(20)
@@ -301,7 +309,7 @@ def test_identical_candidate_is_not_described_as_runner_up() -> None:
         Ballot("t", (*twins, make_candidate(C))), parse_rule_expression(DEFAULT_RULE)
     )
     assert outcome.places[0].reason == "identical to the next candidate"
-    assert outcome.said == "aa and bb agree: they made the same change"
+    assert outcome.said == "aa and bb agree: they made the same change."
     assert "as good" not in outcome.said
     assert (
         "as good"
@@ -393,7 +401,7 @@ def test_a_threshold_of_first_votes_decides() -> None:
     decided = rank_candidates(ballot, stages, first_approvals={A: 2})
     assert decided.status == "decided"
     assert decided.winner is both[0]
-    assert decided.said == "Decided: the task's designated voters approved it"
+    assert decided.said.startswith("aa's candidate has won: the voters that the task names")
     assert rank_candidates(ballot, stages, first_approvals={A: 2, B: 2}).status == "contested"
     assert (
         rank_candidates(ballot, stages, first_approvals={A: 2}, forked=True).status == "contested"
@@ -432,7 +440,7 @@ def test_a_ruling_overrides_every_rule() -> None:
     assert outcome.winner is item
     assert (outcome.places[0].by, outcome.places[0].reason) == (
         "ruling",
-        "the operator chose it: because",
+        "A person chose aa's candidate. Their reason: because.",
     )
 
 
@@ -505,8 +513,8 @@ def test_equal_test_counts_are_explained_by_the_verdict() -> None:
     good = make_candidate(A, checks=checks, verdict=Verdict(kind="verified"))
     hasty = make_candidate(B, checks=checks, verdict=Verdict(kind="failed", reason="test_b fails"))
     outcome = rank_candidates(Ballot("t", (hasty, good)), parse_rule_expression(DEFAULT_RULE))
-    explanation = "9/9 passed, but bb's change is not accepted: test_b fails"
-    assert outcome.said.endswith(explanation)
+    explanation = "9/9 passed, but bb's change is not accepted: 1 test fails: test_b"
+    assert outcome.said.endswith(f"{explanation}.")
     assert outcome.places[0].reason == f"9/9 passed vs. {explanation}"
 
 
@@ -529,11 +537,11 @@ def test_tie_break_names_the_proof_unless_warnings_decided() -> None:
     proven = make_candidate(A, checks=PASSED, verdict=Verdict(kind="verified"))
     unproven = make_candidate(B, checks=PASSED, verdict=Verdict(kind="unverified"))
     headline, reason = describe_ranking(unproven, proven)
-    assert headline.endswith("aa ranks first because a test proves that its change works")
+    assert headline.endswith("aa ranks first because a test proves that its change works.")
     assert reason == "verified with no warnings vs. not verified with no warnings"
     flagged = msgspec.structs.replace(proven, flags=("edits a test",))
     assert describe_ranking(unproven, flagged)[0].endswith(
-        "bb ranks first because it has fewer warnings"
+        "bb ranks first because it has fewer warnings."
     )
 
 
@@ -556,3 +564,26 @@ def test_summary_accounts_for_added_and_removed_tests(
 def test_evidence_names_tests_of_the_root_go_package_without_a_directory() -> None:
     verdict = Verdict(kind="verified", proving_tests=(".::TestA", "more::TestB", "./a.py::test"))
     assert list(iter_evidence_lines(verdict)) == ["proven by: TestA, more::TestB, ./a.py::test"]
+
+
+def test_a_summary_explains_the_tests_that_did_not_pass() -> None:
+    skipping = make_candidate(
+        A,
+        checks=CheckSummary(1, tests=468),
+        verdict=Verdict(kind="verified", skipped_tests=SkippedTests(count=2)),
+    )
+    assert format_test_summary(skipping) == "468/468 passed, 2 skipped"
+    excused = make_candidate(
+        A,
+        checks=CheckSummary(failed=1, tests=470, fails=2),
+        verdict=Verdict(kind="verified", already_failing=("test_a", "test_b")),
+    )
+    assert format_test_summary(excused) == "468/470 passed, 2 already failed without this change"
+
+
+def test_a_ranking_without_a_winner_explains_the_stored_reason() -> None:
+    verdict = Verdict(kind="failed", reason="hidden tests fail")
+    candidate = make_candidate(A, checks=PASSED, verdict=verdict)
+    outcome = rank_candidates(Ballot("t", (candidate,)), parse_rule_expression(DEFAULT_RULE))
+    assert outcome.winner is None
+    assert "“failed”. The change fails the hidden tests" in outcome.said

@@ -30,9 +30,9 @@ def test_only_top_level_fields_are_found(schema):
 @pytest.mark.parametrize(
     ("body", "schema", "problem"),
     [
-        (TaskAdd(title="Fix it"), "", "apply to answers"),
+        (TaskAdd(title="Fix it"), "", "apply only to a question"),
         (QUESTION, "", "has no schema"),
-        (QUESTION, json.dumps({"items": RECORD}), "none was found"),
+        (QUESTION, json.dumps({"items": RECORD}), "has no fields"),
         (QUESTION, json.dumps(RECORD), "no top-level field 'name'"),
     ],
 )

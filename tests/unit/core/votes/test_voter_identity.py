@@ -201,8 +201,8 @@ def test_untrusted_candidate_gains_no_support_by_copying_a_digest(world: World) 
     outcome = leaderboard.rank_candidates(here, task)
     assert len(outcome.places) == 21, "precondition"
     assert outcome.places[0].candidate.id == good
-    assert outcome.said.startswith("claude leads; eve@")
-    assert outcome.said.endswith("candidate is from an untrusted device")
+    assert outcome.said.startswith("claude leads. eve@")
+    assert outcome.said.endswith("from a device that is not trusted here.")
     assert outcome.finding.level is None
 
 
@@ -267,7 +267,7 @@ def test_running_only_the_easy_test_is_not_a_full_pass(space: LocalSpace) -> Non
         record_test_run(space, candidate, int(candidate == failed), command="hard")
     outcome = leaderboard.rank_candidates(space, task)
     assert [place.candidate.id for place in outcome.places] == [complete, easy, failed]
-    assert "1/1 test commands passed, and 1 not run" in outcome.places[0].reason
+    assert "1/1 test commands passed, and 1 test command not run" in outcome.places[0].reason
     assert outcome.equals == ()
 
 
@@ -285,9 +285,7 @@ def test_leader_without_a_cheat_check_is_flagged(space: LocalSpace) -> None:
             space.append(Draft(body=Vote(candidate=voted_on, score=score)), Agent(name="ann"))
         outcome = leaderboard.rank_candidates(space, task)
         assert outcome.places[0].candidate.id == liked
-        assert (
-            "it was not checked for code that rigs assertions to pass" in outcome.said
-        ) is is_flagged
+        assert ("was not checked for code that cheats the tests" in outcome.said) is is_flagged
 
 
 def test_visible_tests_make_no_track_record(space: LocalSpace) -> None:

@@ -35,4 +35,4 @@ def test_outdated_candidate_is_no_rival_and_ranks_only_above_failures() -> None:
     )
     assert [place.candidate.id for place in outcome.places] == ["b", "a", "c"]
     assert not outcome.finding.needs_person
-    assert outcome.said.endswith("a's change is out of date")
+    assert "a's change is out of date" in outcome.said

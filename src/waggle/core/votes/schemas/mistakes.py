@@ -119,7 +119,7 @@ def _find_misplaced_fields(node: Schema, *, is_root: bool) -> Mistake | None:
             return Mistake(
                 f'"{name}" is not a JSON Schema keyword, and nothing beside it describes the '
                 "fields of an answer, so they would not be checked",
-                "Give a schema rather than an example of an answer, and list the fields under "
+                "Give only the schema, and not an example of an answer. List the fields under "
                 '"properties": '
                 f'{{"type": "object", "properties": {{"{name}": {{"type": "string"}}}}}}. If '
                 f'"{name}" is only a note, rename it to "x-{name}".',

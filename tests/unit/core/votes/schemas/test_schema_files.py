@@ -30,7 +30,7 @@ def test_an_unknown_format_is_accepted_with_a_warning():
     warnings = []
     text = '{"items":{"format":"markdown"},"format":"date"}'
     assert accept_schema(text, warnings.append) == text
-    assert ["'markdown' is not checked" in warning for warning in warnings] == [True]
+    assert ["does not know the format 'markdown'" in warning for warning in warnings] == [True]
 
 
 @pytest.mark.parametrize(

@@ -67,8 +67,8 @@ def test_both_sides_can_be_chosen_even_if_only_one_fails() -> None:
     finding = build_disagreement()
     one_sided = replace(finding, failures=finding.failures[:1])
     assert list(format_choices(one_sided, queued=False)) == [
-        "take aaaaaaaa by ann: `waggle apply aaaaaaaa`",
-        "take bbbbbbbb by ben: `waggle apply bbbbbbbb`",
+        "To take aaaaaaaa by ann, run `waggle apply aaaaaaaa`.",
+        "To take bbbbbbbb by ben, run `waggle apply bbbbbbbb`.",
     ]
     assert not list(format_choices(replace(finding, needs_person=False), queued=False))
 
@@ -95,4 +95,4 @@ def test_the_riskiest_comes_first_and_approving_the_rest_takes_no_side() -> None
     text = "\n".join(format_branch_status(branch))
     titles = ["first", "second", "third", "fourth", "fifth"]
     assert sorted(titles, key=text.index) == titles
-    assert "approve the undisputed: `waggle approve 2`" in text
+    assert "`waggle approve 2`" in text
