@@ -33,7 +33,7 @@ def build_agent_error(spec: str, failure: EndpointFailure) -> WaggleError:
     return WaggleError(
         _CODES_BY_FAILURE.get(failure.kind, "environment"),
         f"{resolve_agent_spec(spec).name} gave no answer: {failure.message}",
-        f"{failure.next_step} The samples so far are kept.",
+        f"{failure.next_step} The answers so far are saved.",
     )
 
 

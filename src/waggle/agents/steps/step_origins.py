@@ -79,8 +79,9 @@ def describe_other_agents(agents: Sequence[StepAgent]) -> str:
     specs = [agent if isinstance(agent, str) else get_agent_name(agent) for agent in agents]
     shown = "; ".join(sanitize_line(spec, SPEC_SHOWN_CHARS_MAX) for spec in dict.fromkeys(specs))
     return (
-        "decide returned a recorded answer, and none of its samples came from the agents as they "
-        f"are given now ({shown}). To ask those, pass another key"
+        f"decide returned a saved answer without asking the agents that you passed ({shown}). The "
+        "answer came from other agents, or from other settings of these. To ask the current "
+        "agents, pass a new `key`."
     )
 
 
@@ -104,6 +105,7 @@ def find_earlier_commit(space: LocalSpace, step: str, agents: Sequence[StepAgent
 def describe_earlier_commit(commit: str) -> str:
     """Say that a program has read `commit`. It names no step, so that a chain warns only once."""
     return (
-        f"decide returned a recorded answer that a program gave on commit {commit[:12]}, which is "
-        "not the current one. To ask again on this commit, pass another key"
+        "decide returned a saved answer that may be out of date. An agent gave it while reading "
+        f"your repository at commit {commit[:12]}, which is no longer the current commit. To ask "
+        "again on the current commit, pass a new `key`."
     )

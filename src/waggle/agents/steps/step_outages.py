@@ -8,7 +8,13 @@ from collections.abc import Callable, Sequence
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.steps.step_agents import StepAgent
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import join_sentences
 from waggle.core.winners.step_result import OpenQuestionError
+
+_OTHERS_ANSWER = (
+    "waggle continues the step with the other agents in place of the one that failed, so fewer "
+    "agents check each other."
+)
 
 
 class AgentOutages:
@@ -33,7 +39,7 @@ class AgentOutages:
             paused = {}
         for error in (*self.errors.values(), *paused.values()):
             # Fewer agents now check each other.
-            self._warn(f"{error.message}. The other agents take its turns")
+            self._warn(join_sentences(error.message, _OTHERS_ANSWER))
         return ready
 
     def _combine_errors(self) -> WaggleError:

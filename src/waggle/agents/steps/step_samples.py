@@ -11,7 +11,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import Candidate
 from waggle.core.votes.conclusions import find_conclusion
-from waggle.core.winners import samples
+from waggle.core.winners import malformed_reasons, samples
 from waggle.core.winners.publishing import require_answer_size
 from waggle.isolation.clients.output.answer_reader import Reply, parse_reply
 from waggle.isolation.clients.output.answer_text import isolate_confidence
@@ -34,14 +34,14 @@ class SampleRecorder(Struct, frozen=True):
         """Record the reply `text`, even if it cannot count."""
         said = clean_reply(text)
         if said is None:
-            self.record_failure(text, "it ended inside its reasoning")
+            self.record_failure(text, malformed_reasons.ENDED_IN_REASONING)
             return
         body = self.task.body
         if body.wants_confidence:
             said = isolate_confidence(said)
         reply = parse_reply(ReplyMessage(whole=said), body if is_endpoint and body.schema else None)
         if reply.question:
-            self.record_failure(said, "it asked for input, and gave no line with ANSWER:")
+            self.record_failure(said, malformed_reasons.ASKED_FOR_INPUT)
             return
         if not is_endpoint and _concludes_equally(said, reply):
             reply = Reply(said, reply.confidence)  # a caller gets back what it has returned

@@ -68,7 +68,7 @@ def _read_step(space: LocalSpace, reader: AnswerReader, step: DecidedStep[Any]) 
     db = space.view.db
     found = list_tasks_by_id(db, [step.task])
     if not found:
-        reason = f"task {shorten_id(step.task)}, which it builds on, is not in this space"
+        reason = f"It builds on task {shorten_id(step.task)}, which is not in this space."
         raise _build_refusal(LostPremise(reason))
     [task] = found
     known = reader.read_digest(task)
@@ -84,8 +84,9 @@ def _read_question(space: LocalSpace, reader: AnswerReader, name: str) -> Premis
         name = shorten_id(task.id)
         raise WaggleError(
             "invalid",
-            f"task {name} in `after` has no chosen answer, so nothing was asked",
-            f"See what it waits for with `waggle task show {name}`.",
+            f"no agent was asked, because this step builds on task {name} (in `after`), which has "
+            "no chosen answer yet",
+            f"To see what that task is waiting for, run `waggle task show {name}`.",
         )
     return Premise(task=task, text=read_answer_text(space, chosen), known=reader.read_digest(task))
 
@@ -156,7 +157,8 @@ def refuse_if_copy_differs(space: LocalSpace, reader: AnswerReader, task: Task) 
 
 
 def _build_refusal(lost: LostPremise) -> WaggleError:
-    return WaggleError("failed", f"the step was not decided, because {lost.reason}", lost.next_step)
+    message = f"the step was not decided. {lost.reason}"
+    return WaggleError("failed", message.removesuffix("."), lost.next_step)
 
 
 def find_task_to_continue(space: LocalSpace, reader: AnswerReader, step: str) -> Task | None:

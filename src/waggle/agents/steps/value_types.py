@@ -67,9 +67,17 @@ class ValueType(msgspec.Struct, frozen=True):
 def build_value_type(python_type: Any, schema: Mapping[str, Any] | None) -> ValueType:  # noqa: ANN401
     """Return the reading for `type=` or `schema=`. Raise `usage` or `invalid` if it is unusable."""
     if python_type is not None and schema is not None:
-        raise WaggleError("usage", "decide got both type and schema", "Pass only one of them.")
+        raise WaggleError(
+            "usage",
+            "decide got both type and schema, which are two ways to describe the same answer",
+            "Pass only one of them.",
+        )
     if isinstance(schema, type):
-        raise WaggleError("usage", "decide got a class as its schema", "Pass it as type.")
+        raise WaggleError(
+            "usage",
+            "decide got a class as its schema, which must be a JSON Schema in a dict",
+            "Pass the class as the argument `type` instead.",
+        )
     if schema is not None:
         return ValueType(answer_schemas.accept_schema(json.dumps(schema), warnings.warn))
     if python_type is None:
@@ -79,7 +87,8 @@ def build_value_type(python_type: Any, schema: Mapping[str, Any] | None) -> Valu
     except TypeError as error:
         raise WaggleError(
             "invalid",
-            f"{python_type!r} cannot be described as JSON: {error}",
+            f"{python_type!r} cannot be the type of an answer, because it cannot be described as "
+            f"JSON: {error}",
             "Nothing was asked. Use a built-in type, an enum, a dataclass, or a msgspec or "
             "Pydantic model.",
         ) from error

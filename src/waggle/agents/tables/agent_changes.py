@@ -38,19 +38,20 @@ def describe_changed_agents(
             altered.add(name)
     added = agents.keys() - earlier.agents.keys() - recorded if earlier else set()
     changes = [
-        f"{description}: {format_truncated_list(sorted(names), NAMES_SHOWN_MAX)}"
+        f"{description}: {format_truncated_list(sorted(names), NAMES_SHOWN_MAX)}."
         for description, names in (
-            ("no longer given", recorded - agents.keys()),
-            ("with another model or other options", altered),
-            ("new", added),
+            ("No longer given with `--agent`", recorded - agents.keys()),
+            ("Same name, but now a different model or different options", altered),
+            ("Newly added", added),
         )
         if names
     ]
     if not changes:
         return ""
     return (
-        f"the agents have changed since rows were answered ({'; '.join(changes)}). The recorded "
-        "samples still count, so the scores and the estimate may describe the earlier agents. If "
-        "only a name has changed, the answers are still valid. Otherwise a new --key asks about "
-        "every row again"
+        f"The models have changed since some rows were answered. {' '.join(changes)} waggle keeps "
+        "using the earlier answers, so the scores and the accuracy estimate may describe the "
+        "earlier models. If you only renamed a model, you do not need to do anything. To ask the "
+        "current models about every row, run the command with a new key, such as `--key "
+        "second-try`. You will pay for every row again."
     )

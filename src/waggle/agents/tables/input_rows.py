@@ -16,7 +16,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents.tables.template import normalize_column
-from waggle.base.errors import WaggleError
+from waggle.base.errors import InvalidError, WaggleError
 from waggle.base.utils import csv_records
 from waggle.base.utils.csv_records import CsvQuoteError, CsvRecord
 from waggle.base.utils.parsing import parse_nested
@@ -33,6 +33,15 @@ _PLAIN_TEXT_SUFFIXES = (".tsv", ".tab", ".txt")
 _OBJECT_ARRAY_START = re.compile(r"\s*\[\s*\{")
 # A float would round a long number, which the output has to repeat.
 _parse_json = partial(json.loads, parse_float=Decimal, parse_constant=lambda _name: None)
+
+
+class UnreadableRowsError(InvalidError):
+    """The rows cannot be used as they are given."""
+
+    def __init__(self, problem: str, next_step: str) -> None:
+        super().__init__("invalid", f"{problem}; no model was asked", next_step)
+        self.problem = problem
+        """The message without its consequence, for a file that is read after a run."""
 
 
 class InputRow(Struct, frozen=True, gc=False):
@@ -105,7 +114,8 @@ def _parse_text(name: str, text: str, needed: Sequence[str]) -> InputTable:
     try:
         return _parse_csv(name, text, needed)
     except CsvQuoteError as error:
-        raise _refuse(name, f"is ambiguous: {error}", "Fix that row, or save it again.") from error
+        next_step = "Correct the quotes in that row, or save the file as CSV again."
+        raise _refuse(name, f"cannot be read as CSV: {error}", next_step) from error
 
 
 def convert_mappings(rows: Iterable[object]) -> InputTable:
@@ -117,7 +127,7 @@ def convert_mappings(rows: Iterable[object]) -> InputTable:
 
 
 def _refuse(source: str, problem: str, next_step: str) -> WaggleError:
-    return WaggleError("invalid", f"{source} {problem}; nothing was asked", next_step)
+    return UnreadableRowsError(f"{source} {problem}", next_step)
 
 
 def _build_column_error(
@@ -125,7 +135,9 @@ def _build_column_error(
 ) -> WaggleError:
     names = [repr(sanitize_line(column, 40)) for column in columns if column.strip()]
     listed = format_truncated_list(names, COLUMNS_SHOWN_MAX, 600)
-    next_step = f"Its columns are {listed}.{advice}" if names else "Give it a header and some rows."
+    next_step = "Give it a header with the names of the columns, and some rows."
+    if names:
+        next_step = f"Its columns are {listed}. Use one of those, or add the column.{advice}"
     return _refuse(source, f"has no column {name!r}", next_step)
 
 
@@ -137,8 +149,8 @@ def _require_size(source: str, rows: int, columns: int) -> None:
         if count > limit:
             raise WaggleError(
                 "limit",
-                f"{source} has more than {limit:,} {unit}; nothing was asked",
-                "Split it, or remove the columns that you do not need.",
+                f"{source} has more than {limit:,} {unit}, which is the limit for a table",
+                "Split it into smaller files, or remove the columns that you do not need.",
             )
 
 
@@ -149,7 +161,7 @@ def _iter_json_array(source: str, text: str) -> Iterable[tuple[str, object]]:
     try:
         items = parse_nested(_parse_json, text)
     except ValueError as error:
-        problem = f"is not one JSON array: {error}"
+        problem = f"starts like a JSON array, but is not valid JSON: {error}"
         raise _refuse(source, problem, "Correct it, or put one object on each line.") from error
     return ((f"item {number}", item) for number, item in enumerate(items, 1))
 
@@ -162,7 +174,9 @@ def _iter_json_lines(source: str, text: str) -> Iterable[tuple[str, object]]:
         try:
             yield f"line {number}", parse_nested(_parse_json, line)
         except ValueError as error:
-            problem = f"is not JSON Lines: line {number} is not one JSON value"
+            problem = (
+                f"cannot be read as JSON Lines: line {number} is not exactly one valid JSON value"
+            )
             next_step = "Put one JSON object on each line, or make the file one array of them."
             raise _refuse(source, problem, next_step) from error
 
@@ -174,7 +188,7 @@ def _collect_mappings(
     partial_rows: list[tuple[str, list[object]]] = []
     for place, item in items:
         if not isinstance(item, Mapping):
-            problem = f"has a value of type {type(item).__name__} as {place}"
+            problem = f"has a value of type {type(item).__name__} as {place}, where a row should be"
             raise _refuse(source, problem, "Give each row as an object with named fields.")
         indexes = [columns.setdefault(str(name), len(columns)) for name in item]
         _require_size(source, len(partial_rows) + 1, len(columns))
@@ -240,7 +254,10 @@ def _parse_csv(source: str, text: str, needed: Sequence[str]) -> InputTable:
         records = [record for record in records if record.cells != header.cells]
     rows = [_read_record(record, len(names)) for record in records]
     if csv_records.has_titles(text, header):
-        warnings.append(f"{source} has its header on line {header.line}; what is above was skipped")
+        warnings.append(
+            f"waggle found the column names of {source} on line {header.line}, and skipped the "
+            "lines above it. If those lines are only a title, you do not need to do anything."
+        )
     kept = [
         index
         for index, name in enumerate(names)
@@ -275,7 +292,12 @@ def _read_records(source: str, text: str, header: CsvRecord) -> tuple[list[CsvRe
     for record in joined:
         if uneven.isdisjoint(range(record.line, record.last_line + 1)):
             span = f"lines {record.line} to {record.last_line}"
-            return records, [f"{source} has quotes that join {span}, so they were read as one row"]
+            warning = (
+                f"waggle read {span} of {source} as one row, because a quotation mark opens a "
+                "cell on the first of them and closes it on the last. If they are separate rows, "
+                "remove those quotation marks and run the command again."
+            )
+            return records, [warning]
     return records, []
 
 
@@ -310,8 +332,15 @@ def _find_header(source: str, text: str, needed: Sequence[str]) -> CsvRecord:
     rivals = [item for item in wide if item.line == header.line and item.cells != header.cells]
     if rivals:
         separators = f"{header.separator!r} or {rivals[0].separator!r}"
-        problem = f"is ambiguous: the separator on line {header.line} can be {separators}"
-        raise _refuse(source, problem, "Name it in a first line such as `sep=;`.")
+        problem = (
+            f"cannot be read, because waggle cannot tell whether {separators} separates the "
+            f"columns on line {header.line}"
+        )
+        raise _refuse(
+            source,
+            problem,
+            "Add a first line to the file that names the separator, such as `sep=;`.",
+        )
     return header
 
 
@@ -336,8 +365,14 @@ def _require_title(source: str, text: str, title: CsvRecord, header: CsvRecord) 
     is_set_apart = header.line == title.last_line + 1 or not above[-1].strip()
     is_prose = f"{header.separator} " in line
     if is_prose or not is_set_apart:
-        problem = f"is ambiguous: its header can be line {title.line} or line {header.line}"
-        next_step = f"Delete the lines above the header, or put line {header.line} in quotes."
+        problem = (
+            "cannot be read, because waggle cannot tell whether the column names are on line "
+            f"{title.line} or on line {header.line}"
+        )
+        next_step = (
+            f"If they are on line {header.line}, delete the lines above it. If line {header.line} "
+            "is an ordinary row, put that whole line in double quotes."
+        )
         raise _refuse(source, problem, next_step)
 
 
@@ -363,7 +398,9 @@ def _explain_missing_header(
     name = next(name for name in needed if normalize_column(name) in missing)
     if missing != wanted:
         return _build_column_error(source, name, closest.cells)
-    advice = f" If line {closest.line} is a row, add a header above it that names the columns."
+    advice = (
+        f" If line {closest.line} already holds data, add a line above it that names the columns."
+    )
     return _build_column_error(source, name, closest.cells, advice)
 
 
@@ -383,7 +420,11 @@ def _read_record(record: CsvRecord, width: int) -> InputRow:
     cells = record.cells
     problem = ""
     if any(map(str.strip, cells[width:])):
-        problem = f"it has {len(cells)} cells, but the header has {width}"
+        problem = (
+            f"The row has {len(cells)} cells, but the header has {width}, so waggle cannot tell "
+            "which cell belongs to which column. Correct the row in the file; a cell that "
+            "contains the separator needs double quotes around it."
+        )
         cells = [*cells[: width - 1], record.separator.join(cells[width - 1 :])]
     cells = [csv_records.remove_formula_guard(cell) for cell in cells[:width]]
     cells += [""] * (width - len(cells))

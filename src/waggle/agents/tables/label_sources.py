@@ -41,6 +41,12 @@ from waggle.core.state.task_lists import list_steps_added_since, list_tasks_of_s
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes.json_values import decode_json, encode_json
 
+_MIXED_ROWS = (
+    "The row's cells belong to one row of the table, but the id in its answer_task column belongs "
+    "to another. That can happen if only some columns were sorted. Correct the row in that file, "
+    "and run the command again."
+)
+
 
 class StoredTable:
     """A table on this device that has been run."""
@@ -56,8 +62,10 @@ class StoredTable:
         if listing is None:
             raise WaggleError(
                 "not_found",
-                f"no run has listed the rows of {self.name} yet; nothing was asked",
-                "Repeat the command that has created it, with --budget 0.",
+                f"the table {self.name} cannot be used, because no run on this computer has "
+                "recorded its prompt and its rows yet",
+                "Repeat the command that created that table, with `--budget 0` so that it asks no "
+                "model. Then try again.",
             )
         return listing
 
@@ -179,7 +187,7 @@ class SavedOutput:
             if answer is None or (row.status != "approved" and answer.is_respelled(schema)):
                 continue
             if step != step_of_cells and step_of_cells in records:
-                yield index, step, "its cells and its answer_task belong to different rows"
+                yield index, step, _MIXED_ROWS
             else:
                 yield index, step, answer
 
@@ -274,7 +282,10 @@ class LabelFinder:
         }
         for row in output.rows:
             if row.task in approved and read_label_source(stored.space, row.task) == source:
-                reason = f"it no longer has the label that was taken from it; {TO_OVERRULE}"
+                reason = (
+                    "waggle took a label for the row from this file earlier, but the file no "
+                    f"longer has it. The earlier label still applies. {TO_OVERRULE}"
+                )
                 self._found.refused.append(RefusedLabel(row.row.place, reason))
 
     def _add_from_file(self, step: str, label: RowLabel, answer: TypedAnswer) -> bool:
@@ -303,7 +314,10 @@ class LabelFinder:
             return replace(label, value=answer.read_value(schema))
         except ValueError as error:
             typed = replace(label, value=", ".join(answer.edits.values()) or answer.written)
-            problem = f"it does not fit the schema ({sanitize_line(str(error), 200)})"
+            problem = (
+                f"The answer does not fit the table's schema ({sanitize_line(str(error), 200)}). "
+                "Give an answer that the schema allows, and run the command again."
+            )
             self._found.refused.append(typed.refuse(problem))
             return None
 

@@ -20,7 +20,7 @@ from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.unusable_replies import list_all_answers
 from waggle.base.errors import WaggleError
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.text import quote_untrusted, sanitize_line, shorten_id
+from waggle.base.utils.text import end_sentence, quote_untrusted, sanitize_line, shorten_id
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task, find_task
@@ -37,9 +37,13 @@ if TYPE_CHECKING:
 
 _ROW_ERROR_CODES = frozenset({"held", "invalid", "limit"})
 _REASON_PREFIX = "a label from "
+"""It is stored in approvals and matched later, so it keeps its bytes."""
 _FILE_CLOCK_LAG_MS = 20
 """The time of a file comes from a coarser clock."""
-TO_OVERRULE = "`waggle approve ID --text ANSWER`, with the row's answer_task as ID, changes that"
+TO_OVERRULE = (
+    "To set the row's answer yourself, run `waggle approve ID --text ANSWER`, where ID is in the "
+    "row's answer_task column."
+)
 
 
 class RowLabel(Struct, frozen=True, kw_only=True):
@@ -60,7 +64,7 @@ class RowLabel(Struct, frozen=True, kw_only=True):
     def refuse(self, reason: str) -> RefusedLabel:
         """Return the record of not taking it."""
         shown = quote_untrusted(format_cell(self.value), 60)
-        return RefusedLabel(f"{self.place}, {shown}", reason)
+        return RefusedLabel(f"{self.place} ({shown})", reason)
 
 
 class RowDecisions(Struct, frozen=True):
@@ -148,7 +152,10 @@ def find_objection(
         return ""
     # A file can be saved again long after its answer was taken back.
     if encode_json(label.value) in decisions.answers:
-        return f"that answer was once rejected or replaced; {TO_OVERRULE}"
+        return (
+            "A person has already rejected that answer for the row, or replaced it with another, "
+            f"and an old file must not undo that decision. {TO_OVERRULE}"
+        )
     if decisions.approved is None:
         return ""
     # A person can overrule only what they have seen in an output, or typed into the same file.
@@ -160,7 +167,10 @@ def find_objection(
     if is_later and ((label.is_marked and was_shown) or decisions.source == label.source):
         return ""
     approved = quote_untrusted(format_cell(decode_json(decisions.approved)), 60)
-    return f"the row was approved with {approved}; {TO_OVERRULE}"
+    return (
+        f"A person has already approved a different answer for the row, {approved}, which still "
+        f"applies. {TO_OVERRULE}"
+    )
 
 
 def sort_labels(space: LocalSpace, plan: TablePlan, labels: Iterable[RowLabel]) -> SortedLabels:
@@ -177,11 +187,21 @@ def sort_labels(space: LocalSpace, plan: TablePlan, labels: Iterable[RowLabel]) 
             result.refuse(label, row.problem)
         elif any(encode_json(other.value) != answer for other in equal):
             for other in equal:
-                result.refuse(other, "rows that are equal for this prompt have different labels")
+                result.refuse(
+                    other,
+                    "These rows have the same text in the cells that the prompt uses, so they "
+                    "must get the same answer, but their labels differ. Give them the same label, "
+                    "and run the command again.",
+                )
         elif answer == decisions.approved:
             result.present += 1
         elif row.known is not None and not _agrees_with_known(plan, row.known, answer):
-            result.refuse(label, "the row has another known answer; correct that in the input")
+            result.refuse(
+                label,
+                "The row has a different answer in the `--known` column, which takes precedence. "
+                "If your label is right, correct the known answer in the input file, and run the "
+                "command again.",
+            )
         elif objection := find_objection(label, decisions, written.get(step, ())):
             result.refuse(label, objection)
         else:
@@ -218,7 +238,8 @@ def approve_labels(
         except WaggleError as error:
             if error.code not in _ROW_ERROR_CODES:
                 raise
-            labels.refuse(label, sanitize_line(error.message, 300))
+            message = sanitize_line(error.message, 600)
+            labels.refuse(label, end_sentence(f"Saving it failed with this error: {message}"))
             continue
         reason = _REASON_PREFIX + label.source
         ruling = sign_ruling(space, key, task.id, answer, reason, made_ms=label.made_ms)

@@ -20,14 +20,15 @@ def require_writable_output(path: str, source_path: str | None) -> None:
     if not name.lower().endswith(OUTPUT_SUFFIXES):
         raise WaggleError(
             "usage",
-            f"the format of {name} is not known; nothing was asked",
+            f"waggle cannot tell from the name {name} in which format to write the output; no "
+            "model was asked",
             f"Give the output a name that ends in one of {', '.join(OUTPUT_SUFFIXES)}.",
         )
     exists = os.path.exists(path)
     if exists and source_path and os.path.samefile(path, source_path):
         raise WaggleError(
             "usage",
-            f"the output would replace the input {name}; nothing was asked",
+            f"the output would overwrite the input file {name}; no model was asked",
             "Give the output another name.",
         )
     if exists and not (os.path.isfile(path) and os.access(path, os.R_OK | os.W_OK)):
@@ -41,7 +42,7 @@ def require_writable_output(path: str, source_path: str | None) -> None:
 def _build_write_error(path: str, reason: str) -> WaggleError:
     return WaggleError(
         "environment",
-        f"cannot write {path}: {reason}; nothing was asked",
+        f"cannot write the output file {path}: {reason}; no model was asked",
         "Name a file in a directory that exists and that you can write to.",
     )
 
@@ -53,7 +54,10 @@ def read_output(path: str) -> bytes:
     except FileNotFoundError:
         return b""
     except OSError as error:
-        message = f"cannot read {path}, so it was not replaced: {error.strerror}"
+        message = (
+            f"waggle did not overwrite the output file {path}, because it could not read the file "
+            f"to check for your edits: {error.strerror}"
+        )
         raise WaggleError("environment", message, "Give the output another name.") from error
 
 

@@ -21,7 +21,7 @@ from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes import answer_schemas, conclusions, json_values
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
-from waggle.core.votes.answer_tally import Conclusion, describe_self_agreement
+from waggle.core.votes.answer_tally import Conclusion, find_self_agreeing_model
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.chosen_digests import read_mentioned_tasks
@@ -86,7 +86,7 @@ def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRe
         unusable=uncounted.unusable,
         cost_microusd=sum(usage.cost_microusd or 0 for usage in usages),
         dispute=decision.conflict if decision.approved_ms else "",
-        has_self_agreement=bool(describe_self_agreement(decision.tally, decision.chosen)),
+        has_self_agreement=bool(find_self_agreeing_model(decision.tally, decision.chosen)),
     )
 
 

@@ -164,7 +164,11 @@ def find_typed_answer(
     if any(_is_shown(row, value) for value in alike) and row.status != "approved":
         return None
     if row.is_blank:
-        raise NoLabelError("its answer was emptied; `waggle reject` takes an answer back")
+        raise NoLabelError(
+            "The row's answer cell is empty, and emptying a cell does not remove an answer from "
+            "the table. To remove it, run `waggle reject ID --reason TEXT`, where ID is in the "
+            "row's answer_task column."
+        )
     if row.status == "known" and not alike:  # no log has a known answer to compare it with
         return None
     given = [answer.value for answer in record.answers] if record else []
@@ -177,12 +181,16 @@ def find_typed_answer(
         return answer
     # An earlier version or another device may have written the row, or its status was changed.
     if row.status not in get_args(RowStatus):
-        raise NoLabelError(f"its {STATUS_COLUMN} is not one of waggle's; write `approved` there")
+        raise NoLabelError(
+            f"The row's {STATUS_COLUMN} column has a value that waggle does not know. If the "
+            "answer is yours, write `approved` in that column, and run the command again."
+        )
     if _is_only_answer(row, record):
         return None
     raise NoLabelError(
-        "this device cannot tell whether the answer was edited. If it was not, nothing is lost; "
-        f"if it is yours, write `approved` as its {STATUS_COLUMN}"
+        "waggle cannot tell whether you typed the answer or a model gave it. If you typed it, "
+        f"write `approved` in the row's {STATUS_COLUMN} column in that file, and run the command "
+        "again. Otherwise you do not need to do anything."
     )
 
 
@@ -237,8 +245,10 @@ def _compare_with_closest(row: SavedRow, answers: Sequence[str]) -> TypedAnswer:
     changes = _list_changes(row, closest)
     if CellChange.UNCLEAR in changes.values():
         raise NoLabelError(
-            "the program that saved it may have changed its answer; if you did, use "
-            "`waggle approve ID --text ANSWER`, with the row's answer_task as ID"
+            "The answer differs from what waggle wrote, but your spreadsheet program may have "
+            "changed it while saving, as it does with dates. If you changed it yourself, run "
+            "`waggle approve ID --text ANSWER`, where ID is in the row's answer_task column. "
+            "Otherwise you do not need to do anything."
         )
     edits = {field: read_cell_text(row.cells[field]) for field in changes}
     return TypedAnswer(decode_json(closest), edits)

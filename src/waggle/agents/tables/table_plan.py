@@ -52,8 +52,9 @@ class TableRequest(Struct, frozen=True, kw_only=True):
             return columns
         if normalize_column(self.known) in columns:
             raise _refuse(
-                f"the question shows agents the column {self.known!r} with the known answers",
-                "Remove that placeholder from the question.",
+                f"the prompt uses the column {self.known!r}, which would show the models the "
+                "known answers that they are tested on",
+                f"Remove {{{{{self.known}}}}} from the prompt.",
             )
         return [*columns, self.known]
 
@@ -75,7 +76,7 @@ class TablePlan:
         self.table = table
         self.template = RowTemplate(step.prompt)
         if not table.rows:
-            raise _refuse(f"there is no row in {table.source}", "Give it at least one.")
+            raise _refuse(f"there is no row in {table.source}", "Add at least one row of data.")
         request.list_needed_columns()
         self._indexes = {name: table.find_column(name) for name in self.template.columns}
         self.listing = self._build_listing(known_rows.rows)
@@ -122,7 +123,12 @@ class TablePlan:
         if row.problem:
             return ListedRow("", None, row.problem)
         if not any(cells.values()):
-            return ListedRow("", known, "the cells that the question uses are empty")
+            return ListedRow(
+                "",
+                known,
+                "All cells that the prompt uses are empty, so there is nothing to ask. If the row "
+                "needs an answer, fill them in.",
+            )
         return ListedRow(hash_step(self.body, self.template.fill(cells), ()), known)
 
     def _read_known_answers(self, rows: Sequence[InputRow]) -> tuple[Sequence[str | None], str]:
@@ -143,8 +149,8 @@ class TablePlan:
                 raise WaggleError(
                     "invalid",
                     f"the known answer {quote_untrusted(cell, 80)} on {row.place} of "
-                    f"{self.table.source} does not fit the schema "
-                    f"({sanitize_line(str(error))}); nothing was asked",
+                    f"{self.table.source} does not fit the schema ({sanitize_line(str(error))}); "
+                    "no model was asked",
                     "Correct that cell, or leave it empty.",
                 ) from error
         return answers, known_format.field
@@ -181,13 +187,17 @@ def _require_usable_numbers(request: TableRequest) -> None:
     step = request.step
     count = len(step.agents)
     if not count:
-        raise _refuse("a table needs at least one agent", "Name one, such as openai:MODEL.")
+        raise _refuse(
+            "a table needs at least one agent", "Name a model with --agent, such as openai:MODEL."
+        )
     if step.attempts is None and 1 < count < (step.lead or 0):
         raise _refuse(
-            f"{count} agents with one sample each cannot reach a lead of {step.lead}",
-            "Add an agent, or allow more samples with --attempts.",
+            f"no row could be decided, because an answer must be {step.lead} votes ahead to win "
+            f"(`--lead {step.lead}`), and the {count} models have only one vote each",
+            "Add a model with --agent, lower --lead, or let the models vote more than once with "
+            "--attempts.",
         )
 
 
 def _refuse(problem: str, next_step: str) -> WaggleError:
-    return WaggleError("usage", f"{problem}; nothing was asked", next_step)
+    return WaggleError("usage", f"{problem}; no model was asked", next_step)

@@ -28,13 +28,20 @@ from waggle.agents.tables.track_record import KnownOutcome
 from waggle.agents.tables.unusable_replies import UnusableReply, list_unspent
 from waggle.base.errors import InvalidError
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.text import sanitize_line
+from waggle.base.utils.text import join_sentences, sanitize_line
 from waggle.core.votes.conclusions import normalize_value
 from waggle.core.votes.json_values import decode_json
+from waggle.core.winners.malformed_reasons import explain_malformed
 
 PROBLEMS_SHOWN_MAX = 3
 SETTLED_STATUSES = frozenset({"decided", "approved", "known"})
-_UNSETTLED = ("disputed", "open", "failed", "pending")
+_UNSETTLED = {
+    "disputed": "with conflicting decisions by people",
+    "open": "open",
+    "failed": "failed",
+    "pending": "pending",
+}
+"""How a report names the rows of an earlier run that are not settled."""
 
 
 class TableStanding:
@@ -234,7 +241,10 @@ class TableStanding:
         for number, row in enumerate(self._listing.rows, 1):
             record = self._records.get(row.step)
             if record and record.dispute:
-                sentences.setdefault(row.step, f"on row {number}, {record.dispute}")
+                sentences.setdefault(
+                    row.step,
+                    f"The approved answer of row {number} is in question. {record.dispute}",
+                )
         return list(sentences.values())
 
     def _describe_earlier_inputs(self) -> list[str]:
@@ -244,12 +254,13 @@ class TableStanding:
             counts = Counter(
                 "disputed" if row.step in disputed else self.get_status(row) for row in item.rows
             )
-            left = [f"{counts[name]:,} {name}" for name in _UNSETTLED if counts[name]]
+            left = [f"{counts[key]:,} {words}" for key, words in _UNSETTLED.items() if counts[key]]
             if left:
                 name = item.out if item.source == self._listing.source else item.source
                 sentences.append(
-                    f"{sanitize_line(name)}, from an earlier run, still has rows that need you "
-                    f"({', '.join(left)}). Repeat that run's command to list them again"
+                    f"An earlier run of this table, on {sanitize_line(name)}, still has rows "
+                    f"without a settled answer ({', '.join(left)}). This report does not list "
+                    "them. To see them and work on them, run the command for that file again."
                 )
         return sentences
 
@@ -285,17 +296,29 @@ class TableStanding:
 
     def _explain_problem(self, status: RowStatus, row: ListedRow, record: RowRecord | None) -> str:
         if status == "known" and row.step and row.problem:
-            return f"not every agent could be scored on it: {row.problem}"
+            return join_sentences(
+                "Not every model has answered this known row, so the models' scores are "
+                "incomplete.",
+                row.problem,
+            )
         if status == "open" and (unusable := self._list_unusable(record)):
             name = self._get_name(unusable[0].author)
-            return f"a reply of {name} cannot count: {unusable[0].reason}"
+            return (
+                f"waggle could not use a reply from {name}. {explain_malformed(unusable[0].reason)}"
+            )
         if status != "failed":
             return ""
         if row.problem:
             return row.problem
         if record and record.unusable and not record.answers:
-            return f"no sample can count: {mode(reply.reason for reply in record.unusable)}"
-        return "every answer has failed the check, or was voted down or rejected"
+            commonest = mode(reply.reason for reply in record.unusable)
+            return (
+                f"waggle could not use any of the models' replies. {explain_malformed(commonest)}"
+            )
+        return (
+            "Every answer to the row failed the check (`--check`), was voted down, or was "
+            "rejected by a person."
+        )
 
     def _list_answers(self, record: RowRecord) -> tuple[RowAnswer, ...]:
         answers = {}
@@ -344,7 +367,7 @@ class TableStanding:
                 cost_microusd=_sum_reported(usage.cost_microusd for usage in own),
                 unusable=sum(name in item.unusable for item in self._outcomes),
                 unusable_replies=len(reasons),
-                problem=mode(sorted(reasons)) if reasons else "",
+                problem=explain_malformed(mode(sorted(reasons))) if reasons else "",
             )
             scores.append(score)
         return tuple(scores)

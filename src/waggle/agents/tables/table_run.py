@@ -32,7 +32,13 @@ from waggle.agents.tables.table_report import TableStanding
 from waggle.agents.tables.table_result import DecidedTable
 from waggle.agents.tables.unusable_replies import FIRST_REPLIES, count_first_replies
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_dollars, format_truncated_list, sanitize_line
+from waggle.base.utils.text import (
+    end_sentence,
+    format_dollars,
+    format_truncated_list,
+    join_sentences,
+    sanitize_line,
+)
 from waggle.core.events import RowProgress
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.ignored_decisions import describe_ignored_decisions
@@ -43,11 +49,16 @@ DEFAULT_PROGRAM_JOBS = 8
 PROGRESS_INTERVAL_S = 1
 OUTAGE_ROWS_MAX = 32
 """A run stops once its agents have given no usable answer to this many rows in succession."""
-PROBLEM_CHARS_MAX = 400
+PROBLEM_CHARS_MAX = 800
 CLASSES_SHOWN_MAX = 10
 _ROW_ERROR_CODES = frozenset({"held", "invalid", "limit", "failed"})
 """The errors that a row's own content can cause. Any other would also hit the next row."""
-_QUARANTINED = "the row or a reply to it seems to contain a secret, which was not recorded"
+_QUARANTINED = (
+    "waggle did not record the row, or a reply to it, because that text seems to contain a "
+    "secret, such as a password or a key. If the row contains one, remove it."
+)
+
+_TO_RETRY = "Once you have fixed the cause, run the command again to retry such rows."
 
 
 class TableHooks(Struct, frozen=True, kw_only=True):
@@ -218,9 +229,10 @@ class TableRun:
         listing = self._listing
         if listing.remembered and not standing.is_scored:
             self._warn_once(
-                "not every agent has answered the known rows of "
-                f"{sanitize_line(listing.remembered_source)}, so they are asked in the given "
-                "order. To score them, run that file with its known rows again"
+                "waggle cannot rank the models, because not all of them have answered the known "
+                f"rows of {sanitize_line(listing.remembered_source)}. It asks them in the order "
+                "in which you gave them. To have the best models asked first, run the command on "
+                "that file again, with `--known COLUMN`."
             )
         known = {row.known for row in listing.rows[: listing.limit] if row.known is not None}
         present = {name for answer in known for name in list_answer_classes(answer)}
@@ -228,8 +240,10 @@ class TableRun:
         if missing := [name for name in classes if name not in present]:
             names = format_truncated_list(missing, CLASSES_SHOWN_MAX)
             self._warn_once(
-                f"no known row is of the class {names}, so no accuracy can be estimated. Pick "
-                "them at random, and enough of them to have every class"
+                "waggle will not be able to estimate the accuracy, because some answers that the "
+                f"schema allows do not occur among the known rows: {names}. The run continues. To "
+                "get an estimate, fill in the right answers for more random rows, until every "
+                "possible answer occurs."
             )
 
     # --- replies that cannot count ---------------------------------------------------------------
@@ -254,9 +268,11 @@ class TableRun:
     def _stop_without_agents(self) -> None:
         if not (self._stopped or self._has_enough_agents()):
             self._stopped = (
-                f"none of the first {FIRST_REPLIES} replies of {', '.join(self._hopeless)} could "
-                "count, and too few agents are left to decide a row. Change its options, or give "
-                "another agent"
+                "waggle stopped early, because too few working models are left to decide a row. "
+                f"It could not use any of the first {FIRST_REPLIES} replies from "
+                f"{', '.join(self._hopeless)}. Change the options of each such model, such as "
+                "`--max-tokens`, or give another model with `--agent`. Then run the command "
+                "again."
             )
 
     # --- one row ---------------------------------------------------------------------------------
@@ -278,13 +294,13 @@ class TableRun:
         except WaggleError as error:
             if error.code not in _ROW_ERROR_CODES:
                 raise
-            self._note_problem(step, _QUARANTINED if error.code == "held" else error.message)
+            self._note_refused_row(step, error)
         except Exception as error:  # noqa: BLE001 - the caller's function may raise anything
-            outage = f"a function raised {type(error).__name__}: {error}"
-            self._note_problem(step, outage)
+            outage = f"a Python function of yours raised {type(error).__name__}: {error}"
+            self._note_error(step, outage)
         for name, failure in sampler.agent_errors.items():
-            self._warn_once(f"{failure.message}. {failure.next_step}", name)
-            self._note_problem(step, failure.message)
+            self._warn_once(_describe_agent_error(name, failure), name)
+            self._note_error(step, failure.message)
         if len(sampler.agent_errors) == len(row_round.order):
             outage = _describe_outage(sampler.agent_errors)
         self._count_outage(outage)
@@ -307,19 +323,31 @@ class TableRun:
         self._refresh_records()
         record = self._records.by_step.get(step)
         if record and record.attempts_needed <= row_round.attempts:
-            self._note_problem(step, error.message)
-            self._warn_once(error.message, "stalled")
+            self._note_error(step, error.message)
+            warning = (
+                "waggle could not finish a row, because a program gave no result. The error was: "
+                f"{error.message}"
+            )
+            self._warn_once(join_sentences(warning, _TO_RETRY), "stalled")
 
-    def _note_problem(self, step: str, problem: str) -> None:
-        self._problems.setdefault(step, sanitize_line(problem, PROBLEM_CHARS_MAX))
+    def _note_refused_row(self, step: str, error: WaggleError) -> None:
+        if error.code == "held":
+            self._problems.setdefault(step, _QUARANTINED)
+        else:
+            self._note_error(step, error.message)
+
+    def _note_error(self, step: str, message: str) -> None:
+        problem = f"The error was: {sanitize_line(message, PROBLEM_CHARS_MAX)}"
+        self._problems.setdefault(step, end_sentence(problem))
 
     def _count_outage(self, outage: str) -> None:
         self._outage_rows = self._outage_rows + 1 if outage else 0
         if self._outage_rows >= OUTAGE_ROWS_MAX and not self._stopped:
             self._stopped = (
-                f"{OUTAGE_ROWS_MAX} rows in succession have failed, the last with: "
-                f"{sanitize_line(outage, PROBLEM_CHARS_MAX)}. Fix that or leave that agent out, "
-                "and run the table again"
+                f"waggle stopped early, because {OUTAGE_ROWS_MAX} rows failed one after another. "
+                f"The last error was: {end_sentence(sanitize_line(outage, PROBLEM_CHARS_MAX))} "
+                "Fix that problem or leave out the model that fails, and run the command again "
+                "to continue."
             )
 
     # --- the budget and the progress -------------------------------------------------------------
@@ -344,8 +372,9 @@ class TableRun:
             agent = resolve_logged_spec(usage.command)
             if usage.cost_microusd is None and agent.endpoint and agent.endpoint.can_count_cost:
                 self._warn_once(
-                    f"{agent.name} has replied without its usage, which the budget therefore does "
-                    "not count. Limit the run with --limit"
+                    f"{agent.name} did not report how many tokens a reply used, so the budget "
+                    "does not count that reply, and you may spend more than the budget. To cap "
+                    "the cost, limit the number of rows with `--limit`."
                 )
 
     def _has_room(self) -> bool:
@@ -362,17 +391,21 @@ class TableRun:
         if names := [name for name in self._hooks.uncounted if name not in left_out]:
             raise WaggleError(
                 "usage",
-                f"the budget cannot count what {', '.join(names)} would cost, so nothing was asked",
-                "Add `--price INPUT/OUTPUT`, in dollars per million tokens, to each one's own "
-                "options, or `--price 0/0` if it is free. Or omit --budget.",
+                "--budget cannot be enforced, because waggle does not know the price of "
+                f"{', '.join(names)}; no model was asked",
+                "Add `--price INPUT/OUTPUT`, in dollars per million tokens, inside the quoted "
+                "--agent value of each such model, or `--price 0/0` if it is free. Or omit "
+                "--budget.",
             )
 
     def _stop_at_budget(self) -> None:
         budget = self._plan.request.budget_microusd
         if budget is not None and self._spent_microusd >= budget and not self._stopped:
             self._stopped = (
-                f"the table has cost {format_dollars(self._spent_microusd)} in all of its runs, "
-                f"and its budget is {format_dollars(budget)}. Raise the budget to go on"
+                "waggle stopped early, because the table has used up its budget of "
+                f"{format_dollars(budget)}. All of its runs together have cost "
+                f"{format_dollars(self._spent_microusd)}. To ask about the remaining rows, run "
+                "the command again with a higher `--budget`."
             )
 
     async def _report_regularly(self) -> None:
@@ -380,6 +413,14 @@ class TableRun:
             await asyncio.sleep(PROGRESS_INTERVAL_S)
             self._refresh_records()  # the view remembers only so many changes
             self._hooks.on_progress(self._progress.build(self._now_ms(), self._spent_microusd))
+
+
+def _describe_agent_error(name: str, error: WaggleError) -> str:
+    """Return the warning for the first `error` of the agent `name`."""
+    if isinstance(error, OpenQuestionError):  # its next step is meant for a caller of `decide`
+        failure = f"{name} gave no answer for a row. The error was: {error.message}"
+        return join_sentences(failure, _TO_RETRY)
+    return join_sentences(error.message, error.next_step)
 
 
 def _describe_outage(errors: Mapping[str, WaggleError]) -> str:

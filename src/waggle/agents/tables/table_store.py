@@ -98,8 +98,9 @@ def delete_table(git_dir: str) -> None:
         if not try_lock(fd):
             raise WaggleError(
                 "busy",
-                f"{os.path.basename(git_dir)} is being run, so it was not deleted",
-                "Stop that run, and repeat the command.",
+                f"{os.path.basename(git_dir)} was not deleted, because another waggle command is "
+                "working on that table",
+                "Stop that command or wait until it ends, and then repeat this one.",
             )
         with translate_write_errors(git_dir):
             shutil.rmtree(git_dir)

@@ -30,8 +30,10 @@ class RowTemplate:
         if not self.columns:
             raise WaggleError(
                 "usage",
-                "the question names no column, so it is the same for every row; nothing was asked",
-                "Write {{COLUMN}} where a row's cell belongs, as in 'Is this spam? {{text}}'.",
+                "the prompt names no column, so every row would get the same question; no model "
+                "was asked",
+                "In the prompt, write {{COLUMN}} where a row's cell belongs, as in 'Is this spam? "
+                "{{text}}'.",
             )
 
     @property

@@ -52,7 +52,7 @@ BRIEF = AnswerLimits(answers=3, first_lines=3, other_lines=1, votes=2, reason_by
 def format_answers(result: TaskAnswers, limits: AnswerLimits = SUMMARY) -> Iterator[str]:
     """Yield the chosen or leading answer and then the others, each with the votes on it."""
     if not result.ranked:
-        yield "no answers yet"
+        yield "This task has no answers yet."
     if result.why:
         yield label_sentence(sanitize_line(result.why, 1000))
     shown = result.ranked[: limits.answers]
@@ -60,16 +60,22 @@ def format_answers(result: TaskAnswers, limits: AnswerLimits = SUMMARY) -> Itera
         lines_max = limits.first_lines if answer is shown[0] else limits.other_lines
         yield from _format_answer(answer, lines_max, limits)
     if omitted := len(result.ranked) - len(shown):
-        yield f"… {format_count(omitted, 'more answer')}: `waggle show {shorten_id(result.task)}`"
+        yield (
+            f"… and {format_count(omitted, 'more answer')}. To see all answers, run `waggle show "
+            f"{shorten_id(result.task)}`."
+        )
     if result.self_agreement:
         yield sanitize_line(result.self_agreement, 1000)
     if result.hold:
-        yield f"on hold: {result.hold}"
+        yield f"This task is on hold. {result.hold}"
     if result.conflict:
         yield f"! {result.conflict}"
     elif result.overruled:
         other = shorten_id(result.overruled[0])
-        yield f"another device chose {other} before it synced, and the earlier choice stands"
+        yield (
+            f"Another device chose a different answer, {other}, before it had synced. The answer "
+            "that was chosen first still applies, so you do not need to do anything."
+        )
     yield from format_ignored_decisions(result.ignored_decisions)
     yield from format_untrusted_devices(result.untrusted)
 
@@ -132,7 +138,10 @@ def _format_answer(
         answer.candidate, answer.text, lines_max, blind=is_blind, excerpt_start=answer.answer_start
     )
     if answer.reasoning and limits is BRIEF:
-        yield f"  `waggle show {shorten_id(answer.candidate)}` prints its reasoning"
+        yield (
+            "  To read the reasoning behind this answer, run `waggle show "
+            f"{shorten_id(answer.candidate)}`."
+        )
     elif answer.reasoning:
         yield "  reasoning:"
         yield from format_text(answer.candidate, answer.reasoning, lines_max, blind=is_blind)
@@ -140,7 +149,7 @@ def _format_answer(
         yield f"  ! {sanitize_line(answer.note, 1000)}"
     if answer.agreeing and limits is not BRIEF:
         others = format_truncated_list([*map(shorten_id, answer.agreeing)], NAMES_SHOWN_MAX)
-        yield f"  in other words: {others}"
+        yield f"  The same final answer was also given in other words, in: {others}"
     shown = answer.votes[: limits.votes]
     is_shortened = len(shown) < len(answer.votes)
     for vote in shown:
@@ -154,7 +163,10 @@ def _format_answer(
         yield line
     if is_shortened:
         count = format_count(len(answer.votes), "vote")
-        yield f"  … `waggle show {shorten_id(answer.candidate)}` prints its {count} in full"
+        yield (
+            f"  … The votes on this answer are shortened here. To read its {count} in full, run "
+            f"`waggle show {shorten_id(answer.candidate)}`."
+        )
 
 
 def format_text(
@@ -171,7 +183,7 @@ def format_text(
     yield from quote_lines(shown)
     if shown != whole:
         option = " --blind" if blind else ""
-        yield f"  … `waggle show {shorten_id(candidate)}{option}` prints all of it"
+        yield f"  … To read the whole text, run `waggle show {shorten_id(candidate)}{option}`."
 
 
 def _shorten_text(text: str, lines_max: int | None) -> str:
@@ -189,15 +201,15 @@ def format_next_step(result: TaskAnswers) -> Iterator[str]:
     """Yield what the count needs, or how a person can choose, unless the task's hold says so."""
     options = [answer for answer in result.others if answer.state in {"leading", "dissenting"}]
     if result.next_step:
-        yield f"next: {result.next_step}"
+        yield result.next_step
         return
     if result.hold or not options:
         return
     approve = f"`waggle approve {shorten_id(options[0].candidate)}`"
     if result.chosen:
-        yield f"to choose a dissenting answer instead: {approve}"
+        yield f"To replace the chosen answer with the best of the differing ones, run {approve}."
     else:
-        yield f"next: {approve} chooses the leading answer"
+        yield f"No answer is chosen yet. To choose the leading answer yourself, run {approve}."
 
 
 def format_ignored_decisions(sentences: Sequence[str]) -> Iterator[str]:
@@ -211,10 +223,14 @@ def format_untrusted_devices(devices: Sequence[str]) -> Iterator[str]:
     if not devices:
         return
     yield (
-        f"not trusted here: {format_count(len(devices), 'device')} with candidates, where the "
-        "ranking may differ. To trust one that is yours:"
+        f"Some candidates come from {format_count(len(devices), 'device')} that this device does "
+        "not trust, so the ranking that is shown there may differ from this one. If such a "
+        "device is yours, trust it with the command below that names it:"
     )
     for device in devices[:NAMES_SHOWN_MAX]:
         yield f"  `{format_trust_command(device)}`"
     if len(devices) > NAMES_SHOWN_MAX:
-        yield f"  and {len(devices) - NAMES_SHOWN_MAX} more: see `waggle members`"
+        yield (
+            f"  … and {format_count(len(devices) - NAMES_SHOWN_MAX, 'more device')}. To list all "
+            "devices, run `waggle members`."
+        )

@@ -29,9 +29,11 @@ def format_question_or_answers(
         return
     for answer in offered:
         name = shorten_id(answer.result)
-        yield f"  gave answer {name} instead of changing files; accept it: `{answer.accept}`"
+        yield f"  An agent replied with an answer ({name}) instead of changing any files:"
         yield from verdict_text.quote_lines(answer.text)
-    yield f'  or insist on a change: `waggle answer {shorten_id(task)} "WHAT TO CHANGE"`'
+        yield f"  To accept this answer and finish the task, run `{answer.accept}`."
+    command = f'waggle answer {shorten_id(task)} "WHAT TO CHANGE"'
+    yield f"  To have the agent change files instead, run `{command}`."
 
 
 def publish_answer_of_race(context: Context, task: Task, result: str) -> str | None:

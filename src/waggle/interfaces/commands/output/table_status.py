@@ -14,6 +14,10 @@ from waggle.interfaces.commands.table_lookup import list_tables
 TABLES_SHOWN_MAX = 5
 CLASSES_SHOWN_MAX = 12
 _STATUSES_SHOWN = ("open", "failed", "pending", "decided", "approved", "known")
+_TO_ASK_AGAIN = (
+    "To ask the current models about every row, run the command with a new key, such as `--key "
+    "second-try`. You will pay for every row again."
+)
 
 
 def list_table_summaries(context: Context) -> tuple[TableSummary, ...]:
@@ -26,7 +30,11 @@ def list_table_summaries(context: Context) -> tuple[TableSummary, ...]:
             with closing(context.create_child(name)) as child:
                 summary = read_table_summary(child.space)
         except WaggleError as error:  # one damaged table must not hide everything else
-            context.emit("warning", f"{name} cannot be read: {error.message}")
+            context.emit(
+                "warning",
+                f"waggle could not read the table {name}, so this report leaves it out: "
+                f"{error.message}",
+            )
             continue
         if summary:
             summaries.append(summary)
@@ -43,20 +51,23 @@ def format_row_counts(table: TableSummary) -> str:
     """Return how many rows have each status, those that need something first."""
     counts = [f"{table.counts[name]:,} {name}" for name in _STATUSES_SHOWN if table.counts[name]]
     if table.counts["pending"] and table.scored < table.counts["known"]:
-        counts[-1] += f" ({table.scored:,} scored)"  # a run starts with those
+        # A run starts with the known rows.
+        counts[-1] += f" (the models have answered {table.scored:,} of the known rows so far)"
     return ", ".join(counts)
 
 
 def format_tables(tables: Sequence[TableSummary]) -> Iterator[str]:
     for table in tables[:TABLES_SHOWN_MAX]:
-        line = f"{table.name} {sanitize_line(table.source, 24)}: {format_row_counts(table)}"
+        yield f"{table.name} {sanitize_line(table.source, 24)}: {format_row_counts(table)}"
         if table.counts["open"]:
-            line += ": `waggle web`"
-        yield line
+            yield "  To choose the answers for the open rows, run `waggle web`."
         for sentence in (*table.ignored_decisions, *table.earlier_inputs):
             yield f"  ! {sentence}"
     if len(tables) > TABLES_SHOWN_MAX:
-        yield f"… {len(tables) - TABLES_SHOWN_MAX} more tables: `waggle status --json`"
+        yield (
+            f"… and {format_count(len(tables) - TABLES_SHOWN_MAX, 'more table')}. To list all "
+            "tables, run `waggle status --json`."
+        )
 
 
 def format_share(part: int, whole: int) -> str:
@@ -78,66 +89,108 @@ def list_agent_notes(table: TableSummary, agent: AgentScore) -> list[str]:
     """Return what the result of `get_score` leaves out, and why `agent` is not asked."""
     notes = []
     if not get_score(table, agent)[1]:
-        has_replied = table.scored or agent.unusable_replies
-        notes.append("no score" if has_replied else "no sample under this name on a decided row")
+        notes.append(_explain_missing_score(table, agent))
     if agent.unanswered:
-        notes.append(f"no reply to {agent.unanswered:,}")
+        notes.append(f"gave no reply to {format_count(agent.unanswered, 'known row')}")
     if agent.unusable_replies:
-        notes.append(f"{format_count(agent.unusable_replies, 'reply')} cannot count")
-    if not agent.is_asked:
-        has_full_score = table.scored and not (agent.unanswered or agent.unusable)
-        cause = "clearly worse than the best" if has_full_score else "too few usable replies"
-        notes.append(f"left out: {cause}")
+        notes.append(
+            f"gave {format_count(agent.unusable_replies, 'reply')} that waggle could not use"
+        )
+    if agent.is_asked:
+        return notes
+    if table.scored and not (agent.unanswered or agent.unusable):
+        notes.append("no longer asked because it is clearly worse than the best model")
+    else:
+        notes.append("no longer asked because it gave too few usable replies")
     return notes
+
+
+def _explain_missing_score(table: TableSummary, agent: AgentScore) -> str:
+    if table.scored:
+        return "has no score because it has no usable answer to a known row"
+    if agent.unusable_replies:
+        return "has no score because it has no usable answer to a decided row"
+    return "has not answered any of the decided rows"
 
 
 def describe_scores(table: TableSummary) -> str:
     """Return the heading for the results of `get_score`."""
     if table.scored:
-        heading = f"Right on {format_count(table.scored, 'known row')}"
+        heading = f"How often each model was right on {format_count(table.scored, 'known row')}"
         if table.scores_from:
             heading += f" from an earlier run on {sanitize_line(table.scores_from)}"
         return heading
-    return "Agreement with the chosen answers, which is not accuracy"
+    return (
+        "How often each model agreed with the chosen answer (this does not show whether it was "
+        "right)"
+    )
 
 
 def describe_accuracy(table: TableSummary) -> str:
     """Return what is known about the accuracy of the decided rows, or how to find it out."""
     if table.counts["known"] and not table.scored:
-        return "The agents have not answered the known rows yet, so their accuracy is unknown."
+        return (
+            "waggle cannot estimate the accuracy yet, because the models have not all answered "
+            "the known rows. It can once a run has asked them about those rows."
+        )
     if not table.scored:
         return (
-            "To learn which agents to ask and how accurate the decided rows are, fill in the "
-            "answers of 50 to 100 random rows, and name their column with --known."
+            "waggle cannot estimate the accuracy, because it has no rows with known answers. To "
+            "measure the accuracy and find the best models, fill in the right answers for 50 to "
+            "100 random rows, in a column of their own. Then run the command again with `--known "
+            "COLUMN`."
         )
     if table.missing_classes:
         names = format_truncated_list(table.missing_classes, CLASSES_SHOWN_MAX)
-        return f"The accuracy of the decided rows is unknown, because the scored rows lack {names}."
+        return (
+            "waggle cannot estimate the accuracy, because some possible answers do not occur "
+            f"among the known rows that the models have answered: {names}. The models might be "
+            "wrong on all such rows. Fill in the right answers for more random rows, until every "
+            "possible answer occurs, and run the command again."
+        )
     estimate = table.estimate
     if estimate is None and table.decided_otherwise:
-        return f"The accuracy of the decided rows is unknown: {describe_other_agents(table)}."
+        return (
+            "waggle cannot estimate the accuracy, because it decided "
+            f"{format_count(table.decided_otherwise, 'row')} with a different choice or order of "
+            f"models than it uses now. {_TO_ASK_AGAIN}"
+        )
     if estimate is None:
-        return "The vote would have decided none of the known rows, so its accuracy is unknown."
+        return (
+            "waggle cannot estimate the accuracy of the decided rows. It tests the vote on the "
+            "known rows, and no answer got enough votes to win on any of them. Check a sample of "
+            "the decided rows yourself."
+        )
     interval = f"{100 * estimate.low:.0f} to {100 * estimate.high:.0f} %"
     text = (
         f"Expected accuracy of the decided rows: {format_share(estimate.right, estimate.decided)} "
-        f"(95 % interval: {interval}). The vote would have decided {estimate.decided} of the known "
-        f"rows, {estimate.right} of them rightly. This assumes that the known rows are typical."
+        f"(95 % confidence interval: {interval}). waggle tested the vote on the known rows: it "
+        f"would have decided {estimate.decided} of them, and been right on {estimate.right}. The "
+        "estimate holds only if the known rows are typical of the others."
     )
     if table.decided_otherwise:
-        text += f" It does not cover all: {describe_other_agents(table)}."
+        text += f" {describe_uncovered_rows(table)}"
     if table.scores_from:
-        text += " They are not from this run, so fill in some of these rows to check that."
+        text += (
+            " This estimate uses the known rows of an earlier run on "
+            f"{sanitize_line(table.scores_from)}. To measure the accuracy on "
+            f"{sanitize_line(table.source)}, fill in the right answers for 50 to 100 random rows "
+            "of it, and run the command again with `--known COLUMN`."
+        )
     if table.has_other_evidence:
-        text += " It leaves out the effect of the check and the judge."
+        text += (
+            " The estimate counts only the models' votes. It ignores `--check` and `--judge`, "
+            "which also decide rows, so the real accuracy may differ."
+        )
     return text
 
 
-def describe_other_agents(table: TableSummary) -> str:
+def describe_uncovered_rows(table: TableSummary) -> str:
     """Return why the estimate does not describe some decided rows."""
     return (
-        f"other agents than those that are now asked first have decided "
-        f"{format_count(table.decided_otherwise, 'row')}. A new --key asks about every row again"
+        f"The accuracy estimate does not cover {format_count(table.decided_otherwise, 'row')} "
+        "that waggle decided with a different choice or order of models than it uses now. "
+        f"{_TO_ASK_AGAIN}"
     )
 
 
@@ -148,8 +201,8 @@ def list_class_scores(table: TableSummary) -> list[tuple[str, str]]:
     for score in worst_first[:CLASSES_SHOWN_MAX]:
         result = f"{score.right:,} of {score.rows:,} right"
         if score.open:
-            result += f", {score.open:,} open"
+            result += f", {score.open:,} left open"
         scores.append((sanitize_line(score.name, 40), result))
     if more := len(worst_first[CLASSES_SHOWN_MAX:]):
-        scores.append(("…", f"{more} more, none of them worse"))
+        scores.append(("…", f"{more} more, none with a lower share of right answers"))
     return scores

@@ -26,13 +26,13 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.space_repositories import list_table_homes
 from waggle.base.git.table_dirs import find_table_dir
-from waggle.base.utils.text import format_count, sanitize_line
+from waggle.base.utils.text import format_count, join_sentences
 from waggle.core.events import Event, RowProgress
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
-from waggle.interfaces.commands.output.table_status import describe_other_agents
+from waggle.interfaces.commands.output.table_status import describe_uncovered_rows
 from waggle.interfaces.commands.race import table_sharing
 from waggle.interfaces.commands.race.options import (
     RaceRequest,
@@ -109,8 +109,11 @@ class TableJob:
         known_rows, dropped = drop_agents_answers(self._context, table, request.known)
         if dropped:
             self._warn(
-                f"{table.source} is an output, and {format_count(dropped, 'answer')} in it cannot "
-                "be shown to be a person's. Only approved, edited and known ones count as known"
+                f"waggle ignores {format_count(dropped, 'answer')} in the `--known` column of "
+                f"{table.source}. That file is an output of waggle, so a model may have given "
+                "them. Only answers that you edited, and rows marked `approved` or `known`, "
+                "count as known rows. To use an ignored answer, check it, write `approved` in "
+                "its row's answer_status column, and run the command again."
             )
         return TablePlan(request, table, known_rows)
 
@@ -133,7 +136,11 @@ class TableJob:
         if unlimited := describe_unlimited_agents(others, limiting_option="--limit"):
             self._warn(unlimited)
         if len(specs) < len(self.plan.agents):
-            self._warn("the budget cannot count what functions spend; limit them with --limit")
+            self._warn(
+                "The budget does not cover the Python functions among your agents, because waggle "
+                "cannot see what they spend. To limit their cost, limit the number of rows with "
+                "`--limit`."
+            )
 
     def _warn(self, message: str) -> None:
         if message not in self._warned:  # each row's race would repeat it
@@ -190,7 +197,10 @@ class TableJob:
         try:
             return self._output.write(table, self.repository.store_dir)
         except WaggleError as error:
-            next_step = f"{error.next_step} The answers are kept, and are not paid for again."
+            next_step = (
+                f"{error.next_step} The models' answers are saved, so you will not pay for them "
+                "again when you repeat the command."
+            )
             raise WaggleError(error.code, error.message, next_step) from error
 
     def _create_context(self) -> Context:
@@ -206,7 +216,10 @@ class TableJob:
         if self._race_warnings <= RACE_WARNINGS_MAX:
             self._warn(event.message)
         else:
-            self._warn("further warnings about single rows are not shown")
+            self._warn(
+                f"More than {RACE_WARNINGS_MAX} warnings about single rows have come up, and "
+                "waggle does not show the rest. The run continues."
+            )
 
     async def _race_row(self, task: Task, programs: Sequence[str], attempts: int) -> Sequence[str]:
         from waggle.interfaces.commands.race.step_programs import race_step
@@ -238,7 +251,7 @@ class TableJob:
         try:
             await self._run_in_thread(partial(table_sharing.exchange_table, remotes=self._remotes))
         except WaggleError as error:  # the answers are there, so the caller must get them
-            return replace(table, not_shared=f"{error.message}. {error.next_step}")
+            return replace(table, not_shared=join_sentences(error.message, error.next_step))
         return replace(table, shared_with=self._remotes[0].name)
 
 
@@ -247,17 +260,23 @@ def _iter_warnings(table: DecidedTable) -> Iterator[str]:
     yield from table.earlier_inputs
     for agent in table.agents:
         if agent.unusable_replies:
-            yield (
-                f"{format_count(agent.unusable_replies, 'reply')} of {agent.name} cannot count: "
-                f"{sanitize_line(agent.problem, 400).removesuffix('.')}. Once its options, such "
-                "as --max-tokens, have changed, a model is asked again where the vote needs it"
+            yield join_sentences(
+                f"waggle could not use {format_count(agent.unusable_replies, 'reply')} from "
+                f"{agent.name}, and did not count such replies as votes.",
+                agent.problem,
+                "To have that model asked again, change one of its options, such as "
+                "`--max-tokens`, and run the command again. It is then asked only about the rows "
+                "that still need its vote.",
             )
     if table.estimate and table.decided_otherwise:
-        yield f"the estimate does not cover all rows: {describe_other_agents(table)}"
+        yield describe_uncovered_rows(table)
     if rows := table.overruled_approvals:
         yield (
-            f"on {format_count(len(rows), 'row')}, the first of which is row {rows[0]}, the known "
-            "answer is written although you have approved another. Correct one of the two"
+            "The answer that you approved differs from the answer in the `--known` column on "
+            f"{format_count(len(rows), 'row')}, starting with row {rows[0]}. The output has the "
+            "known answer, not the one that you approved. Either correct the known answer in the "
+            "input, or approve the same answer with `waggle approve ID --text ANSWER`, where ID "
+            "is in the row's answer_task column."
         )
 
 

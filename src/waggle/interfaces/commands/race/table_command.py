@@ -32,8 +32,9 @@ def race_rows(context: Context, request: RaceRequest) -> TableSummary:
     except (KeyboardInterrupt, asyncio.CancelledError) as error:
         raise WaggleError(
             "interrupted",
-            "the table was stopped; the samples so far are kept",
-            "Repeat the command to go on.",
+            "the run was interrupted before it had finished the table; the answers so far are "
+            "saved",
+            "To continue, run the same command again. You will not pay for those answers again.",
         ) from error
     return summarize_table(table)
 
@@ -42,15 +43,16 @@ def _build_step_request(context: Context, request: RaceRequest) -> StepRequest:
     if others := list_given_options(request, _OTHER_FIELDS):
         raise WaggleError(
             "usage",
-            f"{', '.join(others)} cannot be combined with --rows; nothing was asked",
-            "Omit that. The same command resumes a table, and --attempts allows more samples.",
+            f"{', '.join(others)} cannot be combined with --rows; no model was asked",
+            "Run the command without what cannot be combined. To resume a table, just repeat its "
+            "command. To allow more answers for each row, use --attempts.",
         )
     if not request.prompt:
         raise WaggleError(
             "usage",
-            "a table needs a question; nothing was asked",
-            'For example: `waggle race "Is this spam? {{text}}" --rows mail.csv --out labels.csv '
-            "--agent openai:MODEL`",
+            "--rows needs a prompt to ask about each row, and none was given; no model was asked",
+            'Give the prompt as the first argument, for example: `waggle race "Is this spam? '
+            '{{text}}" --rows mail.csv --out labels.csv --agent openai:MODEL`',
         )
     context.may_use_personal_store = True
     return StepRequest(

@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.tables import input_rows, output_file, output_history
-from waggle.agents.tables.input_rows import InputTable
+from waggle.agents.tables.input_rows import InputTable, UnreadableRowsError
 from waggle.agents.tables.label_sources import FoundLabels, LabelFinder, SavedOutput, StoredTable
 from waggle.agents.tables.labels import (
     TO_OVERRULE,
@@ -29,8 +29,10 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.table_dirs import is_table_name
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.text import (
+    end_sentence,
     format_count,
     format_truncated_list,
+    join_sentences,
     quote_untrusted,
     sanitize_line,
 )
@@ -144,8 +146,10 @@ class TableOutput:
         source = self._read_output(table, table.source, self._context.runtime.now_ms())
         if source.is_own and (count := len(self._sort(source.found).new)):
             self._warn(
-                f"the rows have {format_count(count, 'label')} that this table lacks. Save them "
-                f"as a file, and take them with {self._format_option('FILE')}"
+                f"The rows that you passed contain {format_count(count, 'label')} (answers that a "
+                "person typed or approved) that this table does not have yet. waggle does not "
+                "use labels from the input rows. To use them, save the rows as a file, and run "
+                f"the table again with `{self._format_option('FILE')}`."
             )
 
     def _offer_replaced_labels(self) -> None:
@@ -214,36 +218,63 @@ class TableOutput:
             if label.row not in planned:
                 answers.add((label.row, encode_json(label.value)))
             elif label.value != planned[label.row]:
-                labels.refuse(label, f"another label is taken for that row; {TO_OVERRULE}")
+                labels.refuse(
+                    label,
+                    "waggle is already taking a different label for the row from another file or "
+                    f"table. {TO_OVERRULE}",
+                )
         count = len(answers - self._offered_answers)
         self._offered_answers |= answers
-        has = (
-            f"{sanitize_line(source.name)} has {format_count(count, 'label')} that this table lacks"
+        finding = (
+            f"{sanitize_line(source.name)} has {format_count(count, 'label')} that this table "
+            "does not have yet. A label is an answer that a person typed or approved."
         )
-        if count and self._context.confirm(self._format_question(has, source)):
+        if count and self._context.confirm(self._format_question(finding, source)):
             self._sources.append(source)
         elif count:
             self._offered = self._offered or source.name
-            condition = "If the prompts ask the same, take" if source.other_question else "Take"
-            self._warn(f"{has}. {condition} them with {self._format_option(source.name)}")
+            self._warn(f"{finding} {self._describe_how_to_take(source)}")
         if not self._is_taken(source):  # otherwise they are reported when they are taken
             self._warn_about_refused(source.name, labels.refused)
 
     def _is_taken(self, source: LabelSource) -> bool:
         return any(item.found == source.found for item in self._sources)
 
-    def _format_question(self, has: str, source: LabelSource) -> str:
+    def _describe_how_to_take(self, source: LabelSource) -> str:
+        option = self._format_option(source.name)
+        if source.other_question:
+            return (
+                "This run does not use those labels, which were made with a different prompt or "
+                "different settings. If both prompts ask the same thing, run the command again "
+                f"with `{option}` to use them."
+            )
+        return (
+            "This run does not use those labels. To use them, run the command again with "
+            f"`{option}`."
+        )
+
+    def _format_question(self, finding: str, source: LabelSource) -> str:
         if not source.other_question:
-            return f"{has}. Take them?"
+            return f"{finding} Use those labels as the answers for their rows?"
         prompts = (source.other_question, self._plan.listing.question)
         then, now = (quote_untrusted(prompt, PROMPT_BYTES_MAX) for prompt in prompts)
-        return f"{has}.\n  Its prompt:  {then}\n  This prompt: {now}\nTake them?"
+        return (
+            f"{finding} Those labels were made with a different prompt or different settings.\n"
+            f"  Their prompt: {then}\n"
+            f"  This prompt:  {now}\n"
+            "Use them as the answers for their rows? Say yes only if both prompts ask the same "
+            "thing."
+        )
 
     def _keep(self, copy_name: str) -> str:
         name = os.path.join(os.path.dirname(self._out or ""), copy_name)
         if name not in self._copies:
             self._copies.append(name)
-            self._warn(f"{self._out} is not as waggle has last written it, and is kept as {name}")
+            self._warn(
+                f"waggle saved a copy of {self._out} as {name}, because the file has content that "
+                f"waggle did not write, such as your edits. This run overwrites {self._out}, but "
+                "the copy keeps that content."
+            )
         return name
 
     # --- labels ----------------------------------------------------------------------------------
@@ -294,14 +325,20 @@ class TableOutput:
             self._warn_about_refused(source.name, labels.refused)
             self._warn_about_absent(source)
             if not (taken or labels.refused or labels.present or source.found.absent):
-                self._warn(f"{sanitize_line(source.name)} has no label of a person")
+                self._warn(
+                    f"waggle took no labels from {sanitize_line(source.name)}, because it found "
+                    "no answer there that a person typed or approved. If you expected labels, "
+                    "check that this is the right file or table."
+                )
 
     def _warn_about_absent(self, source: LabelSource) -> None:
         if absent := source.found.absent:
             self._warn(
-                f"{sanitize_line(source.name)} has {format_count(absent, 'label')} for rows that "
-                f"{self._plan.listing.source} does not have with the same cells. Only a run on "
-                f"those rows can take them, with {self._format_option(source.name)}"
+                f"waggle did not use {format_count(absent, 'label')} from "
+                f"{sanitize_line(source.name)}, because {self._plan.listing.source} has no "
+                "matching rows. A row matches only if the cells that the prompt uses are the "
+                "same. To use those labels, run the command on a file that has their rows, with "
+                f"`{self._format_option(source.name)}`."
             )
 
     def _warn_about_refused(self, source: str, refused: list[RefusedLabel]) -> None:
@@ -310,9 +347,15 @@ class TableOutput:
         groups = list(group_by(refused, lambda item: item.reason).values())
         for group in groups[:LABELS_SHOWN_MAX]:
             places = format_truncated_list([item.place for item in group], LABELS_SHOWN_MAX)
-            self._warn(f"no label is taken from {name}, {places}: {group[0].reason}")
+            rows = format_count(len(group), "row")
+            refusal = f"waggle did not save your label for {rows} of {name}: {places}."
+            self._warn(join_sentences(refusal, group[0].reason))
         if more := sum(map(len, groups[LABELS_SHOWN_MAX:])):
-            self._warn(f"nor from {format_count(more, 'more row')}; see labels_not_taken in JSON")
+            self._warn(
+                f"waggle also did not save your label for {format_count(more, 'more row')} of "
+                f"{name}. To see every such row with its reason, run the command with `--json`, "
+                "and read the field labels_not_taken."
+            )
 
     # --- the output ------------------------------------------------------------------------------
 
@@ -357,7 +400,14 @@ class TableOutput:
         try:
             source = self._read_source(name)
         except WaggleError as error:
-            self._warn(f"no label can be read from that copy: {error.message.partition(';')[0]}")
+            # The run is over, so the rest of such a message would be false.
+            problem = error.problem if isinstance(error, UnreadableRowsError) else error.message
+            self._warn(
+                f"waggle could not read any labels from the copy {name}: {end_sentence(problem)} "
+                "If the copy has no answers that you typed, you do not need to do anything. "
+                "Otherwise correct it, and run the command again with "
+                f"`{self._format_option(name)}`."
+            )
             return
         self._sources.clear()
         self._context.confirm = lambda _question: False  # the run is over

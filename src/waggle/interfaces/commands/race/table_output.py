@@ -18,6 +18,12 @@ from waggle.interfaces.commands.output import table_status
 
 NAME_CHARS_MAX = 40
 LABELS_SHOWN_MAX = 10
+PROBLEM_CHARS_MAX = 1200
+_STATUS_MEANINGS = {
+    "open": "On an open row, no answer got enough votes to win, so you need to choose one.",
+    "failed": "A failed row has no usable answer.",
+    "pending": "A pending row has not been asked about yet, or needs more answers.",
+}
 
 
 def format_labels_option(source: str) -> str:
@@ -33,41 +39,64 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
     """Yield the state of the rows, the scores of the agents, and the next steps."""
     rows = format_count(sum(table.counts.values()), "row")
     yield f"{rows}: {table_status.format_row_counts(table)}"
-    for item in table.problems:
-        others = f" and {format_count(item.rows - 1, 'other')}" if item.rows > 1 else ""
-        yield f"  row {item.first}{others}: {sanitize_line(item.problem, 400)}"
-    if table.counts["failed"]:
-        yield "  once the cause is fixed, repeat the command; it asks agents that gave no reply"
-        yield "  --attempts also asks the others again, so one model may then decide a row alone"
-        yield "  to answer a row yourself: `waggle approve ID --text ANSWER`, with its answer_task"
-    if table.self_agreed:
-        yield (
-            f"  one model agreed with itself on {format_count(table.self_agreed, 'decided row')}: "
-            "no other model gave the chosen answer"
-        )
+    for line in _explain_rows(table):
+        yield f"  {line}"
     if table.labels_taken:
         shown = [f"row {item.row} {_format_value(item.value)}" for item in table.labels_taken]
         listed = format_truncated_list(shown, LABELS_SHOWN_MAX)
-        yield f"took {format_count(len(shown), 'label')}: {listed}"
+        yield f"Saved {format_count(len(shown), 'label')} of yours as approved: {listed}"
     if table.stopped:
-        yield f"stopped: {table.stopped}."
+        yield table.stopped
     yield ""
     yield f"{table_status.describe_scores(table)}:"
     names = [sanitize_line(agent.name, NAME_CHARS_MAX) for agent in table.agents]
     for name, agent in zip(names, table.agents, strict=True):
         yield f"  {name:<{max(map(len, names))}}  {_format_agent(table, agent)}"
     if classes := table_status.list_class_scores(table):
-        yield "The vote on those rows, by class:"
+        yield "How the models' vote would have done on the known rows, for each right answer:"
         width = max(len(name) for name, _ in classes)
         yield from (f"  {name:<{width}}  {result}" for name, result in classes)
     yield table_status.describe_accuracy(table)
     if not table.has_schema and _has_poor_agreement(table):
         yield (
-            "Answers in different words count as different. If they are labels, list them with "
-            """--schema '{"enum": ["first", "second"]}', which asks about every row again."""
+            "Many answers do not match, perhaps only because they are worded differently. Without "
+            "a schema, waggle counts such answers as different. If the answer is always one of a "
+            """few labels, list them, as in `--schema '{"enum": ["first", "second"]}'`. That """
+            "starts a new table, so you will pay for every row again."
         )
     yield ""
     yield from _format_next_steps(table)
+
+
+def _explain_rows(table: TableSummary) -> Iterator[str]:
+    """Yield what the unsettled rows of `table` are, their problems, and what helps."""
+    for status, meaning in _STATUS_MEANINGS.items():
+        if table.counts[status]:
+            yield meaning
+    for item in table.problems:
+        rows = f"row {item.first}"
+        if item.rows > 1:
+            rows += f" and {format_count(item.rows - 1, 'other row')}"
+        yield f"Problem with {rows}: {sanitize_line(item.problem, PROBLEM_CHARS_MAX)}"
+    if table.counts["failed"]:
+        yield (
+            "To retry the failed rows, fix the cause and run the command again. waggle then asks "
+            "only the models that gave no reply."
+        )
+        yield (
+            "To also ask the models that did reply, allow more answers for each row with "
+            "`--attempts N`. A model can then vote more than once, so it may decide a row alone."
+        )
+        yield (
+            "To answer a row yourself, run `waggle approve ID --text ANSWER`, where ID is in the "
+            "row's answer_task column."
+        )
+    if table.self_agreed:
+        yield (
+            f"One model agreed with itself on {format_count(table.self_agreed, 'decided row')}: "
+            "it gave the winning answer several times, and no other model confirmed it. Such an "
+            "answer is less certain, so consider reviewing it."
+        )
 
 
 def _has_poor_agreement(table: TableSummary) -> bool:
@@ -90,26 +119,55 @@ def _format_agent(table: TableSummary, agent: AgentScore) -> str:
 def _format_next_steps(table: TableSummary) -> Iterator[str]:
     if usage := format_usage(table.tokens, table.cost_microusd):
         has_unpriced = any(item.tokens and item.cost_microusd is None for item in table.agents)
-        remark = ", without the agents that report no price"
-        yield f"cost of all runs: {usage}{remark if table.cost_microusd and has_unpriced else ''}"
+        cost = f"All runs of this table together have cost {usage}."
+        if table.cost_microusd and has_unpriced:
+            cost += (
+                " That leaves out the models that report no price, so the real cost may be higher."
+            )
+        yield cost
+    yield from _describe_files(table)
+    if table.labels_offered:
+        source = sanitize_line(table.labels_offered)
+        yield (
+            f"Some of the labels that you typed or approved in {source} are not in this table or "
+            "its output. To use them, run the command again with "
+            f"`{format_labels_option(source)}`."
+        )
+    elif table.counts["open"] or table.counts["decided"]:
+        yield (
+            "To review the doubtful rows, run `waggle web`, or correct the answers in the output "
+            "file. Then run this command again to update the table and its output."
+        )
+    if table.not_shared:
+        yield f"This run's results are saved here, but were not shared: {table.not_shared}"
+    if table.shared_with:
+        yield (
+            f"Shared the table with the remote {sanitize_line(table.shared_with)}. Anyone who can "
+            "read that remote can see the prompt and the answers of every row."
+        )
+    yield (
+        "waggle keeps the answers for later runs. To delete them from this computer when you no "
+        f"longer need them, run `waggle clean --table {table.name}`."
+    )
+
+
+def _describe_files(table: TableSummary) -> Iterator[str]:
     if table.out:
-        yield f"wrote {sanitize_line(table.out)}"
+        yield f"Wrote the rows with their answers to {sanitize_line(table.out)}."
     else:
-        yield "no file was written; repeat the command with --out FILE, which asks nothing again"
+        yield (
+            "No output file was written. To get one, run the command again with `--out FILE`. The "
+            "answers so far are saved, so you will not pay for them again."
+        )
     if table.guarded_cells:
         yield (
-            f"  {format_count(table.guarded_cells, 'cell')} got a leading apostrophe, so that no "
-            "spreadsheet runs a formula; an output in .jsonl has none"
+            "  waggle put an apostrophe at the start of "
+            f"{format_count(table.guarded_cells, 'cell')}, so that a spreadsheet does not run the "
+            "text as a formula. If you need the text unchanged, give `--out` a name that ends in "
+            ".jsonl."
         )
     for name in table.kept_copies:
-        yield f"kept the earlier file as {sanitize_line(name)}"
-    if table.labels_offered:
-        option = format_labels_option(sanitize_line(table.labels_offered))
-        yield f"some of your labels are not in it; to take them, repeat the command with {option}"
-    elif table.counts["open"] or table.counts["decided"]:
-        yield "review the doubtful rows in `waggle web` or in the output, then repeat this command"
-    if table.not_shared:
-        yield f"not shared: {table.not_shared}"
-    if table.shared_with:
-        yield f"shared with {sanitize_line(table.shared_with)}, whose readers see every row"
-    yield f"`waggle clean --table {table.name}` deletes the table from this device"
+        yield (
+            "The earlier output file had content that waggle did not write, so waggle kept a "
+            f"copy of it as {sanitize_line(name)}."
+        )

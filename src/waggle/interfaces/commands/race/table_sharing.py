@@ -35,11 +35,13 @@ def refuse_earlier_rows(space: LocalSpace, steps: Collection[str], remote: Remot
     if others:
         raise WaggleError(
             "not_allowed",
-            f"the table still has {format_count(len(others), 'row')} of earlier runs that the "
-            "input no longer has, and a log is shared whole; nothing was asked or shared",
-            "To share them too, run this command once on an input that has the rows of all files. "
-            "Or give a new --key, which starts a table with only the present rows and asks about "
-            f"them again; `--labels-from {space.name}` keeps their labels.",
+            "the table was not shared, because that would also publish "
+            f"{format_count(len(others), 'row')} from earlier runs that your input no longer has. "
+            "waggle can share only the whole table, with its history. No model was asked",
+            "To share the earlier rows too, run this command once on a file that has both the "
+            "earlier and the present rows. To share only the present rows, start a new table "
+            f"with a new key, such as `--key second-try`, and add `--labels-from {space.name}` to "
+            "keep your labels. You will then pay for the other rows again.",
         )
 
 
@@ -54,7 +56,10 @@ def exchange_table(context: Context, remotes: Collection[Remote]) -> None:
     report = exchange.sync(list(remotes), lambda _exchanged: None)
     for exchanged in report.remotes:
         if trouble := exchanged.trouble:
-            message = f"the table was not exchanged with {exchanged.remote}: {trouble.text}"
+            message = (
+                f"waggle could not send the table to the remote {exchanged.remote}, or receive "
+                f"others' work from it: {trouble.text}"
+            )
             raise WaggleError("unreachable", message, trouble.next_step)
     space.refresh_view()
     for remote in remotes:
@@ -71,9 +76,11 @@ def refuse_unknown_devices(space: LocalSpace) -> None:
         options = f"{unknown} --space {space.name} --reason TEXT"
         raise WaggleError(
             "not_allowed",
-            "a device that is not trusted here has worked on this table, and its rows would be "
-            "paid for again; nothing was asked",
-            "If it is yours or a colleague's, whose answers and decisions should count, run "
-            f"`waggle members trust --operator {options}`. If you do not know it, run "
-            f"`waggle members distrust {options}`. Then repeat this command.",
+            "no model was asked, because another computer has worked on this shared table, and "
+            "you have not said whether you trust it. waggle ignores its answers until you do, so "
+            "you would pay for the same rows again",
+            "If that computer is yours or a colleague's, and its answers and approvals should "
+            f"count, run `waggle members trust --operator {options}`. If you do not know it, run "
+            f"`waggle members distrust {options}`. Replace TEXT with your reason. Then repeat "
+            "this command.",
         )
