@@ -33,9 +33,11 @@ async def run_met_goal_test(tests: QueueTests, goal: Goal, commit: str) -> GoalR
     if run.machine_sign:
         raise WaggleError(
             "environment",
-            f"the test of the met goal {shorten_id(goal.question)} cannot check the branch on this "
-            f"device: {run.machine_sign}",
-            f"Provide what it needs, and repeat the command. {describe_waiver(goal.question)}",
+            "waggle cannot tell whether the waiting changes break the goal "
+            f"{shorten_id(goal.question)}, which was already met. Its test fails on this device, "
+            f"and the cause seems to be the machine: {run.machine_sign}",
+            "Provide what the test needs, and then run the command again. "
+            f"{describe_waiver(goal.question)}",
         )
     return run
 
@@ -44,6 +46,7 @@ def describe_waiver(question: str) -> str:
     """Return how a person lets changes land that the met goal with `question` objects to."""
     name = shorten_id(question)
     return (
-        f"`waggle task edit {name} --goal-test CMD` takes the test from your last commit, and "
-        f"`waggle task done {name}` waives it."
+        "To replace the goal's test with the version in your last commit, run `waggle task edit "
+        f"{name} --goal-test CMD`. To close the goal and let changes land without its test, run "
+        f"`waggle task done {name}`."
     )

@@ -67,16 +67,19 @@ def describe_next_step(goal: GoalStatus) -> str:
 
 def list_goal_actions(goal: GoalStatus) -> tuple[UserAction, ...]:
     """Return what a person can do about `goal`, which is not met."""
-    drop = replace(build_drop_action(goal.task), outcome="ends it")
+    drop = replace(build_drop_action(goal.task), outcome="give up the goal")
     if goal.state == "paused":
-        return build_continue_action(goal.task), drop
+        outcome = "continue the goal, with a message from you"
+        return replace(build_continue_action(goal.task), outcome=outcome), drop
     if goal.state == "working":
         operands = (shorten_id(goal.task),)
-        pause = UserAction(label="Pause", command="stop", operands=operands, outcome="pauses it")
+        pause = UserAction(
+            label="Pause", command="stop", operands=operands, outcome="pause the goal"
+        )
         return pause, drop
     if goal.limit == "budget":
         label = "Run a worker once the budget allows"
-        outcome = "continues it once the budget allows"
+        outcome = "continue the goal once the budget has been renewed or raised"
         return UserAction(label=label, command="work", outcome=outcome), drop
     return (*(_list_lasting_remedies(goal) or _list_limit_remedies(goal)), drop)
 
@@ -86,21 +89,23 @@ def _list_lasting_remedies(goal: GoalStatus) -> list[UserAction]:
     task = goal.task
     if goal.cause == CANNOT_START:
         files = TextInput(caption="Which files, as a glob?", option="work", placeholder="GLOB")
-        outcome = "lets agents write what is missing"
+        outcome = "let agents write the files that the test is missing"
         allow = build_edit_action(task, "Let agents write files", outcome=outcome, text=files)
         return [build_goal_test_action(task), allow]
     if goal.cause == MACHINE:
-        outcome = "checks it again, once a worker has what the test needs"
+        outcome = "check the goal again after you have given the worker what the test needs"
         return [build_note_action(task, "Check again with a note", outcome)]
     if goal.cause == MARKED_DONE:
         state = ("state", "open")
-        reopen = build_edit_action(task, "Continue", SUPERSEDE_ALL, state, outcome="continues it")
+        reopen = build_edit_action(
+            task, "Continue", SUPERSEDE_ALL, state, outcome="continue the goal"
+        )
         return [reopen, _build_close_action(task)]
     if goal.cause == UNCOUNTED_FILES:
         import glob  # most runs of `status` do not need it
 
         globs = [("work", glob.escape(path)) for path in goal.uncounted]
-        outcome = "lets those changes count"
+        outcome = "let the goal's test use the changes that it ignores"
         return [build_edit_action(task, "Count those changes", *globs, outcome=outcome)]
     return []
 
@@ -108,17 +113,26 @@ def _list_lasting_remedies(goal: GoalStatus) -> list[UserAction]:
 def _list_limit_remedies(goal: GoalStatus) -> list[UserAction]:
     """Return what gets `goal` past the limit at which it has stopped."""
     task = goal.task
-    ask = build_note_action(task, "Ask again with a note", "asks its question again with your hint")
+    ask = build_note_action(
+        task, "Ask again with a note", "ask again whether the goal is met, with a hint from you"
+    )
     if goal.limit in {"rounds", "unchanged"}:
         if goal.round >= GOAL_ROUNDS_MAX:
             return [_build_close_action(task)]
         rounds = ("rounds", str(max(goal.rounds_max, goal.round + 1)))
-        extend = build_edit_action(task, "Another round", rounds, outcome="allows another round")
+        extend = build_edit_action(
+            task, "Another round", rounds, outcome="allow another round of tasks"
+        )
         return [extend, ask]
     if goal.test:
-        return [ask, build_goal_test_action(task, "takes its test from your last commit")]
+        return [
+            ask,
+            build_goal_test_action(
+                task, "replace the goal's test with the version in your last commit"
+            ),
+        ]
     return [ask]
 
 
 def _build_close_action(task: str) -> UserAction:
-    return build_done_action(task, "Close the goal", "closes it")
+    return build_done_action(task, "Close the goal", "close the goal as it is")

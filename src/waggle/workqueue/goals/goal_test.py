@@ -36,6 +36,7 @@ from waggle.testrunner.suites.start_problems import explain_start_problem
 from waggle.testrunner.suites.suite_run import SuiteRun, explain_invalid_run
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 from waggle.testrunner.verdicts.gate import find_fooled_tests
+from waggle.workqueue.integration import goal_failures
 from waggle.workqueue.integration.failure_output import read_failure_output
 from waggle.workqueue.integration.goal_chains import GoalTest
 from waggle.workqueue.records.goals import (
@@ -146,7 +147,8 @@ class GoalTester:
             raise WaggleError(
                 "environment",
                 f"the goal's test was not run, because {tested.suite.setup_error}",
-                tested.suite.setup_advice or "Correct the setup, and run `waggle work` again.",
+                tested.suite.setup_advice
+                or "Correct the test setup, and then run `waggle work` again.",
             )
         return tested
 
@@ -167,7 +169,7 @@ class GoalTester:
             raise WaggleError(
                 "environment",
                 f"the goal's test cannot start on this device: {problem}",
-                "Provide what it needs, and run `waggle work` again.",
+                "Provide what the test needs on this device, and then run `waggle work` again.",
             )
 
     async def _find_machine_sign(self, commit: str, tested: TestedTree) -> str:
@@ -187,7 +189,7 @@ class GoalTester:
         if not await self._find_machine_sign(self._base, before):
             return run
         self._runner.forget_result(self._base)
-        failure = make_safe_line(self._space, f"{run.failure}; as before the work, {sign}")
+        failure = make_safe_line(self._space, f"{run.failure}{goal_failures.MACHINE_SIGN}{sign}")
         return replace(run, failure=failure, machine_sign=sign)
 
     async def _add_uncounted_files(
@@ -210,7 +212,9 @@ class GoalTester:
             is_test_edited = not await self._passes(with_others)
         uncounted = change.harness if is_test_edited else others
         names = format_truncated_list(uncounted, 3)
-        failure = f"{run.failure}; it passes only with the changes to {names}, which do not count"
+        failure = (
+            f"{run.failure}{goal_failures.UNCOUNTED_START}{names}{goal_failures.UNCOUNTED_END}"
+        )
         return replace(
             run,
             failure=make_safe_line(self._space, failure),
@@ -305,17 +309,17 @@ def _describe_failure(tested: TestedTree) -> str:
 def explain_failure(run: SuiteRun) -> str:
     """Return why `run` is not a pass, or "". Nothing is excused, whatever the target fails."""
     if any(result.timed_out for result in run.commands.values()):
-        return "it ran out of time"
+        return goal_failures.TIMED_OUT
     if not run.commands or not (run.is_complete or run.failing_cases):
-        return "it did not run to its end"
+        return goal_failures.UNFINISHED
     if run.flaky:
-        return f"it failed before it passed: {_format_names(run.flaky)}"
+        return goal_failures.FLAKY + _format_names(run.flaky)
     status = next((result.exit for result in run.commands.values() if result.exit), 0)
     if status and not run.failing_cases:
-        return f"it exited with {status}"
+        return f"{goal_failures.EXITED}{status}"
     if run.failing:
-        return f"failing: {_format_names(run.failing_cases or run.failing)}"
-    return "" if run.passing else "all its tests were skipped"
+        return goal_failures.FAILING + _format_names(run.failing_cases or run.failing)
+    return "" if run.passing else goal_failures.ALL_SKIPPED
 
 
 def _format_names(names: Iterable[str]) -> str:
@@ -340,18 +344,19 @@ async def _explain_empty_pass(runner: SuiteRunner, base: str, mixed: str, run: S
     if baseline.setup_error:
         raise WaggleError(
             "environment",
-            f"the goal's test could not be compared with commit {base[:12]}, because "
+            "waggle could not confirm that the goal's test passed. It compares the result with a "
+            f"run on commit {base[:12]}, from before the work, and that run failed because "
             f"{baseline.setup_error}",
-            "Run `waggle work` again. If that commit can no longer be set up, ask a person to "
-            "check the result and close the goal.",
+            "Run `waggle work` again. If that commit can no longer be set up, a person has to "
+            "check the result and close the goal with `waggle task done`.",
         )
     if evasion := explain_evasion(baseline, run):
         return evasion
     fooled = await find_fooled_tests(runner, base, mixed)
     if fooled is None:
-        return "the check for code that fools it did not finish"
+        return goal_failures.UNCONFIRMED
     if fooled:
-        return f"the code fools it, because wrong expected values pass too: {_format_names(fooled)}"
+        return goal_failures.FOOLED + _format_names(fooled)
     return ""
 
 
@@ -359,5 +364,5 @@ def explain_evasion(baseline: SuiteRun, run: SuiteRun) -> str:
     """Return how `run` has avoided tests that ran in `baseline`, or "" if it has not."""
     avoided = (baseline.failing_cases - run.passing) | (baseline.passing & run.not_run)
     if avoided:
-        return f"no longer run: {_format_names(avoided)}"
+        return goal_failures.EVADED + _format_names(avoided)
     return explain_invalid_run(baseline, run)

@@ -40,7 +40,7 @@ def load_readable_paths(store_dir: str, first_question: str) -> tuple[str, ...]:
     """Return the paths that were saved for a goal, as far as they still exist."""
     path = local_files.GOAL_PATHS.get_path(store_dir, first_question)
     saved = read_saved_file(
-        path, list[str], "give `waggle work` access to the paths of the goal's test"
+        path, list[str], "give `waggle work` access to the paths that the goal's test reads"
     )
     return tuple(filter(os.path.exists, saved or ()))
 

@@ -92,5 +92,11 @@ def _explain_progress(space: LocalSpace, question: Task, status: GoalStatus) -> 
     if status.done < status.tasks and not list_checks(space.read_snapshot(), question.id):
         return ""
     if question.state == "open" and list_checks(space.read_snapshot(), question.id):
-        return "its question has no chosen answer yet"
-    return "`waggle work` on a trusted device checks it"
+        return (
+            "This round's tasks have ended. waggle has asked whether the goal is met, and is "
+            "waiting for an answer to be chosen."
+        )
+    return (
+        "waggle has yet to check whether the goal is met. That happens while `waggle work` is "
+        "running on a trusted device."
+    )

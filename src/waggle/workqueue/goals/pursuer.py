@@ -15,21 +15,20 @@ from msgspec.structs import replace
 from waggle.agents.records.steering import GOAL_WRITER
 from waggle.base.errors import BusyError, HeldError, InvalidError, LimitError
 from waggle.base.utils.sqlite import hold_lock
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import format_count, join_sentences
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import prompts
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.tasks import Task, build_state_edit, list_tasks_by_id, read_task_fields
-from waggle.core.votes.skipped_tests import append_skipped_count
 from waggle.workqueue.goals import questions, rounds
 from waggle.workqueue.goals.answers import read_answer
 from waggle.workqueue.goals.facts import GoalReading, IsOverBudget, hash_basis, read_goal
 from waggle.workqueue.goals.goal_test import REASON_CHARS_MAX, make_safe_line
 from waggle.workqueue.goals.question_edit import build_question_edit
 from waggle.workqueue.goals.questions import TaskResult
-from waggle.workqueue.goals.reports import describe_end, format_ignored_edits, format_skips
+from waggle.workqueue.goals.reports import describe_end, describe_run, format_skips
 from waggle.workqueue.goals.results import CheckedWork
 from waggle.workqueue.goals.rule import GoalDecision, decide_goal
 from waggle.workqueue.goals.text import read_goal_text
@@ -78,6 +77,14 @@ class DueCheck(Struct, frozen=True, kw_only=True):
     results: tuple[TaskResult, ...]
 
 
+def _describe_round_end(goal: Goal, run: GoalRun | None) -> str:
+    """Return that the latest round of `goal` has ended, and how its test did in `run`."""
+    end = f"The tasks of round {len(goal.rounds)} of {goal.rounds_max} have ended."
+    # A recorded run from before the work can stand in for that of a round which changed nothing.
+    outcome = describe_run(replace(run, is_first=False)) if run else ""
+    return join_sentences(end, outcome, "Next, an agent checks whether the goal is met.")
+
+
 class GoalPursuer:
     """Advances each goal as far as the log allows, and says which ones need a check."""
 
@@ -113,11 +120,12 @@ class GoalPursuer:
         try:
             yield
         except (HeldError, InvalidError, LimitError) as error:
-            self._give_up(goal, f"{error.message}. {error.next_step}")
+            problem = f"waggle could not record the goal's progress on this device: {error.message}"
+            self._give_up(goal, join_sentences(problem, error.next_step))
 
     def _give_up(self, goal: Goal, reason: str) -> None:
-        self.given_up[goal.question] = f"it cannot be advanced on this device: {reason}"
-        self._notify(self.given_up[goal.question], goal.question)
+        self.given_up[goal.question] = reason
+        self._notify(f"This worker has stopped working on the goal. {reason}", goal.question)
 
     def is_responsible(self, goal: Goal, snapshot: Snapshot) -> bool:
         """Return whether this worker, whose queue is `snapshot`, may write about `goal`."""
@@ -170,7 +178,12 @@ class GoalPursuer:
         timed = list_timed_checks(view.own, goal.question)
         own_checks = [check for at, check in timed if not is_check_undone(view, at, check)]
         if sum(check.basis == reading.basis for check in own_checks) >= CHECKS_MAX:
-            self._give_up(goal, "another device keeps finding other results for its tasks")
+            reason = (
+                "This device cannot finish checking the goal, because another device keeps "
+                "finding different results for the goal's tasks. Check that the devices have "
+                "synced and trust the same devices."
+            )
+            self._give_up(goal, reason)
             return None
         return DueCheck(goal=goal, basis=reading.basis, results=reading.results)
 
@@ -255,14 +268,7 @@ class GoalPursuer:
         if run is not None and not is_recorded:
             records.insert(0, Draft(body=run))
         space.append_all([*edit, *records], _PURSUER)
-        outcome = ""
-        if goal.test:
-            outcome = f"; its test did not pass: {failure}" if failure else "; its test passed"
-            outcome = append_skipped_count(outcome, run.skipped_tests if run else None)
-            outcome += format_ignored_edits(run)
-        self._notify(
-            f"round {len(goal.rounds)} of {goal.rounds_max} has ended{outcome}", question.id
-        )
+        self._notify(_describe_round_end(goal, run), question.id)
 
     def _add_round(self, goal: Goal, question: Task, steps: Sequence[ImportStep], why: str) -> None:
         space = self._space
@@ -271,8 +277,8 @@ class GoalPursuer:
             if may_fill_slot(space.read_snapshot(), rounds.name_next_slot(goal)):
                 added = rounds.add_next_round(space, _PURSUER, goal, question, steps)
                 self._notify(
-                    f"{why}; round {len(goal.rounds) + 1} of {goal.rounds_max} has "
-                    f"{format_count(len(steps), 'task')}",
+                    f"The goal is not met yet, so waggle added round {len(goal.rounds) + 1} of "
+                    f"{goal.rounds_max}, which has {format_count(len(steps), 'task')}. {why}",
                     added,
                 )
 
@@ -299,7 +305,11 @@ class GoalPursuer:
                 continue
             space.append(Draft(body=TaskSetWithdraw(set=goal.rounds[number].set)), _PURSUER)
             withdraw_surplus_sets(space, _PURSUER)
-            self._notify(f"a yes has won in round {number}, so later rounds end", earlier.question)
+            message = (
+                f"The goal was already met in round {number}, so waggle has withdrawn the tasks "
+                "of the later rounds."
+            )
+            self._notify(message, earlier.question)
             return True
         return False
 
@@ -328,7 +338,7 @@ class GoalPursuer:
         if edits:
             self._space.append_all(edits, _PURSUER)
             count = format_count(len(edits), "unfinished task")
-            self._notify(f"it was dropped, and with it {count}", question)
+            self._notify(f"The goal was dropped, so waggle has also dropped its {count}.", question)
 
     def _report(self, goal: Goal, report: GoalReport) -> None:
         """Record `report` if it is news. Workers with different budgets must not argue."""

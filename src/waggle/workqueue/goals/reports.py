@@ -2,49 +2,65 @@
 
 from __future__ import annotations
 
-from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.base.utils.text import end_sentence, format_truncated_list, join_sentences, shorten_id
 from waggle.core.votes.skipped_tests import describe_skipped_tests
+from waggle.workqueue.integration.goal_failures import explain_goal_failure
 from waggle.workqueue.records.goals import GoalReport, GoalRun
 
 
 def describe_end(report: GoalReport, number: int, rounds_max: int) -> str:
     """Return how a goal has ended in the round `number`, and what it still lacks."""
-    text = f"{report.state} in round {number} of {rounds_max}"
-    if report.reason:
-        text += f": {report.reason}"
+    end = f"The goal was met in round {number} of {rounds_max}."
+    if report.state != "met":
+        end = f"The goal is not met, and work on it stopped in round {number} of {rounds_max}."
+    sentences = [end, report.reason]
     if report.missing:
-        text += f". Still missing: {'; '.join(report.missing)}"
-    return text
+        sentences.append(f"Still missing: {'; '.join(report.missing)}")
+    return join_sentences(*sentences)
 
 
 def format_skips(run: GoalRun | None) -> str:
-    """Return what follows the claim that `run` passed: its skipped tests, or "" if it has none."""
+    """Return the skipped tests of `run`, if any, as a prompt has them after the claim of a pass."""
     if run is None or run.skipped_tests is None:
         return ""
     return f"; {describe_skipped_tests(run.skipped_tests)}"
 
 
-def format_ignored_edits(run: GoalRun | None) -> str:
-    """Return what follows the claim that `run` passed, if it used older files than its commit."""
-    if run is None or not (run.passed and run.uncounted):
+def _describe_ignored_edits(run: GoalRun) -> str:
+    """Return that the passing `run` used older files than its commit has, or "" if it did not."""
+    if not run.uncounted:
         return ""
     names = format_truncated_list(run.uncounted, 3)
     command = f"waggle task edit {shorten_id(run.question)} --goal-test CMD"
-    return f"; it ran with an older version of {names}, until `{command}` takes the new one"
+    return (
+        f"The test ran with an older version of {names}, because it ignores edits made after the "
+        f"goal was set. To make it use the new version, run `{command}`."
+    )
 
 
 def describe_run(run: GoalRun) -> str:
-    """Return the outcome of one `run` of a goal's test."""
+    """Return the outcome of one `run` of a goal's test, in whole sentences."""
     if run.problem:
-        return f"the goal's test cannot start: {run.problem}"
+        return end_sentence(f"The goal's test cannot start: {run.problem}")
+    skips = describe_skipped_tests(run.skipped_tests) if run.skipped_tests else ""
     if run.passed and run.is_first:
-        claim = "the goal's test already passes, so it cannot show that the work was done"
-        return claim + format_skips(run)
-    if run.passed:
-        return f"the goal's test passed{format_skips(run)}{format_ignored_edits(run)}"
-    if run.machine_sign and run.is_first:
-        return (
-            f"the goal's test may fail because of this machine: {run.machine_sign}. Its failures "
-            "are therefore not expected, and can block changes"
+        return join_sentences(
+            "The goal's test already passes before any work, so it cannot show that the work was "
+            "done.",
+            skips,
+            "Choose a test that fails until the goal is met.",
         )
-    return f"the goal's test does not pass: {run.failure}"
+    if run.passed:
+        return join_sentences("The goal's test passed.", skips, _describe_ignored_edits(run))
+    if run.machine_sign and run.is_first:
+        return join_sentences(
+            "The goal's test may fail because of this machine rather than the code: "
+            f"{run.machine_sign}",
+            "waggle therefore does not ignore its failures while agents work on the goal, and "
+            "they can block changes. Provide what the test needs on this machine.",
+        )
+    if run.is_first:
+        return join_sentences(
+            explain_goal_failure(run.failure), "A failure is expected before the work on the goal."
+        )
+    return explain_goal_failure(run.failure)

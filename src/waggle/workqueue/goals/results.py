@@ -39,7 +39,7 @@ def read_results(
     answers = AnswerReader(space)
     results = []
     for task in list_tasks_by_id(view.db, goal.tasks):
-        is_done, report = outcomes[task.id].state == "done", outcomes[task.id].reason
+        is_done, report = outcomes[task.id].state == "done", outcomes[task.id].clause
         candidate = check = ""
         chosen = answers.read_decision(task).chosen if is_done else None
         if chosen:
@@ -131,9 +131,10 @@ def find_harness_commit(space: LocalSpace, goal: Goal, checked: str) -> str:
     if goal.test_base:
         raise WaggleError(
             "behind",
-            f"its test was not run, because this clone lacks commit {goal.test_base[:12]}, which "
-            "has the test's files",
-            "Push that commit to the target from the device on which the test was set.",
+            f"the goal's test was not run, because this clone lacks commit {goal.test_base[:12]}, "
+            "which has the test's files",
+            "On the device on which the test was set, push that commit to the branch that the "
+            "goal is for.",
         )
     landable = candidates.list_landable(space.read_snapshot(), goal.tasks)
     first = min(landable, key=lambda candidate: candidate.at, default=None)

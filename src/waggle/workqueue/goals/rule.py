@@ -11,6 +11,8 @@ from typing import Literal
 
 from msgspec import Struct
 
+from waggle.base.utils.text import format_count, join_sentences
+from waggle.workqueue.integration.goal_failures import explain_goal_failure
 from waggle.workqueue.records.goals import GoalLimit, GoalRun
 
 CANNOT_START = "test_cannot_start"
@@ -67,7 +69,27 @@ class GoalDecision(Struct, frozen=True):
 
 
 _WORKING = GoalDecision("working")
-_AT_BUDGET = GoalDecision("stopped", "budget", "the budget is used up")
+_AT_BUDGET = GoalDecision(
+    "stopped", "budget", "The budget is used up, so waggle starts no more agents for this goal."
+)
+_REASONS_BY_LASTING_CAUSE = {
+    MACHINE: (
+        "The goal's test seems to fail because of the machine rather than the code, so waggle "
+        "added no more tasks."
+    ),
+    UNCOUNTED_FILES: (
+        "The goal's test passes only with changes that it ignores, so waggle added no more tasks."
+    ),
+}
+_FINDINGS_BY_CONCLUSION = {
+    "yes": (
+        "waggle asked whether the goal is met, and the answer was yes, but the goal's test has to "
+        "pass too."
+    ),
+    "no": "waggle asked whether the goal is met, and the answer was no.",
+    "unclear": "waggle asked whether the goal is met, and the answer was neither yes nor no.",
+    "split": "waggle asked whether the goal is met, and the answers were split between yes and no.",
+}
 
 
 def decide_goal(facts: GoalFacts) -> GoalDecision:
@@ -86,10 +108,17 @@ def decide_goal(facts: GoalFacts) -> GoalDecision:
 
 def _explain_missing_answer(facts: GoalFacts) -> GoalDecision | None:
     if facts.question_failure:
-        reason = f"its question got no answer: {facts.question_failure}"
+        reason = join_sentences(
+            "waggle cannot tell whether the goal is met, because the task that asks an agent this "
+            "got no answer.",
+            facts.question_failure,
+        )
         return GoalDecision("stopped", "question_failed", reason)
     if facts.is_marked_done:
-        reason = "its question was marked as done, but the log does not show that a person did that"
+        reason = (
+            "The task that asks whether the goal is met was marked as done without an answer. "
+            "waggle's log does not show that a person did that, so waggle has not closed the goal."
+        )
         return GoalDecision("stopped", "question_failed", reason, cause=MARKED_DONE)
     return None
 
@@ -97,31 +126,37 @@ def _explain_missing_answer(facts: GoalFacts) -> GoalDecision | None:
 def _decide_unmet_goal(facts: GoalFacts, answer: GoalAnswer) -> GoalDecision:
     finding = _describe_finding(facts, answer)
     if facts.lasting_cause and not facts.is_extended:
-        reason = f"another round would not help; {finding}"
+        reason = f"{_REASONS_BY_LASTING_CAUSE[facts.lasting_cause]} {finding}"
         return GoalDecision("stopped", "no_follow_up", reason, cause=facts.lasting_cause)
     if facts.number >= facts.rounds_max:
-        return GoalDecision("stopped", "rounds", f"no round is left; {finding}")
-    if not (facts.has_changed or facts.is_extended):
-        return GoalDecision("stopped", "unchanged", f"the round changed nothing; {finding}")
-    if not facts.has_next_tasks:
-        return GoalDecision(
-            "stopped", "no_follow_up", f"no valid follow-up was proposed; {finding}"
+        limit = format_count(facts.rounds_max, "round")
+        stop = (
+            f"The goal has reached its limit of {limit} of tasks (`--rounds`), so waggle added no "
+            "more."
         )
+        return GoalDecision("stopped", "rounds", f"{stop} {finding}")
+    if not (facts.has_changed or facts.is_extended):
+        stop = (
+            "This round changed nothing, because none of its tasks was completed, so waggle added "
+            "no more tasks."
+        )
+        return GoalDecision("stopped", "unchanged", f"{stop} {finding}")
+    if not facts.has_next_tasks:
+        stop = (
+            "No valid follow-up task was proposed, so waggle has nothing to start another round "
+            "with."
+        )
+        return GoalDecision("stopped", "no_follow_up", f"{stop} {finding}")
     if facts.is_budget_spent:
-        return GoalDecision("stopped", "budget", f"{_AT_BUDGET.reason}; {finding}")
+        return GoalDecision("stopped", "budget", f"{_AT_BUDGET.reason} {finding}")
     return GoalDecision("working", reason=finding, action="add_round")
 
 
 def _describe_finding(facts: GoalFacts, answer: GoalAnswer) -> str:
-    finding = f"the answer is {answer.conclusion}"
-    if answer.conclusion == "unclear":
-        finding = "the answer is neither yes nor no"
-    if answer.conclusion == "split":
-        finding = "the answers are split"
+    finding = _FINDINGS_BY_CONCLUSION[answer.conclusion]
     if not facts.has_test or facts.has_passed:
         return finding
-    conjunction = "but" if answer.conclusion == "yes" else "and"
-    return f"{finding}, {conjunction} the goal's test did not pass: {facts.test_failure}"
+    return join_sentences(finding, explain_goal_failure(facts.test_failure))
 
 
 def find_lasting_cause(run: GoalRun, previous: GoalRun | None) -> str:

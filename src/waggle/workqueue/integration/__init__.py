@@ -11,6 +11,7 @@ set_decisions    whether a person has decided anything about one of two such set
 goal_chains      reads the rounds of each goal, and holds the tasks that may not start
 goal_outcomes    whether a goal is still met, and what waits for that
 goal_runs        what the recorded runs of a goal's test mean for the queue and for effects
+goal_failures    why a goal's test did not pass, in words for people
 goal_steering    what a person has said about a goal through the question of any round
 effect_holds     keeps agents off the tasks that are effects
 branch           the merge queue: which candidates are on the branch

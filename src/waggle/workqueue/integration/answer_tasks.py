@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from waggle.base.utils.text import end_sentence, join_sentences
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.tasks import find_task, read_task_fields
 from waggle.core.votes import rulings
@@ -42,11 +43,27 @@ def apply_answer_outcome(
     if any(item.id == answer for item in decision.answers):
         return replace(attempt, outcome="done")
     note = "its answer is out of date, or equals a rejected one"
+    explanation = (
+        "The last attempt's answer was not accepted, because it is out of date or is the same as "
+        "an answer that was rejected."
+    )
     if reason := decision.malformed.get(answer):
         note = f"its answer is malformed: {reason}"
+        explanation = f"The last attempt's answer does not have the required form: {reason}"
     if rejection := rulings.find_rejection(db, attempt.task, answer):
         note = f"the operator rejected it: {rejection.reason}"
-    return replace(attempt, is_rejected=True, note=note)
+        explanation = explain_rejection(
+            "A person rejected the last attempt's answer.", rejection.reason
+        )
+    return replace(attempt, is_rejected=True, note=note, explanation=end_sentence(explanation))
+
+
+def explain_rejection(summary: str, reason: str) -> str:
+    """Return the `summary` of a person's rejection, with the first line of their `reason`."""
+    first_line = reason.partition("\n")[0].strip()
+    if not first_line:
+        return summary
+    return join_sentences(summary, f"Their reason: {first_line}")
 
 
 def filter_tasks_that_may_need_no_change(view: ViewSnapshot, tasks: Collection[str]) -> set[str]:

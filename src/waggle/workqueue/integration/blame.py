@@ -125,7 +125,10 @@ def list_unpassed_goals(
 
 
 def describe_goal_failure(question: str, failure: str) -> str:
-    """Return why a tree fails that only the test of the goal with `question` objects to."""
+    """Return why a tree fails that only the test of the goal with `question` objects to.
+
+    A blame stores this clause, and the prompt of the agent that rebases the candidate quotes it.
+    """
     reason = truncate_text(failure, GOAL_FAILURE_CHARS_MAX)
     return f"the test of the met goal {shorten_id(question)} fails ({reason})"
 

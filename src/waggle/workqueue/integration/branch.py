@@ -27,7 +27,12 @@ from msgspec import Struct
 from waggle.base.errors import WaggleError
 from waggle.base.git.removed_commits import RemovedCommitError
 from waggle.base.utils.ids import get_writer_name
-from waggle.base.utils.text import format_test_names, format_truncated_list
+from waggle.base.utils.text import (
+    end_sentence,
+    format_test_names,
+    format_truncated_list,
+    join_sentences,
+)
 from waggle.isolation.merge.authorship import TRAILER_INDENT
 from waggle.isolation.merge.tree_merge import (
     MemoryTree,
@@ -67,6 +72,8 @@ class Branch(Struct, frozen=True, kw_only=True):
     """The candidates that the target contains."""
     excluded: Mapping[str, str] = {}
     """Accepted candidates that could not be merged, with the reasons."""
+    exclusion_clauses: Mapping[str, str] = {}
+    """The same reasons, in the words that are quoted to the agent that rebases a candidate."""
     unreadable: frozenset[str] = frozenset()
     """Those of them that this clone failed to read, and that another one may be able to merge."""
     rebase_depths: Mapping[str, int] = {}
@@ -115,6 +122,7 @@ class _BranchBuilder:
         self.commits: list[BranchCommit] = []
         self.candidate_by_task: dict[str, str] = {}
         self.excluded: dict[str, str] = {}
+        self.exclusion_clauses: dict[str, str] = {}
         self.unreadable: set[str] = set()
         self.rebase_depths: dict[str, int] = {}
         self.due_reviews: dict[str, str] = {}
@@ -167,6 +175,7 @@ class _BranchBuilder:
             candidate_by_task=dict(self.candidate_by_task),
             landed=frozenset(self.on_target) - set(self.reverted),
             excluded=dict(self.excluded),
+            exclusion_clauses={item: self.exclusion_clauses[item] for item in self.excluded},
             unreadable=frozenset(self.unreadable),
             rebase_depths=rebase_depths,
             due_reviews=dict(self.due_reviews),
@@ -212,21 +221,36 @@ class _BranchBuilder:
         """Merge `candidate` and return what that changed, or set it aside and return None."""
         if candidate.breaks:
             failing = candidate.blame.failing if candidate.blame else ()
-            reason = "the tests fail with it" + (
-                f": {format_test_names(failing, 3)}" if failing else ""
+            clause = "the tests fail with it"
+            reason = (
+                "The tests fail when the change is merged with the other changes, so it was left "
+                "out of the merge queue."
             )
+            if names := format_test_names(failing, 3):
+                clause += f": {names}"
+                reason = join_sentences(reason, f"What fails: {names}")
         else:
             try:
                 changes = tree.merge(candidate.base, candidate.commit)
             except WaggleError as error:  # one damaged candidate must not stop the queue
-                reason = f"it cannot be merged: {error.message}"
+                clause = f"it cannot be merged: {error.message}"
+                reason = end_sentence(
+                    "The change was left out of the merge queue, because waggle could not merge "
+                    f"it: {error.message}"
+                )
                 if not isinstance(error, RemovedCommitError):
                     self.unreadable.add(candidate.id)
             else:
                 if not isinstance(changes, MergeConflict):
                     return changes
                 self.conflicts[candidate.id] = changes.paths
-                reason = f"conflicts in {format_truncated_list(sorted(changes.paths), 5)}"
+                paths = format_truncated_list(sorted(changes.paths), 5)
+                clause = f"conflicts in {paths}"
+                reason = (
+                    f"The change conflicts with other changes to {paths}, so it was left out of "
+                    "the merge queue."
+                )
+        self.exclusion_clauses[candidate.id] = clause
         self.excluded[candidate.id], self.rebase_depths[candidate.task] = reason, len(self.commits)
         return None
 
@@ -273,27 +297,33 @@ class _BranchBuilder:
         for extra in ([], overlapping):
             reverting = [item for item in self.on_target if item in to_revert or item in extra]
             revert = self._build_revert(reverting)
-            if not isinstance(revert, str):
+            if not isinstance(revert, MergeConflict):
                 tree, new_commit = revert
                 self.tree = tree
                 if new_commit.changes:
                     self.commits.append(BranchCommit(new_commit=new_commit, candidate=None))
                 return [item for item in kept if item not in extra], reverting
-        self.blocked_reason = f"{to_revert[-1][:8]} cannot be reverted: {revert}"
+            paths = format_truncated_list(sorted(revert.paths), 5)
+        self.blocked_reason = (
+            f"Candidate {to_revert[-1][:8]} has already landed and has to be reverted because of a "
+            f"rejection, but the revert conflicts in {paths}."
+        )
         return [*kept, *to_revert], []  # it stays until a person or an agent reverts it manually
 
     def _list_changed_paths(self, candidate_id: str) -> frozenset[str]:
         candidate = self.queue_state.candidates[candidate_id]
         return self.merge_cache.get_changed_paths(candidate.base, candidate.commit)
 
-    def _build_revert(self, candidate_ids: Sequence[str]) -> tuple[MemoryTree, NewCommit] | str:
-        """Return the tree without these candidates and its commit, or describe the conflict."""
+    def _build_revert(
+        self, candidate_ids: Sequence[str]
+    ) -> tuple[MemoryTree, NewCommit] | MergeConflict:
+        """Return the tree without these candidates and its commit, or the conflict."""
         tree, changed = self.tree.copy(), {}
         for candidate_id in reversed(candidate_ids):
             candidate = self.queue_state.candidates[candidate_id]
             changes = tree.revert(candidate.base, candidate.commit)
             if isinstance(changes, MergeConflict):
-                return f"conflicts in {format_truncated_list(sorted(changes.paths), 5)}"
+                return changes
             changed.update({change.path: change for change in changes})
         candidates = [self.queue_state.candidates[candidate_id] for candidate_id in candidate_ids]
         when_ms = max(max(candidate.at >> 16, candidate.rejected_at) for candidate in candidates)

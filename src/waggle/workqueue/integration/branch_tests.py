@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import read_cache_file, write_cache_file
-from waggle.base.utils.text import format_count, format_test_names
+from waggle.base.utils.text import end_sentence, format_count, format_test_names
 from waggle.core.log.space import LocalSpace
 from waggle.isolation.worktree import commits
 from waggle.testrunner.changes.commit_files import CommitFiles
@@ -163,21 +163,24 @@ class QueueTests:
     def _describe_unexcused_failures(self, tested: TestedTree) -> list[str]:
         """Return the lines that show the error and the way out."""
         names = sorted(self.unexcused)
-        error = "none was recorded"
+        error = "no error message was recorded"
         for test_run in tested.test_runs:
             if test_run.results and names[0] in test_run.results.failing:
                 error = test_run.results.messages.get(names[0], "")
                 error = error or parse_run_output(test_run).error_line
         return [
             (
-                f"changes to anything but prose need review, because the target fails "
-                f"{format_count(len(names), 'test')}, perhaps through the set-up: "
-                f"{format_test_names(names, 3)}"
+                "Every change to anything but prose will wait for your approval, because the "
+                "branch that the agents build on already fails "
+                f"{format_count(len(names), 'test')}: {format_test_names(names, 3)}. A test that "
+                "already fails cannot check a change. The cause may be the test setup on this "
+                "machine."
             ),
-            f"the error: {error}",
+            f"The first of these tests fails with: {error}",
             (
-                "correct the set-up (`waggle doctor` shows more), or accept changes that these "
-                "tests cannot check: commit this line at the top of the target's .waggle.toml"
+                "To find out what the setup lacks, run `waggle doctor`. To accept changes that "
+                "these tests cannot check instead, commit this line at the top of .waggle.toml "
+                "on that branch:"
             ),
             format_known_failures(self.runner.settings.excuses.known_failures, names),
         ]
@@ -190,7 +193,10 @@ class QueueTests:
                 runner, onto, excuses_failures=True, is_branch_only=runner is not self.runner
             )
         except SetupError as error:
-            message = f"no agent was started, because on the target {error.message}"
+            message = (
+                "no agent was started, because waggle could not prepare the branch that the "
+                f"agents build on: {error.message}"
+            )
             raise WaggleError("failed", message, error.next_step) from error
 
     def describe_full_runs(self) -> str:
@@ -200,7 +206,10 @@ class QueueTests:
             return ""
         paths = CommitFiles(self.runner.space.repository, self.onto).entries.keys()
         if reason := explain_full_runs(baseline.suite, paths):
-            return f"a change with tests costs up to five full test runs, not one, because {reason}"
+            return end_sentence(
+                "Checking a change that adds or edits tests will take up to five full test runs "
+                f"instead of one, because {reason}"
+            )
         return ""
 
     def has_blocking_failures(self) -> bool:
@@ -215,8 +224,9 @@ class QueueTests:
         unfinished = set(map(format_command_as_test_name, self.baseline.incomplete_commands))
         unexplained = self.baseline.failing - excused - self.baseline.failing_cases - unfinished
         warnings = [
-            f"{command} already fails on the target and names no failing test, so no candidate is"
-            " accepted unless it makes that command pass"
+            f"{command} already fails before any agent has changed anything, and its output names "
+            "no failing test. waggle will therefore accept only changes that make this command "
+            "pass."
             for command in sorted(unexplained)
         ]
         warnings += self._blocker_warnings
@@ -231,8 +241,9 @@ class QueueTests:
                 format_test_names(sorted(excused), 3),
             )
             warnings.append(
-                f"{amount} already failing on the target will be ignored: {names}. A task with "
-                "tests of its own, such as that of a race, must still pass all of those."
+                f"waggle will ignore {amount} that already failed before any agent changed "
+                f"anything: {names}. If a task has test commands of its own, as a race does, its "
+                "change must still pass all of those."
             )
         return warnings
 
@@ -370,11 +381,12 @@ def _build_collapse_error(previous_count: int, tested: TestedTree) -> WaggleErro
     logs = [test_run.log for test_run in tested.test_runs if test_run.ended.exit]
     return WaggleError(
         "environment",
-        f"the target now runs only {tested.suite.count_tests()} of {previous_count} tests, even "
-        "after a fresh setup, so no more agents were started",
-        f"Read the output in {logs[0] if logs else 'the test logs'}. Fix the target or pass a "
-        "--setup CMD that installs what it needs. If the tests were removed on purpose, run the "
-        "command again.",
+        "no more agents were started, because the branch that they build on now runs only "
+        f"{tested.suite.count_tests()} of its previous {previous_count} tests, even after a fresh "
+        "setup",
+        f"Read the output in {logs[0] if logs else 'the test logs'}. Then fix the branch, or use "
+        "`--setup CMD` to install what its tests need. If the tests were removed on purpose, run "
+        "the command again.",
     )
 
 

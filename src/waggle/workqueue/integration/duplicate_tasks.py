@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_replica
+from waggle.base.utils.text import format_count
 from waggle.core.ledger.requests import list_offered_names
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
@@ -130,5 +131,9 @@ def remove_duplicate_tasks(space: LocalSpace, by: Agent) -> list[str]:
 
 def describe_removed_duplicates(removed: Sequence[str]) -> str:
     """Return a message about the removed duplicates."""
-    tasks = "1 task was" if len(removed) == 1 else f"{len(removed)} tasks were"
-    return f"{tasks} removed as duplicates: another device imported the same lines first"
+    tasks = format_count(len(removed), "duplicate task")
+    return (
+        f"waggle removed {tasks}, because the same work had been added twice, for example by two "
+        "devices that had not synced yet. One copy of the work remains, so you do not need to do "
+        "anything."
+    )

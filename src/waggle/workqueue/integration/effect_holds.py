@@ -25,6 +25,9 @@ def hold_effect_tasks(space: LocalSpace, tasks: Mapping[str, QueuedTask]) -> dic
         claims = list_active_claims(db, task.id, space.runtime.now_ms())
         holders = {get_writer_name(claim.by) for claim in claims}
         if task.assignee in offered_here or build_agent_name(task.assignee) in holders:
-            reason = f"it is for the effect {task.assignee}; see `waggle effects`"
+            reason = (
+                f"No agent will take this task, because it runs the effect “{task.assignee}”. To "
+                "see the state of that effect, run `waggle effects`."
+            )
             held[task.id] = replace(task, hold=reason, is_for_effect=not task.hold)
     return held

@@ -129,7 +129,13 @@ def _apply_pull_request(candidate: QueuedCandidate, pull: StoredPull) -> QueuedC
     rejection = f"pull request #{pull.body.number} was closed without being merged"
     if pull.body.reason:
         rejection += f"; take into account what its reviewers wrote\n{pull.body.reason}"
-    return replace(candidate, rejected_at=at_ms, rejection=rejection, is_declined=True)
+    return replace(
+        candidate,
+        rejected_at=at_ms,
+        rejection=rejection,
+        is_declined=True,
+        closed_pull=pull.body.number,
+    )
 
 
 def _include_shared_change(candidate: QueuedCandidate, pull: StoredPull) -> QueuedCandidate:
@@ -221,7 +227,10 @@ def group_attempts_by_feedback(attempts: Sequence[Attempt]) -> dict[tuple[str, s
 
 
 def explain_failed_revision(attempts: Sequence[Attempt]) -> str:
-    """Return why no further revision follows `attempts` at the same feedback; "" if one does."""
+    """Return why no further revision follows `attempts` at the same feedback; "" if one does.
+
+    Every sync with the forge stores and compares this clause, so its wording cannot change.
+    """
     spent = sorted(
         (attempt for attempt in attempts if attempt.outcome == "spent"), key=lambda item: item.at
     )

@@ -31,10 +31,17 @@ from waggle.workqueue.records import goals, task_sets
 PersonDecision = Literal["", "paused", "dropped", "closed"]
 """`closed`: the person has marked the question as done without an answer."""
 TITLE_PREFIX = "Check the goal: "
+"""Logs store this and `REQUEST_START`, and both are matched later, so neither can be reworded."""
 REQUEST_START = "Is the goal met?"
 """Starts the part of a question's note that waggle writes."""
-UNCHECKED_REASON = "a trusted worker checks the round's results first"
-UNSTARTABLE_REASON = "the test of its goal cannot start"
+UNCHECKED_REASON = (
+    "This task asks whether a goal is met. It starts after a worker on a trusted device has "
+    "collected the results of the goal's tasks, and has run the goal's test if there is one."
+)
+UNSTARTABLE_REASON = (
+    "This task is on hold, because the test of its goal cannot start. `waggle status` shows why, "
+    "and how to correct the test."
+)
 
 
 class RoundTasks(Struct, frozen=True):
@@ -282,7 +289,10 @@ def was_restored(db: sqlite3.Connection, task: str, question: str) -> bool:
 
 def _explain_hold(decision: PersonDecision, question: str) -> str:
     if decision == "paused":
-        return format_reason(Reason("its goal is paused", (build_continue_action(question),)))
+        resume = replace(build_continue_action(question), outcome="continue the goal")
+        return format_reason(
+            Reason("This task is on hold, because a person has paused its goal.", (resume,))
+        )
     if decision == "dropped":
-        return "its goal was dropped"
+        return "This task will not start, because its goal was dropped."
     return ""

@@ -128,7 +128,10 @@ def hold_goal_dependents(
             continue
         for goal in list_awaited_goals(view.db, goals, task.id, task.depends):
             if not is_met(space, goal):
-                reason = f"it waits until the goal {shorten_id(goal.question)} is met"
+                reason = (
+                    f"This task depends on the goal {shorten_id(goal.question)}, and waits until "
+                    "that goal is met."
+                )
                 held[task.id] = replace(task, hold=reason)
     return held
 

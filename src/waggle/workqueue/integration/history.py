@@ -63,8 +63,9 @@ def read_history(
         if not may_fetch:
             raise WaggleError(
                 "environment",
-                f"this clone is too shallow to show what has landed on {target.name}",
-                "Run `waggle next`, which deepens it.",
+                f"waggle cannot tell what has landed on {target.name}, because this is a shallow "
+                "clone without enough of its history",
+                "To fetch more of the history, run `waggle next`.",
             )
         if target.remote:
             option = f"--deepen={depth}"
@@ -72,8 +73,8 @@ def read_history(
         if cut_off <= list_shallow_commits(repository):
             raise WaggleError(
                 "environment",
-                f"this clone is too shallow to show what has landed on {target.name}, and git "
-                "could not deepen it; nothing landed",
+                f"nothing landed, because waggle cannot tell what is already on {target.name}. "
+                "This is a shallow clone, and git could not fetch more of its history",
                 "Run `git fetch --unshallow`, then run the command again.",
             )
         depth *= 2

@@ -19,15 +19,23 @@ from waggle.base.utils.text import (
     format_count,
     format_test_names,
     format_truncated_list,
+    join_sentences,
     shorten_id,
 )
-from waggle.core.votes.verdicts import format_verdict
+from waggle.core.votes.stored_reasons import explain_reason, explain_verdict
+from waggle.core.votes.verdicts import Verdict, format_verdict_label
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.testrunner.runs.settings import Excuses
 from waggle.workqueue.integration.branch import Branch, build_branches
 from waggle.workqueue.integration.model import GoalClaims, QueuedCandidate, QueueState
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy, read_policy
+
+
+def _explain_unaccepted_verdict(verdict: Verdict) -> str:
+    label = format_verdict_label(verdict)
+    summary = f"This change needs approval, because its verdict is “{label}”."
+    return join_sentences(summary, explain_verdict(verdict))
 
 
 class LandingRules:
@@ -57,14 +65,17 @@ class LandingRules:
         if candidate.verdict and not (
             candidate.verdict.is_accepted or candidate.lacks_agent_review
         ):
-            return format_verdict(candidate.verdict)
+            return _explain_unaccepted_verdict(candidate.verdict)
         if task is not None and task.requires_review:
-            return "the task requires approval"
+            return "The task requires approval before its change can land."
         if candidate.published_change and not candidate.is_from_invited:
             # What people push to a pull request is reviewed on the forge.
             paths = MergeCache(self._repository).get_changed_paths(*candidate.published_change)
         if self._policy is None:
-            return f"{POLICY_FILE} is invalid, so it is unknown which paths need a review"
+            return (
+                f"This change needs approval, because {POLICY_FILE} is invalid, so waggle cannot "
+                "tell which files may change without one."
+            )
         reason = self._policy.explain_required_review(sorted(paths))
         reason = reason or self._explain_frozen_files(candidate, sorted(paths))
         reason = reason or self._explain_unexcused_failures(candidate, self._policy)
@@ -80,24 +91,29 @@ class LandingRules:
             return ""
         if self._policy is None:
             return (
-                f"the target's {POLICY_FILE} is invalid, so every change waits for approval. "
-                "`waggle next` shows the mistake; correct it on the target"
+                f"Every change waits for approval, because {POLICY_FILE} is invalid on the branch "
+                "that the changes are for. To see the mistake, run `waggle next`. Then correct it "
+                "on that branch."
             )
-        reasons = [self._explain_unexcused_failures(item, self._policy) for item in in_review]
-        if held := [reason for reason in reasons if reason]:
+        failures = [self._list_unexcused_failures(item, self._policy) for item in in_review]
+        if held := [names for names in failures if names]:
             return (
-                f"the target's failing tests block {format_count(len(held), 'change')}. For the "
-                f"first, {held[0]}. Correct the set-up or commit the `known_failures` line that it "
-                "prints, and run the command again"
+                f"waggle is holding {format_count(len(held), 'change')} for approval, because some "
+                "tests already fail on the branch that the changes are for, and so cannot check "
+                f"them: {format_test_names(held[0], 3)}. To see why they fail, run `waggle "
+                "doctor`. Either correct the test setup, or commit the `known_failures` line "
+                "that it prints. Then run the command again."
             )
         # One change that no test saw may be unusual. If all are like that, the tests are blind.
         verdicts = [item.verdict for item in in_review if item.verdict]
         untested = [verdict for verdict in verdicts if verdict.is_untested]
         if len(untested) == len(in_review) > 1 and not self._has_accepted_change_since(in_review):
-            return (
-                f"the tests could check none of the last {len(untested)} changes (the first: "
-                f"{untested[0].reason}). `waggle doctor` examines the set-up, and `waggle "
-                "status` lists the changes to approve"
+            return join_sentences(
+                f"The last {len(untested)} changes wait for approval, because the tests could not "
+                "check any of them.",
+                f"The reason for the first one: {explain_reason(untested[0].reason)}",
+                "To check the test setup, run `waggle doctor`. To list the changes that you can "
+                "approve, run `waggle status`.",
             )
         return ""
 
@@ -120,7 +136,10 @@ class LandingRules:
             edited.update(filter_protected_paths(paths, goal.protect))
             if edited:
                 names = format_truncated_list(sorted(edited), 3)
-                return f"it changes the test of goal {shorten_id(goal.question)}: {names}"
+                return (
+                    "This change needs approval, because it edits files that belong to the test "
+                    f"of the goal {shorten_id(goal.question)}: {names}."
+                )
         return ""
 
     def _only_adds_tests(self, candidate: QueuedCandidate, path: str) -> bool:
@@ -132,15 +151,19 @@ class LandingRules:
             return True
         return is_test_path(path) and path not in CommitFiles(self._repository, self._onto).entries
 
-    def _explain_unexcused_failures(self, candidate: QueuedCandidate, policy: WorkPolicy) -> str:
+    def _list_unexcused_failures(self, candidate: QueuedCandidate, policy: WorkPolicy) -> list[str]:
         excuses = Excuses(known_failures=policy.known_failures, expected=self._expected_failures)
         names = candidate.verdict.unexcused_failures if candidate.verdict else ()
-        unlisted = [name for name in names if not excuses.is_listed(name)]
+        return [name for name in names if not excuses.is_listed(name)]
+
+    def _explain_unexcused_failures(self, candidate: QueuedCandidate, policy: WorkPolicy) -> str:
+        unlisted = self._list_unexcused_failures(candidate, policy)
         if not unlisted:
             return ""
         return (
-            "tests that fail on the target could not check it, and `known_failures` does not list "
-            f"them: {format_test_names(unlisted, 3)}; `waggle doctor` shows why they fail"
+            "This change needs approval, because some tests already fail without it and so could "
+            f"not check it: {format_test_names(unlisted, 3)}. They are not listed under "
+            f"`known_failures` in {POLICY_FILE}. To see why they fail, run `waggle doctor`."
         )
 
 

@@ -19,7 +19,7 @@ from waggle.agents.runs.endpoint_faults import read_outcome
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_replica
-from waggle.base.utils.text import format_count, sanitize_line
+from waggle.base.utils.text import format_count, join_sentences, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.pools import filter_enrolled
 from waggle.core.log.view.snapshot import ViewSnapshot
@@ -38,6 +38,7 @@ from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.workqueue.integration.answer_tasks import (
     apply_answer_outcome,
     apply_chosen_answers,
+    explain_rejection,
     mark_no_change_replies,
 )
 from waggle.workqueue.integration.duplicate_tasks import find_duplicate_tasks
@@ -388,9 +389,14 @@ class _OperatorDecisions:
 
     def describe_unseen_rejection(self, candidate: LandableCandidate) -> str:
         """Return why `candidate`, which has such a rejection, waits for another decision."""
-        cause = "it was approved on a device that had not received its rejection"
+        cause = (
+            "Two decisions on this change conflict, so it needs a new one. It was rejected on one "
+            "device, and approved on another that had not synced the rejection yet."
+        )
         if reason := rulings.find_last_rejection_reason(self._db, candidate.task, candidate.id):
-            return f"{cause}: {sanitize_line(reason, 200)}"
+            return join_sentences(
+                cause, f"The reason for the rejection: {sanitize_line(reason, 200)}"
+            )
         return cause
 
     def get_decision_times(self, candidate: LandableCandidate) -> tuple[int, int]:
@@ -499,6 +505,7 @@ def _load_attempts(
                 prompt_too_long=bool(run.prompt_too_long),
                 request=read_outcome(run) if run.command in endpoints else None,
                 note=_describe_rejection(rejected) if rejected else note,
+                explanation=_explain_rejected_change(rejected) if rejected else "",
                 question=question,
                 is_unfinished=run.status in {"crashed", "timeout"} and question is None,
                 is_rejected=rejected is not None or _failed_for_non_test_reason(candidate),
@@ -525,6 +532,13 @@ def _describe_rejection(candidate: QueuedCandidate) -> str:
     if candidate.is_declined:
         return candidate.rejection
     return f"the operator rejected it: {candidate.rejection}"
+
+
+def _explain_rejected_change(candidate: QueuedCandidate) -> str:
+    if candidate.is_declined:
+        number = candidate.closed_pull
+        return f"The last attempt's pull request #{number} was closed without being merged."
+    return explain_rejection("A person rejected the last attempt's change.", candidate.rejection)
 
 
 def _failed_for_non_test_reason(candidate: QueuedCandidate | None) -> bool:

@@ -42,7 +42,10 @@ NEWER_EXCUSES = "it needs a newer version of waggle, because failing tests could
 """Like `NEWER_GATE`, for a candidate with `unexcused_failures`, which older versions ignore."""
 NEWER_REVIEW = "it needs a newer version of waggle, which knows whether the reviewer has seen it"
 """Like `NEWER_GATE`, for a candidate that is published before its review."""
-UNCOMPARED_REASON = "its candidates have not been compared yet, which `waggle work` does"
+UNCOMPARED_REASON = (
+    "This task's candidates have not been compared yet. To have a worker compare them, run "
+    "`waggle work`."
+)
 
 
 class QueuedTask(Struct, frozen=True, kw_only=True, gc=False):
@@ -135,7 +138,7 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     blame: Blame | None = None
     """The latest record of that, which may no longer apply; see blame.py."""
     rejection: str = ""
-    """The operator's reason for rejecting it."""
+    """The operator's reason for rejecting it. The next agent's prompt quotes it."""
     verdict: Verdict | None = None
     """None for candidates of older versions, and for those that nobody tested."""
     promised_tests: int | None = 0
@@ -152,6 +155,8 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     """The hash of the text that it was made for, if that changed before it landed."""
     is_declined: bool = False
     """Whether it is rejected only because its pull request was closed, which reverts nothing."""
+    closed_pull: int = 0
+    """The number of that pull request."""
     merged_as: str | None = None
     """The commit that merged its pull request; "" if that is unknown, None if it is not merged."""
     merged_at: int = 0
@@ -250,6 +255,9 @@ class Attempt(Struct, frozen=True, kw_only=True, gc=False):
     request: RunResponse | None = None
     """If its agent is an endpoint, whether the server has served it."""
     note: str = ""
+    """Why it has failed or was paused. The next agent's prompt quotes that of a failure."""
+    explanation: str = ""
+    """What people read in place of `note`, if the log does not have that text."""
     at_limit: bool = False
     """Whether it was paused because its client was unavailable, such as at a usage limit."""
     until_ms: int = 0

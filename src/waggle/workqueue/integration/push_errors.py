@@ -17,9 +17,9 @@ from waggle.workqueue.integration.branch import parse_landed_candidates
 
 _REASONS = {"secret": "it contains a secret", "size": "a file is too large"}
 _NEXT_STEPS = {
-    "full": "Free some space on the remote or raise its quota first.",
-    "readonly": "Make the repository writable on its host first.",
-    "shallow": "Deepen this clone with `git fetch --unshallow` first.",
+    "full": "The remote is full. Free some space on it or raise its quota, and then try again.",
+    "readonly": "The repository is read-only. Make it writable on its host, and then try again.",
+    "shallow": "This is a shallow clone. Run `git fetch --unshallow`, and then try again.",
 }
 
 
@@ -52,8 +52,10 @@ def make_unconfirmed_push_error(remote: str, branch: str, failure: RemoteProblem
     """Return the error for a push that got no definite answer."""
     return WaggleError(
         "unreachable",
-        f"could not confirm that {branch} was updated; {remote}: {failure.text}",
-        f"{failure.next_step} Then run the command again; nothing lands twice.",
+        f"waggle cannot tell whether {branch} was updated, because the push to {remote} was not "
+        f"confirmed: {failure.text}",
+        f"{failure.next_step} Then run the command again. That is safe, because nothing lands "
+        "twice.",
     )
 
 
@@ -67,7 +69,7 @@ def describe_refusal(
         remedies = _list_content_remedies(failure, candidate, reason)
     else:
         advice = advise_on_refused_push(repository, failure, base, tip, otherwise)
-        remedies = [UserAction(label=advice.rstrip("."))]
+        remedies = [UserAction(label=advice)]
     return PushRefusal(
         explanation=failure.text,
         is_rule=failure.refusal is not None,
@@ -87,13 +89,20 @@ def _explain_content_rule(failure: RemoteProblem, *, is_file_named: bool) -> str
 def _list_content_remedies(
     failure: RemoteProblem, candidate: str | None, reason: str
 ) -> list[UserAction]:
-    remedies = [UserAction(label="Reject the change that the host objects to")]
+    remedies = [
+        UserAction(
+            label=(
+                "Reject the change that the git host objects to, so that the other changes can land"
+            )
+        )
+    ]
     if candidate:
         remedies[0] = UserAction(
             label="Reject the change",
             command="reject",
             operands=(shorten_id(candidate),),
             options=(("reason", reason),),
+            outcome="reject the change that the git host objects to, so that the others can land",
         )
     if failure.refusal == "secret":
         remedies.append(UserAction(label=_advise_on_false_alarm(failure)))
@@ -101,8 +110,8 @@ def _list_content_remedies(
 
 
 def _advise_on_false_alarm(failure: RemoteProblem) -> str:
-    place = f"at {failure.link}" if failure.link else "on the host"
-    return f"If it is not a secret, allow it {place} first"
+    place = f"at {failure.link}" if failure.link else "on the git host"
+    return f"If what the host found is not a secret, allow it {place} and try again"
 
 
 def advise_on_refused_push(
@@ -116,14 +125,18 @@ def advise_on_refused_push(
     candidate, is_file_named = _find_refused_candidate(repository, failure.text, base, tip)
     if reason := _explain_content_rule(failure, is_file_named=is_file_named):
         name = shorten_id(candidate) if candidate else "CANDIDATE"
-        reject = f"`waggle reject {name} --reason '{reason}'`; the rest can land then."
+        reject = (
+            f"`waggle reject {name} --reason '{reason}'` to reject the change that the host "
+            "objects to. The other changes can then land."
+        )
         if failure.refusal == "secret":
             return f"{_advise_on_false_alarm(failure)}. Otherwise, run {reject}"
         return f"Run {reject}{see_link}"
     if failure.refusal in COMMIT_CAUSES:
         commit_yourself = (
-            f"the tested changes yourself, as the rule requires: on an up-to-date branch, run `git "
-            f"merge --squash {tip[:12]}`, `git commit` and `git push`. waggle recognizes them."
+            "the tested changes yourself, in the form that the host's rule requires: on an "
+            f"up-to-date branch, run `git merge --squash {tip[:12]}`, `git commit` and `git push`. "
+            "waggle will recognize that they have landed."
         )
         if failure.refusal == "signature":
             return (
@@ -136,7 +149,10 @@ def advise_on_refused_push(
             f"Check that `git push` works here with your credentials first. If it does: {otherwise}"
         )
     elif "gerrit" in failure.text.lower():
-        otherwise = f"Send it for review with `git push REMOTE {tip[:12]}:refs/for/BRANCH`."
+        otherwise = (
+            "This host seems to be Gerrit. To send the changes for review there, run `git push "
+            f"REMOTE {tip[:12]}:refs/for/BRANCH`."
+        )
     return _NEXT_STEPS.get(failure.kind, otherwise) + see_link
 
 

@@ -160,15 +160,18 @@ def make_branch_gone_error(
     """Return the error for a target branch that `remote` no longer has."""
     other = sanitize_line(branches.likely_target) or "BRANCH"
     next_step = (
-        f"Name the branch to use: `waggle work --onto {other}`, `waggle next {other}` or "
-        f"`waggle land {other}`. `waggle task edit TASK --onto {other}` moves a task there."
+        f"To use another branch, name it in the command: `waggle work --onto {other}`, `waggle "
+        f"next {other}` or `waggle land {other}`. To move a task to that branch, run `waggle task "
+        f"edit TASK --onto {other}`."
     )
     if last_commit:
         next_step += (
-            f" To restore it, run `git push {remote} {last_commit[:12]}:refs/heads/{name}`."
+            f" To restore {name} instead, run `git push {remote} "
+            f"{last_commit[:12]}:refs/heads/{name}`."
         )
     return WaggleError(
         "not_found",
-        f"branch {name} no longer exists on {remote}: it was renamed or deleted; nothing landed",
+        f"nothing landed, because the branch {name} no longer exists on {remote}. It was renamed "
+        "or deleted",
         next_step,
     )

@@ -70,8 +70,9 @@ def _list_outdated_neighbors(view: ViewSnapshot, own: TaskSet) -> list[TaskSet]:
 def describe_decided_copy(task: str) -> str:
     """Return the warning about a person's decision on the `task` of a set that has given way."""
     return (
-        f"its period or round was added twice, and your decision on task {shorten_id(task)} does "
-        "not apply to the copy that has stayed"
+        "The same tasks were created twice, for example by two devices that had not synced yet, "
+        "and waggle removed the duplicates. You had made a decision on one of the removed tasks "
+        f"({shorten_id(task)}). That decision does not carry over, so please decide again here."
     )
 
 

@@ -23,8 +23,6 @@ from waggle.workqueue.integration import push_errors, remote_branches
 from waggle.workqueue.integration.task_targets import format_onto_option
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings, save_settings
 
-_MOVED = "has moved since it was tested"
-
 
 class Target(Struct, frozen=True, kw_only=True):
     """The branch that candidates land on, either on a remote or only in this repository."""
@@ -157,8 +155,8 @@ def _fetch_branch(
     raise WaggleError(
         "not_found",
         f"there is no branch {name!r} to land on",
-        "Specify one with --onto. A new repository needs a first commit, and a push if it has a "
-        "remote.",
+        "Name an existing branch with `--onto BRANCH`. If this repository is new, make a first "
+        "commit, and push it if there is a remote.",
     )
 
 
@@ -221,7 +219,10 @@ def _follow_renamed_branch(
 
 def describe_rename(target: Target) -> str:
     """Return the notice for a target that was found under a new name."""
-    return f"{target.remote} has renamed {target.renamed_from} to {target.name}; using that"
+    return (
+        f"The branch {target.renamed_from} was renamed to {target.name} on {target.remote}, so "
+        f"waggle now uses {target.name}."
+    )
 
 
 def list_target_warnings(
@@ -235,16 +236,17 @@ def list_target_warnings(
         if default and default != target.name:
             default = sanitize_line(default)
             warnings.append(
-                f"building on {target.name}, but the default branch of {target.remote} is "
-                f"{default}. To build on that, pass `--onto {default}`"
+                f"The agents will build on {target.name}, but the default branch of "
+                f"{target.remote} is {default}. To build on {default} instead, run the command "
+                f"with `--onto {default}`."
             )
     for name in filter(None, (target.name, target.renamed_from) if target.remote else ()):
         revisions = ("--ignore-missing", f"refs/heads/{name}", f"^{target.commit}", "--")
         if count := int(git.run_text("rev-list", "--count", *revisions)):
             warnings.append(
-                f"{name} has {format_count(count, 'unpushed commit')}, which the agents will not "
-                f"see: they build on {target.remote}/{target.name}. To change that, run "
-                f"`git push {target.remote} {name}:{target.name}`"
+                f"Your local branch {name} has {format_count(count, 'unpushed commit')}, which "
+                f"the agents will not see, because they build on {target.remote}/{target.name}. "
+                f"To let them see your work, run `git push {target.remote} {name}:{target.name}`."
             )
     return warnings
 
@@ -340,19 +342,25 @@ def _make_push_error(
     repository: Repository, remote: str, target: Target, tip: str, failure: RemoteProblem
 ) -> WaggleError:
     command = f"waggle land --as NAME{format_onto_option(target.selector)}"
-    use_pull_request = f"`{command}` pushes a branch for a pull request."
+    use_pull_request = (
+        f"To push the changes to a separate branch for a pull request instead, run `{command}`."
+    )
     if failure.kind == "rewound" and find_separate_push_url(repository, remote):
         return WaggleError(
             "busy",
-            f"{target.name} is not at the tested commit at the push URL of {remote}, which differs "
-            "from its fetch URL; nothing landed",
-            f"Bring {target.name} to the same commit in both places first. Alternatively, "
+            f"nothing landed, because {remote} has different URLs for fetching and pushing, and "
+            f"at the push URL {target.name} is not at the commit that the changes were tested on",
+            f"Bring {target.name} to the same commit at both URLs, and run the command again. "
             f"{use_pull_request}",
         )
     if failure.kind == "rewound":
-        return _make_retry_error(target, _MOVED)
+        return _make_moved_error(target)
     if failure.kind == "busy":
-        return _make_retry_error(target, f"could not be updated just now ({failure.text})")
+        return WaggleError(
+            "busy",
+            f"nothing landed, because {target.name} could not be updated just now: {failure.text}",
+            "Run the command again.",
+        )
     if not push_errors.is_refused(failure):
         return push_errors.make_unconfirmed_push_error(remote, target.name, failure)
     next_step = push_errors.advise_on_refused_push(
@@ -363,16 +371,17 @@ def _make_push_error(
         f"{remote} refused the push to {target.name}: {failure.text}",
         f"Nothing landed. {next_step}",
     )
-    allow = f"Allow the push to {target.name} on the host"
+    allow = f"Change the git host's settings so that they allow the push to {target.name}."
     error.refusal = push_errors.describe_refusal(repository, failure, target.commit, tip, allow)
     return error
 
 
-def _make_retry_error(target: Target, problem: str) -> WaggleError:
+def _make_moved_error(target: Target) -> WaggleError:
     return WaggleError(
         "busy",
-        f"{target.name} {problem}; nothing landed",
-        "Run the command again to rebuild the branch on the new target and retest it.",
+        f"nothing landed, because {target.name} has moved since the changes were tested on it",
+        f"Run the command again. waggle will merge the changes into the current {target.name} and "
+        "test them again.",
     )
 
 
@@ -384,7 +393,8 @@ def _open_checkout(repository: Repository, directory: str, target: Target) -> Gi
     if git.read_symbolic_ref("HEAD") != target.ref:  # a merge would move another branch
         raise WaggleError(
             "environment",
-            f"git lists {target.name} as checked out in {directory}, but it is not",
+            f"git lists the branch {target.name} as checked out in {directory}, but waggle did "
+            "not find it checked out there",
             "Nothing landed. If you deleted that directory, run `git worktree prune`; if you moved "
             "it, run `git worktree repair` there. Then run the command again.",
         )
@@ -395,7 +405,7 @@ def _move_local_branch(repository: Repository, target: Target, tip: str) -> None
     """Move a local-only branch, and update its working tree if it is checked out."""
     # After a reset, a fast-forward would succeed, and bring back the commits that were removed.
     if open_common_git(repository).find_commit(target.ref) != target.commit:
-        raise _make_retry_error(target, _MOVED)
+        raise _make_moved_error(target)
     directory = find_checkout_dir(repository, target.ref)
     if directory is None:
         open_common_git(repository).run("update-ref", target.ref, tip, target.commit)
@@ -406,7 +416,7 @@ def _move_local_branch(repository: Repository, target: Target, tip: str) -> None
     except GitFailedError as error:
         raise WaggleError(
             "would_lose",
-            f"{target.name} is checked out in {directory}, where local changes would be "
-            "overwritten",
+            f"{target.name} is checked out in {directory}, and updating it would overwrite "
+            "uncommitted changes there",
             "Nothing landed. Commit or stash those changes, then run the command again.",
         ) from error

@@ -20,8 +20,10 @@ def resolve_target(repository: Repository, onto: str, environ: Mapping[str, str]
     if is_race_agent(environ):
         raise WaggleError(
             "not_allowed",
-            "a running agent cannot choose the branch of a task; nothing was changed",
-            "Omit --onto. A task that you add is for the same branch as yours.",
+            "nothing was changed, because an agent that waggle runs may not choose the branch of "
+            "a task",
+            "Run the command again without --onto. A task that you add is for the same branch as "
+            "your own task.",
         )
     try:
         return target.fetch_target_branch(repository, onto, environ)
@@ -29,7 +31,7 @@ def resolve_target(repository: Repository, onto: str, environ: Mapping[str, str]
         raise WaggleError(
             "not_found",
             f"there is no branch {onto!r}; nothing was changed",
-            "Pass one that `git branch --all` lists, or create and push it first.",
+            "Name a branch that `git branch --all` lists, or create and push the branch first.",
         ) from error
 
 
@@ -54,7 +56,9 @@ def build_move(space: LocalSpace, task: str, onto: str) -> TargetMove:
     if landed_on and onto not in landed_on:
         raise WaggleError(
             "invalid",
-            f"task {shorten_id(task)} was not moved: the log records a landing on {min(landed_on)}",
-            f"Add a new task with `waggle task add TITLE{format_onto_option(onto)}`.",
+            f"task {shorten_id(task)} was not moved to {onto}, because its change has already "
+            f"landed on {min(landed_on)}",
+            "To have the same work done there, add a new task with `waggle task add "
+            f"TITLE{format_onto_option(onto)}`.",
         )
     return TargetMove(task=task, onto=onto)

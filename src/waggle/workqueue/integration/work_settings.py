@@ -34,7 +34,10 @@ class WorkSettings(TestOptions, frozen=True, kw_only=True):
 
 def load_settings(store_dir: str, onto: str = "") -> WorkSettings | None:
     """Return the settings for `onto` or else the primary target, if any. Raise `damaged`."""
-    remedy = "run `waggle work` with its earlier options, such as --onto and --test"
+    remedy = (
+        "run `waggle work` again with the options that you used before, such as `--onto` and "
+        "`--test`"
+    )
     primary = read_saved_file(_get_path(store_dir, ""), WorkSettings, remedy)
     if not onto or (primary is not None and primary.onto == onto):
         return primary

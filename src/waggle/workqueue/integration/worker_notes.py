@@ -12,7 +12,10 @@ from waggle.base.actions import Reason
 from waggle.base.utils.parsing import decode_json
 from waggle.core.log.journal.wakeup import read_watcher_notes
 
-STALL_CONSEQUENCE = "agents go on, while landings, effects and exclusive claims wait"
+STALL_CONSEQUENCE = (
+    "The agents keep working, but landings, effects and exclusive claims on tasks wait until the "
+    "remote responds."
+)
 TASK_PREFIX_CHARS = 12
 """How much of a task's id `WorkerPlans.ignored` keeps, because it can have thousands."""
 

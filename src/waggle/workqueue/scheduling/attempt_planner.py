@@ -189,7 +189,7 @@ class AttemptPlanner:
         earlier_attempts: Sequence[Attempt],
     ) -> AttemptPlan:
         """Return `plan` as a rebase of `old`. A client continues one that another has begun."""
-        reason = snapshot.review_branch.excluded.get(old.id, "")
+        reason = snapshot.review_branch.exclusion_clauses.get(old.id, "")
         clash = describe_clash(self._test_env.repository, old, plan.base, reason)
         begun = [
             item

@@ -29,7 +29,7 @@ from waggle.base.git.transport import (
     create_remote_job,
 )
 from waggle.base.utils.parsing import decode_json
-from waggle.base.utils.text import format_count, sanitize_line
+from waggle.base.utils.text import end_sentence, format_count, join_sentences, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.isolation.worktree import commits
 from waggle.workqueue.integration.loader import load_queue_state
@@ -189,11 +189,16 @@ def update_checkpoint_refs(
     except WaggleError as error:
         if error.code != "busy":
             raise
-        return CheckpointUpdate(push_error=error.message, needs_retry=True)
+        reason = end_sentence(f"waggle could not start the push: {error.message}")
+        return CheckpointUpdate(push_error=reason, needs_retry=True)
 
 
 def describe_push_error(error: str) -> str:
-    return f"could not push the agents' checkpoints, so they stay on this device: {error}"
+    return join_sentences(
+        "The agents' unfinished work (their checkpoints) was not all pushed, so other devices "
+        "cannot continue from it. It is still saved on this device.",
+        error,
+    )
 
 
 class _RefUpdater:
@@ -240,7 +245,9 @@ class _RefUpdater:
                 chosen[name] = pushed[name]
         if withheld_count:
             withheld = format_count(withheld_count, "checkpoint")
-            self._outcome.push_error = f"{withheld} too large, or with a possible secret"
+            self._outcome.push_error = (
+                f"waggle kept back {withheld} for being too large or possibly containing a secret."
+            )
         return chosen
 
     def _push(self, ref: CheckpointRef) -> None:
@@ -251,7 +258,9 @@ class _RefUpdater:
         commit = git.run_text(*arguments, env=NEUTRAL_AUTHOR)
         self._save(replace(ref, is_confirmed=False))
         if failure := self._set_remote_ref(ref, f"+{commit}"):
-            self._outcome.push_error = f"{ref.remote.name}: {sanitize_line(failure.text)}"
+            self._outcome.push_error = end_sentence(
+                f"The push to {ref.remote.name} failed: {sanitize_line(failure.text)}"
+            )
             self._outcome.needs_retry = True
         else:
             self._save(ref)
@@ -263,30 +272,38 @@ class _RefUpdater:
             self._outcome.needs_retry = True
             if ref.checkpoints:  # otherwise nothing shows that the remote ever had the ref
                 next_step = (
-                    "Run `waggle sync` to try again. If that remote was renamed or is gone, first "
-                    f"delete {get_record_path(self._space)}."
+                    "To try again, run `waggle sync`. If that remote was renamed or is gone, "
+                    f"first delete {get_record_path(self._space)}."
                 )
                 self._warn_not_deleted(ref, listed, next_step)
             return
         if ref.name in listed:
             if failure := self._set_remote_ref(ref, ""):
                 self._outcome.needs_retry = True
-                next_step = "Check that you may delete that ref, then run `waggle sync`."
+                next_step = (
+                    "Check that you are allowed to delete that ref, and then run `waggle sync`."
+                )
                 self._warn_not_deleted(ref, failure, next_step)
                 return
             if not is_among_remotes(self._space.objects.git, ref.remote, self._log_remotes):
                 self._outcome.warnings.append(
-                    f"removed this device's checkpoints ({ref.name}) from {ref.remote.name}, "
-                    "which is not a remote of the log. Its readers could fetch the agents' "
-                    "unfinished work, and its host may keep the objects."
+                    f"waggle removed this device's unfinished agent work ({ref.name}) from "
+                    f"{ref.remote.name}, because waggle's log is not synced with that remote. "
+                    f"Until now, anyone who can read {ref.remote.name} could fetch that work, and "
+                    "its host may still keep a copy."
                 )
         del self._record[ref.remote, ref.name]
         save_record(self._space, list(self._record.values()))
 
     def _warn_not_deleted(self, ref: CheckpointRef, failure: RemoteProblem, next_step: str) -> None:
         self._outcome.warnings.append(
-            f"{ref.remote.name} may still have this device's checkpoints ({ref.name}): "
-            f"{sanitize_line(failure.text)}. {next_step}"
+            join_sentences(
+                "waggle could not delete this device's checkpoints, which are copies of its "
+                f"agents' unfinished work, from {ref.remote.name}, so they may still be there "
+                f"({ref.name}).",
+                f"git reported: {sanitize_line(failure.text)}",
+                next_step,
+            )
         )
 
     def _set_remote_ref(self, ref: CheckpointRef, value: str) -> RemoteProblem | None:

@@ -46,15 +46,21 @@ def log_waiting_tasks(
         if scheduled.state != "ready":
             state = _describe_state(scheduled)
         elif task not in own_tasks:
-            state = "is skipped: it is untrusted or assigned, lacks a label or is over its budget"
+            state = (
+                "is skipped by this worker, because it comes from an untrusted device, is "
+                "assigned to someone else, lacks a label that the worker asks for, or has used up "
+                "its budget"
+            )
         elif scheduled.ready_ms > now_ms:
             state = f"waits until {format_local_time(scheduled.ready_ms)}: {scheduled.reason}"
         elif task not in startable:
-            state = "waits: a retry starts only after the earlier tasks"
+            state = (
+                "waits, because a failed task is retried only after the tasks that come before it"
+            )
         elif blocker:
             state = f"waits: {blocker}"
         elif find_start_point(snapshot, scheduled) is None:
-            state = "waits: no commit that it could start from has passed the tests yet"
+            state = "waits, because no commit that it could start from has passed the tests yet"
         else:
             state = "is ready"
         log_state_if_changed(_COMPONENT, f"task {task[:8]}", state)

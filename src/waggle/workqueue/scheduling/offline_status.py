@@ -66,8 +66,9 @@ def _find_target(repository: Repository, selector: str, previous: CachedStatus |
         branch = f"the branch {sanitize_line(name)}" if name else "the target branch"
         raise WaggleError(
             "not_found",
-            f"this clone has no commit of {branch}",
-            f"Run `waggle next{format_onto_option(selector)}`, which fetches it.",
+            "waggle cannot show the state of the queue, because this clone has no commit of "
+            f"{branch}",
+            f"To fetch that branch, run `waggle next{format_onto_option(selector)}`.",
         )
     return target
 
@@ -88,8 +89,9 @@ def _read_branch_tests(repository: Repository, target: Target) -> tuple[str, ...
 def _mark_unsearched_as_unknown(status: CachedStatus, snapshot: Snapshot) -> CachedStatus:
     """Return `status` without the doubts that a worker settles by fetching some files."""
     reason = (
-        f"this clone lacks files that show whether {sanitize_line(status.onto)} has its change. "
-        f"Run `waggle next{format_onto_option(snapshot.target.selector)}`, which fetches them"
+        "This clone lacks files that waggle needs to tell whether this task's change is already "
+        f"on {sanitize_line(status.onto)}. To fetch them, run `waggle "
+        f"next{format_onto_option(snapshot.target.selector)}`."
     )
     unknown = {
         task: replace(status.tasks[task], notice="", notice_parts=None, unknown=reason)

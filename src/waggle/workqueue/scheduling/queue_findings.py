@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from waggle.agents.records.runs import list_rebases
+from waggle.base.utils.text import join_sentences
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
 from waggle.core.votes.findings import RankingFinding
@@ -59,4 +60,5 @@ def _load_finding_before_rebase(
     has_won = ranked.winner and ranked.winner.id == original and not finding.needs_person
     if original == candidate or not has_won or finding.kind == "none":
         return RankingFinding()
-    return msgspec.structs.replace(finding, line=f"{finding.line} (before the rebase)")
+    line = join_sentences(finding.line, "This comparison was made before the change was rebased.")
+    return msgspec.structs.replace(finding, line=line)

@@ -94,8 +94,17 @@ def _is_by_person(view: ViewSnapshot, edit: FieldWrite) -> bool:
 def _explain_wait(task: str, *, is_claimed: bool) -> Reason:
     actions = []
     if not is_claimed:
-        actions.append(build_note_action(task, "Retry with a note", "lets a worker try again"))
-    actions.append(build_remove_action(task, "Dismiss", "dismisses this"))
-    actions.append(build_choose_action(task, "lists the candidates that you can apply or approve"))
-    cause = "it was reopened or rejected after its race, so no worker takes it"
+        actions.append(
+            build_note_action(
+                task, "Retry with a note", "let a worker try the task again with your instructions"
+            )
+        )
+    actions.append(build_remove_action(task, "Dismiss", "remove the task"))
+    actions.append(
+        build_choose_action(task, "list the candidates that you can still apply or approve")
+    )
+    cause = (
+        "This task was reopened, or its change was rejected, after its race. No worker will pick "
+        "it up unless you ask for that."
+    )
     return Reason(cause, tuple(actions))

@@ -25,7 +25,7 @@ from waggle.workqueue.integration.model import (
     QueueState,
 )
 
-_DISPUTED_REASON = "the task's candidates disagree"
+_DISPUTED_REASON = "This candidate fails the tests of another candidate for the same task."
 
 
 def group_rivals_by_task(queue_state: QueueState) -> dict[str, list[QueuedCandidate]]:

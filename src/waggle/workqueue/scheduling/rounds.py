@@ -67,17 +67,26 @@ class AttemptRound(Struct, frozen=True, kw_only=True):
         """Return how many attempts have ended, and how the task gets decided."""
         if self.tally:
             return self.tally
-        text = f"{self.ended} of {format_count(self.wanted, 'attempt')}"
+        text = (
+            f"Agents have finished {self.ended} of {format_count(self.wanted, 'attempt')} at this "
+            "task."
+        )
         if self.is_decision_due:
-            return f"{text}; `waggle work` chooses the result"
+            return f"{text} To have a worker choose the best result, run `waggle work`."
         if self.has_free_place and self.ended:
-            text += ", waiting for another agent or device"
+            text += " The task is waiting for another agent or device to make an attempt."
         if self.missing and len(self.results) == 1:
             name = shorten_id(self.results[0])
-            text += f"; {name} is the only result so far, and `waggle approve {name}` decides now"
+            text += (
+                f" The only result so far is {name}. To accept it now without waiting, run `waggle "
+                f"approve {name}`."
+            )
         elif self.missing and self.results:
             ranking = f"waggle choose {shorten_id(self.task)}"
-            text += f"; `{ranking}` ranks them, and `waggle approve CANDIDATE` decides now"
+            text += (
+                f" To rank the results so far, run `{ranking}`. To accept one now without waiting, "
+                "run `waggle approve CANDIDATE`."
+            )
         return text
 
 

@@ -12,10 +12,13 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.actions import format_action, format_reason
+from waggle.base.actions import Reason, format_reason
 from waggle.base.utils.grouping import group_by, group_pairs
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import format_count, join_sentences
 from waggle.core.task_actions import TaskNotice, build_continue_action
+from waggle.core.votes.findings import format_prompt_clause
+from waggle.core.votes.stored_reasons import explain_reason, explain_verdict, summarize_note
+from waggle.core.votes.verdicts import Verdict
 from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.merge_order import list_prerequisites
 from waggle.workqueue.integration.model import (
@@ -24,18 +27,29 @@ from waggle.workqueue.integration.model import (
     QueuedTask,
     QueueState,
 )
+from waggle.workqueue.records.forge_entries import ForgeFeedback
 from waggle.workqueue.scheduling import retries
 from waggle.workqueue.scheduling.owed_reviews import explain_owed_review
 from waggle.workqueue.scheduling.rounds import AttemptRound, find_open_round
 
-_BROKEN = "the tests fail with what others pushed to its pull request"
+_BROKEN = (
+    "The tests fail with commits that someone else pushed to this task's pull request, so its "
+    "change was left out of the merge queue."
+)
 REBASE_DELAY_MS = 60_000
 """The delay of a rebase while another candidate with the same conflict is being rebased. Two
 concurrent rebases would conflict with each other.
 """
-_NO_CHANGE_REASON = "its agent found nothing to change; `waggle work` or `waggle up` completes it"
+_NO_CHANGE_REASON = (
+    "The agent found that nothing needs to change. The task will be marked as done as soon as "
+    "`waggle work` or `waggle up` is running."
+)
 
 TEXT_CHANGED_REASON = (
+    "The task was edited, or got a message or a new answer, after its change was made. An agent "
+    "has to revise the change before it can land."
+)
+_TEXT_CHANGED_CLAUSE = (
     "it was edited or got a message or a new answer, so its candidate needs a revision"
 )
 
@@ -50,7 +64,9 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     task: str
     state: TaskState
     reason: str = ""
-    """Briefly, what it is waiting for, or why it or its last attempt failed."""
+    """What it waits for, or why it or its last attempt failed. If it is running, who has it."""
+    failure_clause: str = ""
+    """Why it has failed, in the words that are quoted to agents."""
     waits_for: tuple[str, ...] = ()
     """Its dependencies that are not done."""
     candidate: str | None = None
@@ -71,6 +87,8 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     """The reply with which it is about to be completed, because it needs no change."""
     owed_review: TaskNotice | None = None
     """The review or the comparison that it waits for."""
+    explains_conflict: bool = False
+    """Whether `reason` says why its latest candidate cannot be merged."""
 
     @property
     def progress(self) -> str:
@@ -125,7 +143,7 @@ def compute_task_states(
     revisable = states | {task: replace(states[task], candidate=broken[task]) for task in broken}
     states |= _compute_revision_states(queue_state, branch, revisable, attempts, now_ms)
     states |= {
-        task: replace(item, state="stopped", reason=format_action(build_continue_action(task)))
+        task: replace(item, state="stopped", reason=_explain_stop(task), explains_conflict=False)
         for task, item in states.items()
         if item.state == "ready" and queue_state.tasks[task].is_stopped
     }
@@ -133,9 +151,19 @@ def compute_task_states(
     for task, item in states.items():
         to_rebase = item.candidate_to_rebase
         if to_rebase and item.state == "ready" and branch.excluded[to_rebase] in active_rebases:
-            reason = "waiting for another candidate to be rebased first"
-            states[task] = replace(item, ready_ms=now_ms + REBASE_DELAY_MS, reason=reason)
+            reason = (
+                "This task's change has to be rebased. It waits until another change with the "
+                "same conflict has been rebased, because the two would otherwise conflict again."
+            )
+            states[task] = replace(
+                item, ready_ms=now_ms + REBASE_DELAY_MS, reason=reason, explains_conflict=False
+            )
     return states
+
+
+def _explain_stop(task: str) -> str:
+    cause = "A person has stopped this task, so no agent will work on it."
+    return format_reason(Reason(cause, (build_continue_action(task),)))
 
 
 def _compute_review_task_states(
@@ -151,7 +179,7 @@ def _compute_review_task_states(
         if queued.awaits_review:
             in_review.append(task)
             states[task] = ScheduledTask(
-                task=task, state="review", candidate=candidate, reason=queued.review
+                task=task, state="review", candidate=candidate, reason=explain_reason(queued.review)
             )
             continue
         needed = (
@@ -164,7 +192,10 @@ def _compute_review_task_states(
             candidate=candidate,
             # Without a prerequisite, it is here because it merges only on top of one of them.
             waits_for=tuple(dict.fromkeys(blockers or in_review)),
-            reason="finished; it lands once the changes that it is based on are approved",
+            reason=(
+                "This task is finished, but its change builds on changes that are waiting for "
+                "approval. It can land once those are approved."
+            ),
         )
     return states
 
@@ -184,10 +215,7 @@ def _compute_revision_states(
         if revision is None or scheduled.candidate in branch.landed:
             continue
         state: TaskState = "ready"
-        has_review = any(feedback.source == "review" for feedback in revision)
-        reason = "a reviewer requested changes" if has_review else "CI failed"
-        if any(feedback.redo_on for feedback in revision):
-            reason = "it conflicts with what others pushed to its pull request"
+        reason = f"{_explain_revision(revision)} A worker will have an agent revise the change."
         holder = queue_state.holders.get(task.id)
         if holder is not None and holder.blocks_workers(now_ms):
             state, reason = "running", holder.writer
@@ -199,6 +227,17 @@ def _compute_revision_states(
             scheduled, state=state, reason=reason, waits_for=(), is_revision=True
         )
     return revising
+
+
+def _explain_revision(revision: Sequence[ForgeFeedback]) -> str:
+    if any(feedback.redo_on for feedback in revision):
+        return (
+            "This task's change conflicts with commits that someone else pushed to its pull "
+            "request."
+        )
+    if any(feedback.source == "review" for feedback in revision):
+        return "A reviewer requested changes on this task's pull request."
+    return "CI failed on this task's pull request."
 
 
 def map_exclusions_to_claimed_tasks(queue_state: QueueState, branch: Branch) -> dict[str, str]:
@@ -243,8 +282,9 @@ def _compute_task_state(  # noqa: PLR0911 - one return for each rule
         )
         return ScheduledTask(task=task.id, state="waiting", waits_for=blockers)
     if task.closed_pulls >= retries.CLOSED_PULLS_MAX:
-        reason = f"{task.closed_pulls} pull requests were closed without being merged"
-        return ScheduledTask(task=task.id, state="failed", reason=reason)
+        clause = f"{task.closed_pulls} pull requests were closed without being merged"
+        reason = f"waggle has stopped retrying this task, because {clause}."
+        return ScheduledTask(task=task.id, state="failed", reason=reason, failure_clause=clause)
     attempts = [attempt for attempt in attempts if not attempt.revises]
     based_on = get_dependency_candidates(branch, task)
     if current := find_open_round(queue_state, task, attempts, candidate_ids, based_on, now_ms):
@@ -315,16 +355,19 @@ def _compute_unblocked_task_state(
     if futile := _fail_if_retry_is_futile(queue_state, branch, task, last, excluded):
         return replace(futile, failures=failures)
     to_rebase = retries.find_candidate_to_rebase(attempts, excluded, conflicts)
-    conflict = branch.excluded[excluded[-1].id] if conflicts else None
-    reason = _explain_retry(last, conflict, is_outdated=bool(outdated))
+    conflicting = excluded[-1].id if conflicts else None
+    reason, clause = _explain_retry(
+        queue_state, last, branch, conflicting, is_outdated=bool(outdated)
+    )
+    explains_conflict = conflicting is not None and last is None
     if failures >= retries.ATTEMPTS_MAX and to_rebase is None:
-        summary = format_count(len(failed) + conflicts, "attempt")
-        summary += f", last: {reason}" if reason else ""
-        if finding := queue_state.findings.get(task.id):
-            summary = f"{finding.line}; {summary}"
-        return ScheduledTask(task=task.id, state="failed", reason=summary, failures=failures)
+        count = len(failed) + conflicts
+        spent = _fail_after_attempts(queue_state, task.id, count, reason, clause)
+        return replace(spent, failures=failures, explains_conflict=explains_conflict)
+    if explains_conflict:
+        reason = join_sentences(reason, "A worker will have an agent update the change.")
     if task.assignee and not reason:
-        reason = f"assigned to {task.assignee}"
+        reason = f"This task is assigned to {task.assignee}, so no other agent will take it."
     return ScheduledTask(
         task=task.id,
         state="ready",
@@ -332,7 +375,28 @@ def _compute_unblocked_task_state(
         ready_ms=retries.compute_retry_time_ms(failed, attempts) if to_rebase is None else 0,
         failures=failures,
         candidate_to_rebase=to_rebase,
+        explains_conflict=explains_conflict,
     )
+
+
+def _fail_after_attempts(
+    queue_state: QueueState, task: str, count: int, last_reason: str, last_clause: str
+) -> ScheduledTask:
+    """Return `task` as failed after `count` attempts, of which the last had that outcome."""
+    summary = f"waggle has stopped retrying this task after {format_count(count, 'attempt')}."
+    if not count:
+        summary = (
+            "waggle has stopped retrying this task, because its attempts kept being interrupted "
+            "or becoming out of date."
+        )
+    reason = join_sentences(summary, last_reason)
+    clause = format_count(count, "attempt")
+    if last_clause:
+        clause += f", last: {last_clause}"
+    if finding := queue_state.findings.get(task):
+        reason = join_sentences(reason, finding.line)
+        clause = f"{format_prompt_clause(finding)}; {clause}"
+    return ScheduledTask(task=task, state="failed", reason=reason, failure_clause=clause)
 
 
 def _compute_state_after_reply(
@@ -368,24 +432,78 @@ def _fail_if_retry_is_futile(
         and excluded[-1].breaks
         and excluded[-1].at > task.edited_at
     ):
-        reason = f"rebasing gave the same change, and {branch.excluded[excluded[-1].id]}"
-        return ScheduledTask(task=task.id, state="failed", reason=reason)
+        candidate = excluded[-1].id
+        reason = join_sentences(
+            "waggle has stopped retrying this task, because the agent that was asked to fix its "
+            "change made the same change again.",
+            branch.excluded[candidate],
+        )
+        clause = f"rebasing gave the same change, and {branch.exclusion_clauses.get(candidate, '')}"
+        return ScheduledTask(
+            task=task.id,
+            state="failed",
+            reason=reason,
+            failure_clause=clause,
+            explains_conflict=True,
+        )
     tried = queue_state.candidates.get(last_failure.candidate or "") if last_failure else None
     if tried is None or tried.verdict is None or not tried.verdict.shares_target_failure:
         return None
     if tried.base != branch.onto or branch.commits:  # either may have fixed the target
         return None
-    reason = f"{tried.verdict.reason}; the target fails too, so it is retried once that changes"
-    return ScheduledTask(task=task.id, state="failed", reason=reason, shares_target_failure=True)
+    reason = join_sentences(
+        _explain_failed_tests(tried.verdict),
+        "Fix the branch that this task is for first, because it has the same failure. waggle will "
+        "retry the task once that branch has changed.",
+    )
+    clause = f"{tried.verdict.reason}; the target fails too, so it is retried once that changes"
+    return ScheduledTask(
+        task=task.id,
+        state="failed",
+        reason=reason,
+        failure_clause=clause,
+        shares_target_failure=True,
+    )
 
 
-def _explain_retry(last_failure: Attempt | None, conflict: str | None, *, is_outdated: bool) -> str:
-    """Return why a task needs another attempt, or "" if nothing has gone wrong."""
-    if last_failure:  # test output follows the first line of its note
-        return last_failure.note.partition("\n")[0].removesuffix(":")
-    if conflict is not None:
-        return conflict
-    return TEXT_CHANGED_REASON if is_outdated else ""
+def _explain_retry(
+    queue_state: QueueState,
+    last_failure: Attempt | None,
+    branch: Branch,
+    conflicting: str | None,
+    *,
+    is_outdated: bool,
+) -> tuple[str, str]:
+    """Return why a task needs another attempt, for people and for agents, if anything went wrong.
+
+    `conflicting` is its candidate that `branch` has left out, if any.
+    """
+    if last_failure:
+        # Test output follows the first line of its note.
+        clause = last_failure.note.partition("\n")[0].removesuffix(":")
+        return _explain_failed_attempt(queue_state, last_failure), clause
+    if conflicting is not None:
+        return branch.excluded[conflicting], branch.exclusion_clauses.get(conflicting, "")
+    if is_outdated:
+        return TEXT_CHANGED_REASON, _TEXT_CHANGED_CLAUSE
+    return "", ""
+
+
+def _explain_failed_attempt(queue_state: QueueState, attempt: Attempt) -> str:
+    if attempt.explanation or not attempt.note:
+        return attempt.explanation
+    tried = queue_state.candidates.get(attempt.candidate or "")
+    if tried and tried.verdict and tried.verdict.failing_tests:
+        return _explain_failed_tests(tried.verdict)
+    return summarize_note(attempt.note)
+
+
+def _explain_failed_tests(verdict: Verdict) -> str:
+    """Return that the last attempt has failed, with the failing tests of its `verdict`."""
+    sentences = explain_verdict(verdict)
+    if sentences == verdict.reason:
+        return summarize_note(verdict.reason)
+    return join_sentences("The last attempt failed.", sentences)
 
 
 def _find_held_candidate(
@@ -426,9 +544,20 @@ def get_dependency_candidates(branch: Branch, task: QueuedTask) -> frozenset[str
 def _describe_missing_dependencies(queue_state: QueueState, missing: Sequence[str]) -> str:
     known = [queue_state.tasks[task] for task in missing if task in queue_state.tasks]
     if any(task.dropped for task in known):
-        return "a dependency was dropped: edit `depends`, or reopen that task"
+        return (
+            "This task cannot start, because a task that it depends on was dropped. Reopen that "
+            "task, or change what this one depends on with `waggle task edit TASK --depends "
+            "OTHER`."
+        )
     if other := next((task.onto for task in known if task.is_for_other_target), None):
-        return f"this branch lacks a dependency that is for {other}: edit `depends` or `onto`"
+        return (
+            "This task cannot start, because it depends on a task that is meant for another "
+            f"branch, {other}. Use `waggle task edit` to change what it depends on (`--depends`), "
+            "or to put both tasks on the same branch (`--onto`)."
+        )
     if len(known) < len(missing):
-        return "a dependency has not been synced to this device yet"
+        return (
+            "This task cannot start yet, because a task that it depends on has not been synced to "
+            "this device."
+        )
     return ""

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.utils.clock import timestamp_to_millis
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import join_sentences, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import add_all_dependents
 from waggle.core.task_actions import TaskNotice
@@ -127,11 +127,14 @@ class Snapshot(Struct, frozen=True, kw_only=True):
         return notices
 
     def _explain_doubt(self, doubt: LandingDoubt) -> TaskNotice:
-        cause = (
-            f"no worker lands its change, which may have been on {self.target.name} before: "
-            f"{doubt.reason}"
+        cause = join_sentences(
+            "No worker will land this change automatically, because it may have been on "
+            f"{self.target.name} before.",
+            doubt.reason,
         )
-        land = UserAction(label="Land", command="land", outcome="lands it")
+        land = UserAction(
+            label="Land", command="land", outcome="land the change if you still want it"
+        )
         if self.target.selector:
             land = replace(land, options=(("onto", self.target.selector),))
         return TaskNotice(
@@ -391,6 +394,7 @@ def _build_tasks(
     settled = find_settled_tasks(space, queue, branch, loaded.searched, working_set.questions.kept)
     landed = Counter(queue.candidates[item].task for item in branch.landed)
     deferred = find_deferred_retries(queue, snapshot.tasks)
+    approved = {item.id for item in queue.candidates.values() if item.approved}
     return {
         task: CachedTask(
             state=scheduled.state,
@@ -407,6 +411,7 @@ def _build_tasks(
             is_deferred_retry=task in deferred,
             is_for_effect=queue.tasks[task].is_for_effect,
             unknown=unknown.get(task, ""),
+            is_approved=scheduled.candidate in approved,
         )
         for task, scheduled in snapshot.tasks.items()
     }
@@ -418,17 +423,23 @@ def _explain_unknown_states(space: LocalSpace, snapshot: Snapshot) -> dict[str, 
     # Once a worker has had a candidate redone, the log shows what became of its task.
     redone = {attempt.rebases for attempt in queue.attempts}
     missing = {
-        queue.candidates[item].task: f"candidate {shorten_id(item)} has not arrived or is damaged"
+        queue.candidates[item].task: (
+            f"The files of candidate {shorten_id(item)} have not reached this device, or are "
+            "damaged."
+        )
         for item in sorted(branch.unreadable - redone)
     }
     for task, decision in queue.answers.items():
         if decision.lacks_prompt:
-            missing[task] = f"the prompt of task {shorten_id(task)} has not arrived"
+            missing[task] = f"The prompt of task {shorten_id(task)} has not reached this device."
     reasons = {}
     for task, problem in missing.items():
         if task in branch.candidate_by_task or queue.tasks[task].dropped:
             continue
-        reasons[task] = f"{problem}. Run `waggle sync` on the device that wrote it, and then here"
+        reasons[task] = (
+            f"{problem} To get what is missing, run `waggle sync` on the device that created it, "
+            "and then on this one."
+        )
         for dependent in add_all_dependents(space.view.db, [task]):
             if dependent in snapshot.tasks and snapshot.tasks[dependent].waits_for:
                 reasons.setdefault(dependent, reasons[task])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
+from waggle.base.utils.text import join_sentences
 from waggle.workqueue.integration.model import Attempt, QueuedTask, QueueState
 from waggle.workqueue.scheduling.scheduler import ScheduledTask
 
@@ -64,8 +65,9 @@ def find_deferred_retries(queue_state: QueueState, states: Mapping[str, Schedule
 
 def describe_deferred_retry(task: ScheduledTask) -> str:
     """Return what one of those retries waits for, and why its last attempt failed."""
-    failure = f" ({task.reason})" if task.reason else ""
-    return f"will retry after the earlier tasks{failure}"
+    return join_sentences(
+        "waggle will retry this task after the tasks that come before it in the queue.", task.reason
+    )
 
 
 def are_tasks_entangled(attempts: Iterable[Attempt], tasks: Collection[str]) -> bool:

@@ -51,6 +51,8 @@ class CachedTask(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True
     """Whether agents leave it to an effect."""
     unknown: str = ""
     """Why `state` may differ from that on other devices, such as files that have not arrived."""
+    is_approved: bool = False
+    """Whether a person has approved `result`."""
 
 
 class CachedStatus(Struct, frozen=True, kw_only=True):
@@ -189,9 +191,10 @@ def describe_other_candidate_on_branch(
         return ""
     name = shorten_id(leader)
     note = (
-        f"in this clone, the merge queue for {sanitize_line(status.onto)} has "
-        f"{shorten_id(merged)} instead of {name}"
+        f"In this clone, the merge queue for {sanitize_line(status.onto)} has candidate "
+        f"{shorten_id(merged)} instead of {name}, so {shorten_id(merged)} is the one that would "
+        "land."
     )
     if reason := status.excluded.get(leader):
-        note += f", which was left out: {sanitize_line(reason)}"
+        note += f" waggle could not use {name}. {sanitize_line(reason, len(reason))}"
     return note

@@ -43,8 +43,13 @@ from waggle.workqueue.scheduling import landings, lost_landings, status_cache
 from waggle.workqueue.scheduling.landings import TargetLandings
 from waggle.workqueue.scheduling.reverted_races import explain_reverted_races
 
-_NO_OUTCOME_REASON = "a landing was started, its outcome is unknown, and the branch lacks it"
-_UNREADABLE_REASON = "git could not read all of the commits that may contain it"
+_NO_OUTCOME_REASON = (
+    "An earlier attempt to land it has no recorded result, and the branch does not have the "
+    "change, so it may have landed and then been removed on purpose."
+)
+_UNREADABLE_REASON = (
+    "waggle cannot tell, because git could not read all of the commits that may contain it."
+)
 
 
 class RemoteCheck(Struct, frozen=True):
@@ -195,7 +200,12 @@ class TargetQueueLoader(Struct, frozen=True):
             return target
         if other := read_other_target(repository, target, onto):
             return other
-        raise WaggleError("not_found", f"{onto} has never been fetched", "Run `git fetch`.")
+        raise WaggleError(
+            "not_found",
+            f"waggle cannot read the queue for the branch {onto}, because this clone has never "
+            "fetched that branch",
+            "Run `git fetch`.",
+        )
 
     def _discover_renames(self, target: Target, targets: Targets, checks: set[RemoteCheck]) -> bool:
         """Record what git shows about the names of `target`, and return whether it was news."""
@@ -272,24 +282,41 @@ class TargetQueueLoader(Struct, frozen=True):
     ) -> QueuedTask:
         """Return `task` as it waits for its landed `candidate`, which `target` lacks."""
         name = shorten_id(candidate)
-        offer = build_approve_action(candidate, "Land it again", "approves it to land again")
+        offer = build_approve_action(candidate, "Land it again", "let the change land again")
         if task.is_from_forge:  # a merged pull request cannot be opened again
-            offer = UserAction(label="Reopen its issue to have it done again")
+            offer = UserAction(label="To have the task done again, reopen its issue")
         is_own_branch = target.remote is None and record.replica == self.space.replica
         if record.is_local and not is_own_branch:
-            cause = f"{name} landed on a local {target.name} and has not arrived here"
+            cause = (
+                f"Candidate {name} landed on a local copy of {target.name}, but the copy of "
+                f"{target.name} that waggle builds on here does not have that commit. The task is "
+                "on hold until the commit gets there."
+            )
             return _withhold(task, Reason(cause, (offer,)))
         if target.is_stale:
-            cause = f"{name} has landed, but {target.name} could not be fetched"
+            cause = (
+                f"Candidate {name} has landed, but waggle could not fetch {target.name} to confirm "
+                "that. The task is on hold until a fetch succeeds."
+            )
             return _withhold(task, Reason(cause))
         if is_unfetched:
-            cause = f"{name} has landed, but {target.name} has not been fetched since"
+            cause = (
+                f"Candidate {name} has landed, but this clone has not fetched {target.name} since "
+                f"then. The task is on hold only until waggle fetches {target.name} again."
+            )
             return _withhold(task, Reason(cause))
         cause = (
-            f"{name} landed, but {target.name} no longer has its commit, and its change was not "
-            "found there"
+            f"Candidate {name} landed earlier, but {target.name} no longer has its commit, and "
+            "waggle did not find its change there. It may have been removed on purpose, so waggle "
+            "will not land it again unless you ask."
         )
-        reason = Reason(cause, (offer, build_remove_action(task.id, "Dismiss", "dismisses this")))
+        reason = Reason(
+            cause,
+            (
+                offer,
+                build_remove_action(task.id, "Dismiss", "leave the change out and remove the task"),
+            ),
+        )
         # No entry says when it was lost, but it can only be lost again after another landing.
         notice = TaskNotice(reason, since_ms=timestamp_to_millis(record.at), candidate=candidate)
         return _leave_to_person(task, notice)
@@ -333,16 +360,27 @@ def _place_tasks(
             tasks[task.id] = replace(placed, is_for_other_target=True, is_withheld=True)
             continue
         if onto == "":
-            reason = "nothing shows which branch its candidate was made for"
+            reason = (
+                "This task is on hold, because waggle cannot tell which branch its change was "
+                "made for."
+            )
         elif task.id in cleared or task.dropped or task.done_manually:
             continue
         elif task.parent in queue.tasks and queue.tasks[task.parent].parent:
-            reason = "an agent added it while working on a task that an agent had added"
+            reason = (
+                "This task is on hold until you confirm it, so that agents cannot keep creating "
+                "work for each other. An agent added it while working on a task that an agent had "
+                "added too."
+            )
         elif task.pinned_base and not can_honor(task.pinned_base, is_named=bool(onto)):
-            reason = f"its base is {task.pinned_base[:12]}, but the queue builds on {target.name}"
+            reason = (
+                "This task is on hold, because it asks agents to start from commit "
+                f"{task.pinned_base[:12]}, but the queue builds on the latest commit of "
+                f"{target.name}."
+            )
         else:
             continue
-        outcome = f"queues it for {target.name}"
+        outcome = f"put the task in the queue for {target.name}"
         label = f"Queue it for {target.name}"
         place = build_edit_action(task.id, label, ("onto", target.name), outcome=outcome)
         notice = TaskNotice(Reason(reason, (place, build_drop_action(task.id))))

@@ -7,7 +7,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import join_sentences, shorten_id
 from waggle.core.ledger.requests import is_approved
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_tasks import read_standing_reports
@@ -20,6 +20,8 @@ class TaskOutcome(Struct, frozen=True):
 
     state: Literal["done", "stopped", "unfinished"]
     reason: str = ""
+    clause: str = ""
+    """Why it has stopped, in the words that are quoted to the agent that checks its goal."""
     is_failure: bool = False
     """Whether something has gone wrong. An effect that is tried again stays unfinished."""
 
@@ -27,8 +29,8 @@ class TaskOutcome(Struct, frozen=True):
 _UNFINISHED = TaskOutcome("unfinished")
 _OUTCOME_BY_STATE = {
     "done": TaskOutcome("done"),
-    "dropped": TaskOutcome("stopped", "it was dropped"),
-    "stopped": TaskOutcome("stopped", "a person stopped it"),
+    "dropped": TaskOutcome("stopped", "The task was dropped.", "it was dropped"),
+    "stopped": TaskOutcome("stopped", "A person stopped the task.", "a person stopped it"),
 }
 
 
@@ -48,7 +50,9 @@ class OutcomeReader:
             return own
         for blocker in list_blockers(self._snapshot.tasks, task):
             if self._read_own_outcome(blocker).state == "stopped":
-                return TaskOutcome("stopped", f"it needs task {shorten_id(blocker)}, which stopped")
+                name = shorten_id(blocker)
+                reason = f"The task depends on task {name}, which has stopped."
+                return TaskOutcome("stopped", reason, f"it needs task {name}, which stopped")
         return own
 
     def _read_own_outcome(self, task: str) -> TaskOutcome:
@@ -56,14 +60,21 @@ class OutcomeReader:
         if scheduled is None:
             return _OUTCOME_BY_STATE.get(self._snapshot.settled.get(task, ""), _UNFINISHED)
         if scheduled.state == "failed":
-            return TaskOutcome("stopped", f"it failed: {scheduled.reason}", is_failure=True)
+            clause = f"it failed: {scheduled.failure_clause}"
+            return TaskOutcome("stopped", scheduled.reason, clause, is_failure=True)
         if scheduled.state in _OUTCOME_BY_STATE:
             return _OUTCOME_BY_STATE[scheduled.state]
         if task in self._refused:
-            return TaskOutcome("stopped", "its effect was refused")
+            reason = "A person denied the task's effect, so it will not run."
+            return TaskOutcome("stopped", reason, "its effect was refused")
         report = self._effects.get(task)
         if report is not None and report.state in {"failed", "in doubt"}:
-            reason = f"{report.offer}: {report.state}: {report.reason}"
+            summary = f"The effect “{report.offer}” failed."
+            if report.state == "in doubt":
+                summary = (
+                    f"The effect “{report.offer}” is in doubt: waggle cannot tell whether it ran."
+                )
+            reason = join_sentences(summary, report.reason)
             return TaskOutcome("unfinished", reason, is_failure=True)
         return _UNFINISHED
 

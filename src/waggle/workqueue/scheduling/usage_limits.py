@@ -13,6 +13,7 @@ from msgspec import Struct
 from waggle.agents import command_lines
 from waggle.agents.records.query_costs import AgentOutage
 from waggle.agents.runs.availability import BACKOFF_MS, find_pause_end_ms, get_delay_ms
+from waggle.base.utils.text import end_sentence, shorten_id
 from waggle.isolation.clients.output.client_errors import describe_outage
 from waggle.workqueue.integration.model import Attempt
 
@@ -53,7 +54,7 @@ def get_agent_backoffs(
         # A refused query costs nothing, and the user may have bought credit before the restart.
         if outage.replica == replica and outage.at_ms >= started_ms:
             name = command_lines.resolve_logged_spec(outage.command).name
-            reason = f"{name} was paused: {describe_outage(outage.kind)}"
+            reason = end_sentence(f"{name} was paused: {describe_outage(outage.kind)}")
             until_ms = find_pause_end_ms(outage.at_ms, outage.until_ms)
             if until_ms > backoffs.get(outage.command, _NO_BACKOFF).until_ms:
                 backoffs[outage.command] = AgentBackoff(until_ms, reason)
@@ -73,7 +74,8 @@ def _back_off_after_attempts(attempts: Iterable[Attempt]) -> dict[str, AgentBack
             # A pause that gives no time must not shorten the backoff of one that did.
             may_replace = attempt.until_ms or until_ms >= backoffs.get(agent, _NO_BACKOFF).until_ms
             if attempt.at_limit and may_replace:
-                reason = f"{attempt.agent} was paused: {attempt.note}"
+                cause = attempt.note or "it was unavailable"
+                reason = end_sentence(f"{attempt.agent} was paused: {cause}")
                 backoffs[agent] = AgentBackoff(until_ms, reason)
             continue  # that its worker stopped it says nothing about the client
         early_exits[agent] = early_exits[agent] + 1 if attempt.ended_early else 0
@@ -97,7 +99,8 @@ def _is_outdated_pause(attempt: Attempt, started_ms: int) -> bool:
 def _back_off_after_early_exits(attempt: Attempt, count: int) -> AgentBackoff:
     delay_ms = get_delay_ms(BACKOFF_MS, count - EARLY_EXITS_MAX)
     reason = (
-        f"{attempt.agent} exited immediately without changes {count} times in a row, as a client "
-        "does at a usage limit"
+        f"{attempt.agent} was paused, because it exited within a minute without changes {count} "
+        "times in a row. waggle does not know why. To see what it printed, run `waggle "
+        f"transcript {shorten_id(attempt.task)}`."
     )
     return AgentBackoff(attempt.ended_ms + delay_ms, reason)

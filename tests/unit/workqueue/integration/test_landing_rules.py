@@ -16,10 +16,10 @@ UNEXCUSED = Verdict(kind="verified", unexcused_failures=("test_db",))
     ("policy", "in_review", "accepted", "expected"),
     [
         (WorkPolicy(), [OWN, OWN], [], ""),
-        (WorkPolicy(), [OWN, UNEXCUSED], [], "failing tests block 1 change"),
+        (WorkPolicy(), [OWN, UNEXCUSED], [], "holding 1 change for approval, because some tests"),
         (WorkPolicy(known_failures=("test_db",)), [UNEXCUSED], [], ""),
         (WorkPolicy(), [UNTESTED], [], ""),
-        (WorkPolicy(), [UNTESTED, UNTESTED], [], "none of the last 2 changes"),
+        (WorkPolicy(), [UNTESTED, UNTESTED], [], "last 2 changes wait for approval"),
         (WorkPolicy(), [UNTESTED, UNTESTED], [Verdict(kind="verified")], ""),
         (None, [OWN], [], "is invalid"),
         (None, [], [], ""),
@@ -43,8 +43,8 @@ def test_a_shared_hold_is_told_from_a_changes_own(policy, in_review, accepted, e
     ("path", "expected"),
     [
         ("app.py", ""),
-        ("deploy/a", "it changes deploy/a"),
-        (".waggle.toml", "it changes .waggle.toml"),
+        ("deploy/a", "edits deploy/a,"),
+        (".waggle.toml", "edits .waggle.toml,"),
     ],
 )
 def test_the_changed_paths_decide_although_a_worker_reported_no_review(
@@ -56,4 +56,6 @@ def test_the_changed_paths_decide_although_a_worker_reported_no_review(
     queue = QueueState(tasks={"t": QueuedTask(id="t", at=0, title="")}, candidates={"c": candidate})
     rules = LandingRules(None, queue, "")
     vars(rules)["_policy"] = WorkPolicy(review=("deploy/**",))
-    assert rules.explain_required_review(candidate, [path]) == expected
+    reason = rules.explain_required_review(candidate, [path])
+    assert expected in reason
+    assert bool(reason) == bool(expected)

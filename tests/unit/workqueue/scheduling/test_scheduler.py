@@ -6,7 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from waggle.base.utils.clock import make_timestamp
+from waggle.core.votes.verdicts import Verdict
 from waggle.isolation.merge.tree_merge import NewCommit
+from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.workqueue.integration.bisection import (
     Culprit,
     TreeToTest,
@@ -27,7 +29,7 @@ from waggle.workqueue.scheduling.joining import (
     list_joinable_tasks,
 )
 from waggle.workqueue.scheduling.retries import ATTEMPTS_MAX, CONFLICTS_PER_FAILURE, RETRY_DELAYS_MS
-from waggle.workqueue.scheduling.scheduler import compute_task_states
+from waggle.workqueue.scheduling.scheduler import ScheduledTask, compute_task_states
 from waggle.workqueue.scheduling.start_order import (
     find_deferred_retries,
     has_started_since_claim,
@@ -135,6 +137,51 @@ def test_task_whose_candidates_always_conflict_eventually_fails() -> None:
 
     assert state(ATTEMPTS_MAX * CONFLICTS_PER_FAILURE - 1) == "ready"
     assert state(ATTEMPTS_MAX * CONFLICTS_PER_FAILURE) == "failed"
+
+
+def fail_task(note: str, verdict: Verdict | None = None) -> ScheduledTask:
+    """Return the only task after all its attempts have failed with `note` and `verdict`."""
+    tried = QueuedCandidate(
+        id="r", task="t", at=1, base="", commit="", author="a/b", verdict=verdict
+    )
+    attempt = replace(FIRST, outcome="spent", note=note, candidate="r" if verdict else None)
+    queue_state = replace(
+        make_queue_state(),
+        candidates={"r": tried} if verdict else {},
+        attempts=(attempt,) * ATTEMPTS_MAX,
+    )
+    scheduled = compute_task_states(queue_state, Branch(onto=""), 0)["t"]
+    assert scheduled.state == "failed"
+    return scheduled
+
+
+@pytest.mark.parametrize(
+    ("names", "expected"),
+    [
+        (("test_a", "test_b", "test_c"), "3 tests fail: test_a, test_b, test_c."),
+        (("adds tax", "rounds up", "sums"), "3 tests fail: adds tax, rounds up, sums."),
+        (("a", "b", "c", "d", "e"), "5 tests fail: a, b, c and 2 more."),
+        (("test_a",), "1 test fails: test_a."),
+    ],
+)
+def test_failed_task_counts_its_failing_tests_and_then_names_them(
+    names: tuple[str, ...], expected: str
+) -> None:
+    stored = format_failing(names)
+    verdict = Verdict(kind="failed", reason=stored, failing_tests=names)
+    scheduled = fail_task(f"{stored}\nE   assert 1 == 2", verdict)
+    assert scheduled.reason.endswith(expected)
+    assert scheduled.failure_clause == f"{ATTEMPTS_MAX} attempts, last: {stored}"
+
+
+@pytest.mark.parametrize(
+    "start", ["made no changes; last message: ", "the setup command `make` exited with 2:\n"]
+)
+def test_failed_task_shows_the_end_of_the_output(start: str) -> None:
+    output = "\n".join(["Welcome", *["still working on it"] * 80, "error: the disk is full"])
+    reason = fail_task(start + output).reason
+    assert "error: the disk is full" in reason
+    assert "Welcome" not in reason
 
 
 def test_candidates_with_the_same_conflict_are_not_rebased_concurrently() -> None:

@@ -35,11 +35,28 @@ def test_only_a_client_at_a_limit_backs_off() -> None:
 def test_backoff_gives_the_reason_that_was_observed() -> None:
     attempt = replace(ATTEMPT, outcome="spent")
     paused = replace(attempt, outcome="paused", at_limit=True, note="wrong key")
-    assert get_agent_backoffs([paused], (), "a", 1)["x"].reason == "x was paused: wrong key"
+    assert get_agent_backoffs([paused], (), "a", 1)["x"].reason == "x was paused: wrong key."
     limited = replace(paused, until_ms=9_000_000, note="weekly limit")
     assert "weekly limit" in get_agent_backoffs([limited, paused], (), "a", 1)["x"].reason
     early = replace(attempt, ended_early=True)
     assert "without changes 3 times" in get_agent_backoffs([early] * 3, (), "a", 1)["x"].reason
+
+
+def test_early_exits_are_not_called_a_usage_limit() -> None:
+    """A client that lacks a login, or has nothing to do, ends just as quickly."""
+    early = replace(ATTEMPT, outcome="spent", ended_early=True)
+    reason = get_agent_backoffs([early] * 2, (), "a", 1)["x"].reason
+    assert "limit" not in reason
+    assert "exited within a minute without changes 2 times" in reason
+    assert "`waggle transcript t`" in reason
+
+
+def test_an_outage_of_another_kind_is_not_called_a_usage_limit() -> None:
+    outage = replace(OUTAGE, kind="one of a later version")
+    assert "limit" not in get_agent_backoffs((), [outage], "a", 2000)["x"].reason
+    silent = replace(ATTEMPT, outcome="paused", at_limit=True)
+    reason = get_agent_backoffs([silent], (), "a", 1)["x"].reason
+    assert reason == "x was paused: it was unavailable."
 
 
 def test_limit_of_one_model_neither_pauses_another_nor_ends_with_its_success() -> None:
@@ -55,7 +72,7 @@ def test_outage_of_a_query_pauses_its_agent_on_its_device() -> None:
     (backoff,) = get_agent_backoffs((), [OUTAGE], "a", 2000).values()
     assert (backoff.until_ms, backoff.reason) == (
         301_000,
-        "x was paused: it reported a usage limit",
+        "x was paused: it reported a usage limit.",
     )
     assert get_agent_backoffs((), [OUTAGE], "b", 2000) == {}
 
