@@ -68,7 +68,7 @@ def test_the_question_waits_for_every_task_and_is_told_which_one_failed(pursuit)
     pursuit.fail(failing)
     pursuit.work()
     note = load_trusted_note(pursuit.space, pursuit.read_task(pursuit.goal.question))
-    assert "- not done: Task 1\n  it failed" in note
+    assert "- not done: Task 1\n  it failed: 3 attempts\n" in note  # not the words for people
     assert pursuit.refresh().queue.tasks[pursuit.goal.question].needs_checkout
     assert pursuit.answer("ANSWER: yes").state == "met"
 
@@ -92,7 +92,10 @@ def test_a_yes_does_not_outweigh_the_test_and_an_edit_checks_again(world):
     pursuit.finish_round()
     status = pursuit.answer("ANSWER: yes")
     assert (status.state, status.limit) == ("stopped", "no_follow_up")
-    assert status.reason.endswith("yes, but the goal's test did not pass: it exited with 2")
+    assert "the answer was yes, but" in status.reason
+    assert status.reason.endswith("failed with exit status 2.")
+    note = load_trusted_note(pursuit.space, pursuit.read_task(pursuit.goal.question))
+    assert "\nit exited with 2\n" in note
     pursuit.test_failure = ""
     pursuit.edit(pursuit.goal.question, prompt="Describe both fruits")
     assert pursuit.work().state == "working"
@@ -185,7 +188,7 @@ def test_a_device_that_disagrees_about_the_results_cannot_have_the_question_aske
         pursuit.append(GoalCheck(question=question, basis="0" * 32, commit=commit))
         pursuit.work()
     assert len(list_checks(pursuit.space.read_snapshot(), question)) == 4 + CHECKS_MAX
-    assert "keeps finding other results" in pursuit.pursuer.given_up[question]
+    assert "keeps finding different results" in pursuit.pursuer.given_up[question]
 
 
 def test_a_round_that_the_log_refuses_stops_only_its_goal(pursuit, monkeypatch):
@@ -199,7 +202,7 @@ def test_a_round_that_the_log_refuses_stops_only_its_goal(pursuit, monkeypatch):
     pursuit.space = pursuit.world.open_space(pursuit.repository)
     pursuit.pursuer = GoalPursuer(pursuit.space, lambda _message, _task: None)
     assert pursuit.work().round == 1
-    assert "cannot be advanced on this device" in pursuit.pursuer.given_up[pursuit.goal.question]
+    assert "could not record the goal's progress" in pursuit.pursuer.given_up[pursuit.goal.question]
 
 
 def test_an_edit_of_an_earlier_question_reaches_the_latest_one(pursuit):
@@ -301,7 +304,7 @@ def test_what_depends_on_a_goal_waits_until_it_is_met_and_its_last_round_has_lan
     assert pursuit.answer("ANSWER: yes").state == "met"
     assert pursuit.read_state(announcement) == "ready"
     late_task = pursuit.task_by_candidate[late_change]
-    assert f"task {late_task[:8]} to land" in pursuit.explain_effect_wait(deployment)
+    assert f"({late_task[:8]}) to land" in pursuit.explain_effect_wait(deployment)
     pursuit.land()
     assert pursuit.explain_effect_wait(deployment) == ""
     (answer,) = read_effect_answers(pursuit.space, pursuit.read_task(deployment))
@@ -378,10 +381,10 @@ def test_an_effect_runs_only_on_a_commit_on_which_the_goals_test_has_passed(worl
 
     pursuit.publish(pursuit.add())
     pursuit.land()
-    assert "to run the test of goal" in pursuit.explain_effect_wait(deployment)
+    assert "to run the test of the goal" in pursuit.explain_effect_wait(deployment)
     pursuit.test_failure = "it exited with 1"
     pursuit.append(pursuit.run_test("main"))
-    assert "fails the test of goal" in pursuit.explain_effect_wait(deployment)
+    assert "fails the test of the goal" in pursuit.explain_effect_wait(deployment)
 
     pursuit.close()
     assert pursuit.explain_effect_wait(deployment) == ""
@@ -400,7 +403,7 @@ def test_an_older_versions_closing_ends_a_goal_that_it_began_but_waives_no_test(
     pursuit.land()
     pursuit.edit(pursuit.goal.question, state="done")
     assert (pursuit.work(), pursuit.read_state(announcement)) == (None, "ready")
-    assert "to run the test of goal" in pursuit.explain_effect_wait(deployment)
+    assert "to run the test of the goal" in pursuit.explain_effect_wait(deployment)
     pursuit.append(pursuit.run_test("main"))
     assert pursuit.explain_effect_wait(deployment) == ""
 
