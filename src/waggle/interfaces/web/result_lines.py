@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from waggle.base.actions import UserAction, format_lines
 from waggle.base.utils.text import join_sentences
+from waggle.interfaces.commands.landing.landed import Landed, format_landing_outcome
 from waggle.interfaces.commands.operation import AnyOperation
 from waggle.interfaces.web.item_forms import FORM_COMMANDS
 
@@ -21,8 +22,10 @@ def list_result_lines(operation: AnyOperation, result: Struct) -> list[str]:
     """Return the lines that show the `result` of `operation`. The first says what happened."""
     if summary := _summarize_long_report(operation.name, result):
         return summary
-    lines = [line for line in operation.show(result) if not _is_on_a_page(line)]
-    return list(format_lines(lines))
+    lines = operation.show(result)
+    if isinstance(result, Landed):  # the Markdown for a pull request would bury the outcome
+        lines = format_landing_outcome(result)
+    return list(format_lines(line for line in lines if not _is_on_a_page(line)))
 
 
 def _is_on_a_page(line: str | UserAction) -> bool:

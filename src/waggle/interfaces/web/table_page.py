@@ -156,7 +156,7 @@ def _format_numbers(table: TableSummary) -> dict[str, str]:
     return {
         f"table-headline {table.source}": describe_open_rows(table.counts["open"]),
         f"table-counts {table.source}": f"{rows}: {table_status.format_row_counts(table)}",
-        "table-earlier": " ".join(f"{sentence}." for sentence in table.earlier_inputs),
+        "table-earlier": " ".join(table.earlier_inputs),
     }
 
 

@@ -93,7 +93,7 @@ def _describe_support(answer: RowAnswer) -> str:
 def explain_doubt(row: DecidedRow) -> str:
     """Return why `row` has its place in the order of review."""
     if row.status == "failed":
-        return join_sentences("waggle could not ask about this row.", row.problem)
+        return join_sentences("This row has no usable answer.", row.problem)
     if row.status == "approved":
         return "A person has chosen this answer."
     votes = [len(answer.agents) for answer in row.answers if answer.agents]

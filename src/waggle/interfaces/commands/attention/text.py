@@ -118,11 +118,11 @@ def _get_label(item: AttentionItem) -> str:
 
 
 def _get_cause(item: AttentionItem) -> str:
-    """Return why `item` waits, unless that is an agent's question, which is quoted."""
+    """Return why `item` waits, without an agent's own words, which are quoted separately."""
     if item.offered_answers:
         return "The agent replied with text instead of changing any files."
     if item.kind == "question":
-        return ""
+        return "The agent needs your reply to this question before it can continue:"
     return item.cause
 
 
@@ -226,7 +226,9 @@ def _list_tags(item: AttentionItem) -> list[str]:
             tags.append(verdict_text.format_label(item.verdict))
         tags += list_finding_tags(item.finding)
     if item.blocks:
-        tags.append(f"holds up {item.blocks} more")
+        tags.append(
+            f"holds up {format_count(item.blocks, 'run' if item.kind == 'routine' else 'task')}"
+        )
     return tags
 
 
@@ -241,6 +243,8 @@ def _name_id(item: AttentionItem, name: str) -> str:
             return "request"
         if action.command.startswith("task ") and name in action.operands:
             return "task"
+        if action.command == "approve" and name in action.operands:
+            return "candidate"
         for option, value in action.options:
             if name in value:
                 return option
