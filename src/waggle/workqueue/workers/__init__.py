@@ -16,6 +16,7 @@ background          jobs whose exceptions must not be lost
 worker_setup        a worker's options and dependencies
 start_conditions    whether a worker may start agents, and on which tasks
 wait_reports        says what a worker waits for, once for each wait
+progress_text       the sentences of its progress lines
 shutdown            stops a worker in time and hands its tasks over
 finished_runs       keeps an agent's finished work for the next worker to judge
 worker_checkpoints  when a worker pushes its agents' checkpoints

@@ -29,7 +29,7 @@ def to_waggle_error(error: Exception) -> WaggleError:
         return error
     frame = traceback.extract_tb(error.__traceback__)[-1]
     hint = (
-        "Please report this bug: run `waggle bug`, and include its report and this location: "
-        f"{frame.filename}:{frame.lineno}."
+        "This is a bug in waggle. Please run `waggle bug`, and report its output with this "
+        f"location: {frame.filename}:{frame.lineno}."
     )
     return wrap_unexpected_error(error, hint)

@@ -16,7 +16,6 @@ from waggle.base.utils.repeats import limit_repeats
 from waggle.base.utils.text import (
     format_count,
     format_test_names,
-    format_truncated_list,
     quote_untrusted,
     shorten_id,
 )
@@ -24,8 +23,8 @@ from waggle.core.events import EventName
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.votes.skipped_tests import append_skipped_count
+from waggle.core.votes.stored_reasons import describe_failing_tests
 from waggle.core.votes.verdicts import REASON_CHARS_MAX
-from waggle.testrunner.verdicts.verdict import format_failing
 from waggle.workqueue.integration.bisection import (
     Culprit,
     TreeToTest,
@@ -55,6 +54,7 @@ from waggle.workqueue.records.branch import (
     read_latest_blame_by_candidate,
 )
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.workers import progress_text
 from waggle.workqueue.workers.background import run_in_background
 from waggle.workqueue.workers.hook_checks import HookChecks, record_hook_rejection
 from waggle.workqueue.workers.target_pace import TargetPace
@@ -186,11 +186,14 @@ class BranchTester:
             return reason
         tree, error = self._last_test_error
         if tree in landable.trees and landable.branch.commits and not landable.is_cleared_to_land:
-            return f"the branch could not be tested: {error}"
+            return (
+                "Nothing can land, because waggle could not run the tests on the merge queue: "
+                f"{error}"
+            )
         for task, doubt in snapshot.list_doubts().items():
             if timestamp_to_millis(doubt.started_at) <= self._settled_ms:
                 notice = snapshot.list_notices()[task]
-                return f"task {shorten_id(task)}: {format_reason(notice.reason)}"
+                return f"Task {shorten_id(task)} has not landed. {format_reason(notice.reason)}"
         return explain_project_hold(self.space.repository, snapshot) or None
 
     async def follow_target(self, snapshot: Snapshot) -> None:
@@ -233,7 +236,10 @@ class BranchTester:
         target = snapshot.target
         if not tests.has_result_for(target.commit):
             branch = f"{target.remote}/{target.name}" if target.remote else target.name
-            self._notify("target", f"running the baseline tests on {branch}")
+            self._notify(
+                "target",
+                f"running the baseline tests on {branch}, to see what passes without any change",
+            )
         warned = tests.list_baseline_warnings()
         try:
             check = await tests.establish_baseline(target.commit)
@@ -287,14 +293,18 @@ class BranchTester:
     async def _check_hooks(self, snapshot: Snapshot) -> None:
         rejection = await self.hooks.run(self.tests, snapshot)
         if rejection and not self._fail_rejected_candidate(snapshot, rejection):
-            self._warn(f"{shorten_id(rejection.candidate)} cannot land: {rejection.rejection}")
+            self._warn(
+                progress_text.describe_hook_rejection(rejection.candidate, rejection.rejection)
+            )
         self._wakeup.set()
 
     def _fail_rejected_candidate(self, snapshot: Snapshot, error: HookRejectedError) -> bool:
         """Fail the candidate that a hook rejected, and say so. Return False if it is approved."""
         if not record_hook_rejection(self.space, snapshot.queue, error):
             return False
-        message = f"{shorten_id(error.candidate)} cannot land: {error.rejection[:REASON_CHARS_MAX]}"
+        message = progress_text.describe_hook_rejection(
+            error.candidate, error.rejection[:REASON_CHARS_MAX]
+        )
         self._notify("unfit", message, snapshot.queue.candidates[error.candidate].task)
         return True
 
@@ -318,7 +328,10 @@ class BranchTester:
         self._pace.record_finished_run(snapshot)
         if self._pace.is_too_fast and snapshot.branch.commits:
             name = snapshot.target.name
-            self._warn(f"{name} keeps moving while the tests run. {explain_moving_target(name)}")
+            self._warn(
+                f"Nothing can land for now, because new commits keep arriving on {name} while the "
+                f"tests run. {explain_moving_target(name)}"
+            )
 
     def _advance_branch(
         self, snapshot: Snapshot, environ: Mapping[str, str] | None, urgency: Urgency
@@ -335,10 +348,8 @@ class BranchTester:
         if self._landing is not None or not self._is_landing_due(snapshot):
             return False
         if snapshot.trees[-1] in snapshot.queue.failing:
-            reason = "the local tasks' changes fail the tests without the open pull requests"
-            reason += "; they land once those are merged"
-            if snapshot.queue.in_doubt:
-                reason = "the tests fail without the changes that wait for `waggle land`"
+            are_in_doubt = bool(snapshot.queue.in_doubt)
+            reason = progress_text.describe_missing_changes(are_in_doubt=are_in_doubt)
             self._report_cannot_land(snapshot, reason)
             return False
         if not snapshot.is_cleared_to_land:
@@ -424,9 +435,7 @@ class BranchTester:
 
     async def _test_tree(self, snapshot: Snapshot, index: int) -> None:
         tree, last = snapshot.trees[index], len(snapshot.tips) - 1
-        description = f"{format_count(last, 'candidate')} together"
-        if index < last:
-            description = f"the first {index} of {description}"
+        description = progress_text.describe_tested_candidates(index, last)
         try:
             claims = self._claims
             if self._has_new_result(snapshot, tree) or not await claims.acquire(tree):
@@ -443,7 +452,8 @@ class BranchTester:
             self._notify("tested", f"{description}: {self._describe_tree_test_result(check)}")
         except WaggleError as error:
             self._last_test_error = tree, f"{error.message}. {error.next_step}"
-            self._notify("warning", self._last_test_error[1])
+            consequence = f"waggle could not test {description}, and will try again"
+            self._notify("warning", progress_text.describe_error(consequence, error))
             await asyncio.sleep(RETRY_DELAY_S)
 
     def _describe_tree_test_result(self, check: TreeCheck) -> str:
@@ -451,14 +461,14 @@ class BranchTester:
             new_failures = [
                 name for name in check.failing if name not in self.tests.baseline.failing
             ]
-            return format_failing(new_failures or check.failing)
+            return describe_failing_tests(new_failures or check.failing)
         if check.fails:
             names = format_test_names(check.failing, 3) or format_count(check.fails, "test")
-            claim = f"no new failures; already failing on the target: {names}"
+            claim = f"no new failures; already failing without these changes: {names}"
             return append_skipped_count(claim, check.skipped_tests)
         slow = {*self.tests.branch_commands} - {*self.tests.commands}
         if check.ran == 0 and self.tests.baseline.count_tests(slow):
-            return "no test was reported"
+            return "the test commands succeeded, but did not report running any test"
         if check.skipped_tests:
             return append_skipped_count("the tests that ran pass", check.skipped_tests)
         return "all tests pass" if self.tests.branch_commands else "there are no tests to run"
@@ -493,13 +503,8 @@ class BranchTester:
         """Record the candidate at which the tests start to fail."""
         candidate = snapshot.branch.commits[index - 1].candidate
         if candidate is None:
-            reverted = snapshot.branch.reverted
-            self._report_cannot_land(
-                snapshot,
-                "nothing can land: the tests fail after reverting "
-                f"{format_truncated_list(list(map(shorten_id, reverted)), 3)}. To keep the "
-                f"change, run `waggle approve {shorten_id(reverted[0])}`",
-            )
+            reason = progress_text.describe_failing_revert(snapshot.branch.reverted)
+            self._report_cannot_land(snapshot, reason)
             return
         tree = snapshot.trees[index]
         shortfall = snapshot.queue.shortfalls.get(tree)
@@ -518,7 +523,7 @@ class BranchTester:
             onto=None if self._pace.is_too_fast else onto,
         )
         self.space.append(Draft(body=body), self.by)
-        message = f"after merging {shorten_id(candidate)}, {shortfall or format_failing(failing)}"
+        message = progress_text.describe_blame(candidate, failing, shortfall)
         self._notify("unfit", message, snapshot.queue.candidates[candidate].task)
         self._wakeup.set()
 

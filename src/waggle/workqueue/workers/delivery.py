@@ -33,6 +33,7 @@ from waggle.agents.runs.submission import DeliveryResult, Submission
 from waggle.agents.runs.task_text import list_answer_files
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
+from waggle.base.utils.text import end_sentence
 from waggle.core.events import Event, EventName
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
@@ -145,7 +146,10 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     ) -> None:
         """Log and announce that `reviewer` gave no review of `commit`, or no comparison."""
         self.reviewers.record_failure(reviewer, started.task, commit, error, self.by)
-        message = f"the review stays owed, because {error.message}. {error.next_step}"
+        message = (
+            "The review did not succeed, so the task's change cannot land until it is reviewed "
+            f"or you approve it: {end_sentence(error.message)} {error.next_step}"
+        )
         self.listen(replace(started, event="warning", message=message))
 
 
@@ -182,7 +186,7 @@ class Delivery:
         active = list_active_claims(self.space.refresh_view(), self.task.id, now_ms)
         claimed_ms = min((timestamp_to_millis(claim.at) for claim in active), default=now_ms)
         if now_ms - claimed_ms >= joining.JOIN_DELAY_MS:
-            self._emit("waiting", message="for its work to be saved")
+            self._emit("waiting", message="The agent has finished, and waggle is saving its work.")
 
     async def publish(self, submission: Submission) -> DeliveryResult:
         """Publish `submission` with its verdict, after the commit hooks and the reviewer."""
@@ -195,7 +199,15 @@ class Delivery:
     async def _judge_and_publish(self, submission: Submission) -> DeliveryResult:
         message = submission.claims.message or self.plan.message or None
         submission = replace(submission, claims=replace(submission.claims, message=message))
-        report_wait = cache(partial(self._emit, "waiting", message="for its tests to start"))
+        report_wait = cache(
+            partial(
+                self._emit,
+                "waiting",
+                message=(
+                    "The agent has finished, and its change is waiting for its turn to be tested."
+                ),
+            )
+        )
         async with self._hold_test_slot(report_wait):  # the reviewer needs none
             self._emit("checking")
             tests = await self.context.tests.with_extra_commands(self.task.body.tests)
@@ -303,7 +315,13 @@ class Delivery:
             runner.environments,
         )
         if outcome.blocker:  # not the candidate's fault; `land` runs the hooks again
-            self._emit("warning", message=f"{outcome.blocker}. {outcome.next_step}")
+            self._emit(
+                "warning",
+                message=(
+                    "waggle could not run your commit hooks on this change, and will run them "
+                    f"again when it lands: {end_sentence(outcome.blocker)} {outcome.next_step}"
+                ),
+            )
         elif outcome.rejection:
             return to_rejected_result(self.space, gate_result, outcome.rejection), submission
         elif (edited := clean_message(outcome.message)) != clean_message(message):
@@ -431,7 +449,7 @@ class Delivery:
 
 
 def describe_rejection(vote: ReviewerVote) -> str:
-    """Return why a candidate that `vote` rejects has failed."""
+    """Return why a candidate that `vote` rejects has failed. Later agents' prompts quote this."""
     return f"the reviewer {vote.by.name} rejected it: {vote.reason}"
 
 

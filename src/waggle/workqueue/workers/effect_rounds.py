@@ -112,7 +112,7 @@ class EffectRounds:
         try:
             return await asyncio.get_running_loop().run_in_executor(thread, poll)
         except InvalidError as error:  # a mistake in effects.toml must not stop running agents
-            self._warn(f"no effect starts: {error.message}. {error.next_step}")
+            self._warn(f"This worker cannot start any effect: {error.message}. {error.next_step}")
             return False
 
 

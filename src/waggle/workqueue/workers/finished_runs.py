@@ -88,7 +88,11 @@ def adopt_finished_work(
         if is_usable and (work.checkpoint, work.text_hash) == wanted and not steering.has_news():
             os.makedirs(space.get_run_path(plan.task), exist_ok=True)
             attempt.save_process_end()
-            flag = f"an agent on device {replica[:DEVICE_CHARS]} made it; none ran here"
+            flag = (
+                f"This change was made by an agent on device {replica[:DEVICE_CHARS]}, whose "
+                "worker stopped before it had tested it. No agent ran on the device that took it "
+                "over."
+            )
             return replace(work, flags=(*work.flags, flag)), replace(plan, agent=command)
     return None, plan
 

@@ -12,7 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import join_sentences, shorten_id
 from waggle.core.events import EventName
 from waggle.core.log.space import LocalSpace
 from waggle.isolation.worktree.commits import get_tree_id, open_common_git
@@ -122,7 +122,7 @@ class GoalChecker:
         """Return the goals that this worker could not advance."""
         given_up = self._pursuer.given_up.items()
         return [
-            *(f"goal {shorten_id(task)}: {why}" for task, why in given_up),
+            *(f"Goal {shorten_id(task)}: {why}" for task, why in given_up),
             *self._unchecked.values(),
         ]
 
@@ -237,7 +237,10 @@ class GoalChecker:
         try:
             await due.start()
         except WaggleError as error:
-            problem = f"goal {shorten_id(due.goal.question)}: {error.message}. {error.next_step}"
+            problem = (
+                f"waggle could not run the test of goal {shorten_id(due.goal.question)}, and will "
+                f"try again in an hour: {error.message}. {error.next_step}"
+            )
             self._errors[due.key] = problem
             self._worker.context.notify("warning", problem, "")
             return
@@ -255,25 +258,30 @@ class GoalChecker:
         if is_news or not obstacle:
             self._record_run(goal, run)
         event: EventName = "warning" if obstacle else "goal"
-        message = f"before the work, {describe_run(run)}"
+        message = describe_run(run)
         self._worker.context.notify(event, message, goal.question)
 
     async def _check_round(self, check: DueCheck, work: CheckedWork) -> None:
         run = find_known_failure(self._space, check.goal, check.results, work)
         is_recorded = run is not None
         if run is None:
-            self._notify(f"running its test on commit {work.commit[:12]}", check.goal.question)
+            self._notify(
+                f"running the goal's test on commit {work.commit[:12]}", check.goal.question
+            )
             run = await run_goal_test(self._worker.branch_tester.tests, check.goal, work.commit)
         with self._announce_writes():
             self._pursuer.record_check(check, work, run, is_recorded=is_recorded)
 
     async def _run_on_later_work(self, goal: Goal, commit: str) -> None:
-        self._notify(f"running its test on commit {commit[:12]}", goal.question)
+        self._notify(f"running the goal's test on commit {commit[:12]}", goal.question)
         run = await run_met_goal_test(self._worker.branch_tester.tests, goal, commit)
         self._record_run(goal, run)
-        message = f"on commit {commit[:12]}, {describe_run(run)}"
+        message = join_sentences(
+            f"waggle ran the test of this met goal again, on commit {commit[:12]}.",
+            describe_run(run),
+        )
         if not run.passed:
-            message += f". {describe_waiver(goal.question)}"
+            message = join_sentences(message, describe_waiver(goal.question))
         event: EventName = "warning" if run.passed and run.uncounted else "goal"
         self._worker.context.notify(event, message, goal.question)
 

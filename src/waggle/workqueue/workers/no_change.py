@@ -25,7 +25,10 @@ def build_no_change_check(
 
 
 async def _explain_failing_test(tests: QueueTests, task: Task, base: str) -> str:
-    """Return how the task's own tests show that `base` needs a change, or "" if they do not."""
+    """Return how the task's own tests show that `base` needs a change, or "" if they do not.
+
+    This becomes part of the run's note, which the next agent's prompt quotes.
+    """
     # The project's tests have their baseline, which excuses or reports what fails on the target.
     commands = tuple(command for command in task.body.tests if command not in tests.commands)
     if not commands:

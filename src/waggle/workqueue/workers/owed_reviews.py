@@ -65,7 +65,10 @@ async def run_owed_review(context: DeliveryContext, queue: QueueState, candidate
         return False
     if not turn.agent:
         record_verdict(space, candidate_id, replace(candidate.verdict, is_review_owed=False))
-        message = "--no-reviewer waives its failed review, so the verdict of the tests applies"
+        message = (
+            "The change will not be reviewed, because its review failed and this worker runs with "
+            "--no-reviewer. Its test results alone now decide whether it is accepted."
+        )
         context.listen(Event(event="warning", task=candidate.task, message=message))
         return True
     if not candidate.verdict.is_untested:
@@ -123,5 +126,6 @@ def _apply_vote(verdict: Verdict, vote: ReviewerVote) -> Verdict:
 
 def _describe_vote(vote: ReviewerVote) -> str:
     if vote.rejects:
-        return describe_rejection(vote).partition("\n")[0]
-    return f"the reviewer {vote.by.name} approved it"
+        reason = vote.reason.partition("\n")[0]
+        return f"The reviewer {vote.by.name} rejected the change: {reason}"
+    return f"The reviewer {vote.by.name} approved the change."

@@ -81,11 +81,14 @@ class Reviewers:
     ) -> None:
         """Log that `agent` gave no review of `commit`, or no comparison if that is None."""
         name = command_lines.resolve_agent_spec(agent).name
-        reason, until_ms = f"{name} could not be run: see the worker's output", None
+        reason, until_ms = (
+            f"waggle could not run the reviewer {name}. The worker's output has the error.",
+            None,
+        )
         if isinstance(error, NoDecisionError):
-            reason, until_ms = f"{name} reached no decision: {error.observation}", error.until_ms
+            reason, until_ms = f"{name} reached no decision. {error.observation}", error.until_ms
         if self._space.scan_for_secrets(reason, place="reason"):
-            reason = f"{name} reached no decision"
+            reason = f"{name} reached no decision."
         failure = ReviewFailure(
             command=command_lines.abbreviate_home(agent),
             task=task,

@@ -13,7 +13,7 @@ from msgspec import Struct, field
 from waggle.agents.reviews.answer_jury import QuestionStalledError
 from waggle.base.errors import WaggleError
 from waggle.base.unexpected import needs_restart
-from waggle.base.utils.text import format_local_time
+from waggle.base.utils.text import format_local_time, join_sentences
 from waggle.core.log.space import Draft
 from waggle.workqueue.integration.model import AttemptPlan, BranchPrefix
 from waggle.workqueue.scheduling.scheduler import get_dependency_candidates
@@ -181,8 +181,12 @@ class RunningAttempts:
         self._by_claim[claim] = RunningAttempt(job, plans[0], progress, attempts, turn.base_checked)
 
     def stop(self, attempt: RunningAttempt, reason: str) -> None:
-        """Cancel `attempt`, and report the `reason`."""
-        self._context.notify("stopped", f"{reason}; its progress is saved", attempt.plan.task)
+        """Cancel `attempt`, and report the `reason`, which is whole sentences."""
+        self._context.notify(
+            "stopped",
+            join_sentences("The worker stopped this attempt, and its progress is saved.", reason),
+            attempt.plan.task,
+        )
         self._cancel(attempt)
 
     def _cancel(self, attempt: RunningAttempt) -> None:
@@ -248,16 +252,23 @@ class RunningAttempts:
         """Spare the task a failed attempt on accepted candidates that break each other."""
         attempt = self._by_claim[claim]
         if not await turn.check_base() and not attempt.stopped:
-            self.stop(attempt, "the changes that it started from fail the tests together")
+            self.stop(
+                attempt,
+                "It started from accepted changes that fail the tests together, which is not this "
+                "task's fault.",
+            )
 
     def _retry_question_later(self, task: str, error: QuestionStalledError) -> None:
         now_ms = self._context.now_ms()
         due_ms = self.questions.record_failure(task, error, now_ms)
         message = f"{error.message}. {error.next_step}"
         if due_ms is not None:
-            message += f" Trying again at {format_local_time(due_ms)}."
+            message = join_sentences(message, self._describe_retry(due_ms))
             asyncio.get_running_loop().call_later((due_ms - now_ms) / 1000 + 0.1, self._wakeup.set)
         self._context.notify("warning", message, task)
+
+    def _describe_retry(self, due_ms: int) -> str:
+        return f"The worker will try again at {format_local_time(due_ms, self._context.now_ms())}."
 
     async def _record_error(self, task: str, error: WaggleError, *, is_stopped: bool) -> None:
         message = f"{error.message}. {error.next_step}"
@@ -267,7 +278,7 @@ class RunningAttempts:
             return
         if isinstance(error, NotJudgedError):
             if due_ms := self.unjudged.record_failure(task, plain, self._context.now_ms()):
-                message += f" Trying again at {format_local_time(due_ms)}."
+                message = join_sentences(message, self._describe_retry(due_ms))
             self._context.notify("warning", message, task)
             return
         self._context.notify("warning", message, task)
@@ -291,14 +302,16 @@ def explain_obsolete_attempt(
 ) -> str:
     """Return why the agents `authors` on the device `replica` should stop, or "" to go on."""
     scheduled = snapshot.tasks.get(plan.task)
-    if scheduled is None or scheduled.state == "dropped":
-        return "the task was dropped or removed" if scheduled else "the task is for another branch"
+    if scheduled is None:
+        return "The task is meant for another branch."
+    if scheduled.state == "dropped":
+        return "The task was dropped or removed."
     if not plan.agent:
         return ""
     if plan.revises:
         revised = snapshot.queue.candidates.get(plan.revises)
         is_closed = revised is None or revised.rejected or revised.id in snapshot.branch.landed
-        return "its pull request was merged or closed" if is_closed else ""
+        return "The task's pull request was merged or closed." if is_closed else ""
     candidate = snapshot.queue.candidates.get(scheduled.candidate or "")
     # A blamed candidate may be back only to be retested, so its rebase continues.
     is_finished = candidate is not None and (candidate.id != plan.rebases or candidate.approved)
@@ -306,11 +319,16 @@ def explain_obsolete_attempt(
         is_finished = candidate is not None and candidate.approved
     if is_finished and candidate and candidate.author not in authors:
         is_local = candidate.author.startswith(f"{replica}/")
-        return f"the task was finished {'by another agent' if is_local else 'on another device'}"
+        where = "by another agent" if is_local else "on another device"
+        return f"The task was finished {where}, so the attempt is no longer needed."
+    return _explain_changed_dependencies(snapshot, plan)
+
+
+def _explain_changed_dependencies(snapshot: Snapshot, plan: AttemptPlan) -> str:
+    """Return what has changed about the results that `plan` builds on, or "" if nothing has."""
     task = snapshot.queue.tasks[plan.task]
-    if get_dependency_candidates(snapshot.review_branch, task) != {*plan.based_on}:
-        reason = "a change that it was based on is no longer on the branch"
-        if any(dependency in snapshot.queue.answers for dependency in task.depends):
-            reason = "the result of a task that it depends on has changed"
-        return reason
-    return ""
+    if get_dependency_candidates(snapshot.review_branch, task) == {*plan.based_on}:
+        return ""
+    if any(dependency in snapshot.queue.answers for dependency in task.depends):
+        return "The result of a task that this one depends on has changed."
+    return "A change that the attempt was based on is no longer in the merge queue."

@@ -18,6 +18,8 @@ from msgspec import Struct
 from waggle.base.errors import WaggleError
 from waggle.base.git.transport import REMOTE_JOBS
 from waggle.base.utils.signals import get_termination_signals, schedule_on_signal
+from waggle.base.utils.text import join_sentences
+from waggle.workqueue.scheduling.checkpoint_sync import describe_push_error
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -61,26 +63,31 @@ class Handover(Struct, frozen=True, kw_only=True):
         """Return what other devices do not have, or nothing if they have everything."""
         losses = []
         if not self.is_saved:
-            losses.append("the last few seconds of its agents' work may not be saved")
+            losses.append("The last few seconds of the agents' work may not be saved.")
         if self.checkpoint_error:
-            losses.append(f"checkpoints were not pushed ({self.checkpoint_error})")
+            losses.append(describe_push_error(self.checkpoint_error))
         if not self.is_log_sent:
-            losses.append("its log was not pushed, so its tasks may stay claimed for 15 minutes")
+            losses.append(
+                "This device's log was not pushed, so other devices lack its latest results, and "
+                "may wait up to 15 minutes before they take over its tasks."
+            )
         return losses
 
 
 def _build_stop_error(handover: Handover, *, has_remote: bool) -> WaggleError:
     if losses := handover.describe_losses():
+        summary = "this worker was stopped before it had saved and pushed everything"
         return WaggleError(
             "interrupted",
-            f"this worker was stopped; {'; '.join(losses)}",
-            "Keep this clone. Run the same command in it to resume and push what is missing.",
+            join_sentences(summary, *losses).removesuffix("."),
+            "Do not delete this clone. To resume, and to push what is missing, run the same "
+            "command in it.",
         )
-    state = "saved and pushed, and its tasks are released" if has_remote else "saved"
+    state = "saved and pushed, so other devices can take over its tasks" if has_remote else "saved"
     return WaggleError(
         "interrupted",
-        f"this worker was stopped; its agents' progress is {state}",
-        "Run the same command to resume. Other devices can also take over its tasks.",
+        f"this worker was stopped. Its agents' progress is {state}",
+        "To resume, run the same command again.",
     )
 
 
@@ -170,7 +177,7 @@ class Shutdown:
             # Canceled calls end quickly now, except for a request to a forge.
             grace_s = min(1.0, self._get_remaining_s(AGENTS_DEADLINE_S))
             await asyncio.to_thread(futures.wait, self._executor.calls, grace_s)
-        no_response: str | None = "the remote did not respond"
+        no_response: str | None = "The remote did not respond in time."
         pushing: asyncio.Task[str | None] = asyncio.create_task(
             self._call_until(CHECKPOINTS_DEADLINE_S, worker.push_all_checkpoints, no_response)
         )

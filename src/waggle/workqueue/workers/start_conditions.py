@@ -10,9 +10,8 @@ from msgspec import Struct
 from waggle.agents import budget, command_lines
 from waggle.agents.records.charges import read_budget_day
 from waggle.agents.records.runs import list_race_tasks
-from waggle.agents.runs.submission import NOTE_CHARS_MAX
 from waggle.base.actions import Reason, TextInput, UserAction, format_reason
-from waggle.base.utils.text import format_count, format_local_time, sanitize_line
+from waggle.base.utils.text import format_count, format_local_time, join_sentences, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.assignees import find_start_obstacle
 from waggle.core.state.ignored_decisions import list_trust_actions
@@ -26,6 +25,10 @@ from waggle.workqueue.workers.worker_setup import WorkerOptions
 
 DISK_BYTES_MIN = 10**9
 """No agent starts if less disk space than this is free."""
+LOW_DISK_REASON = Reason(
+    "The worker starts no agents, because the repository's disk has less than 1 GB free.",
+    code="disk",
+)
 SHARED_FAILURES_MAX = 2
 """No more agents start once this many of a worker's tasks have failed only as the target does."""
 
@@ -64,7 +67,7 @@ class StartConditions(Struct, frozen=True):
         if block := find_start_block(space):
             return Reason(block.cause, block.actions)
         if shutil.disk_usage(space.store_dir).free < DISK_BYTES_MIN:
-            return Reason("this disk has less than 1 GB free", code="disk")
+            return LOW_DISK_REASON
         return self.find_target_failure(snapshot)
 
     def find_target_failure(self, snapshot: Snapshot) -> Reason | None:
@@ -74,17 +77,18 @@ class StartConditions(Struct, frozen=True):
         if count < SHARED_FAILURES_MAX:
             return None
         cause = (
-            f"{count} tasks have failed only because {name} fails its own tests, so no more agents "
-            "start"
+            f"This worker starts no more agents, because {name} fails its tests even without any "
+            f"change. {count} tasks have already failed only for that reason."
         )
         add_fix = UserAction(
             label="Add a task that fixes it",
             command="task add",
             options=(("priority", "1"),),
             text=TextInput(caption="The task's title", placeholder="TITLE"),
-            outcome="adds a task that does, once you start the worker again",
+            outcome=f"have an agent fix {name} once you start the worker again",
         )
-        return Reason(cause, (UserAction(label=f"Fix {name}"), add_fix), code="target fails")
+        fix = UserAction(label=f"Fix the failing tests on {name}")
+        return Reason(cause, (fix, add_fix), code="target fails")
 
     def may_take_task(self, task: QueuedTask) -> bool:
         """Return whether `task` is for this worker, and its own budget lets an agent start."""
@@ -125,13 +129,19 @@ class StartConditions(Struct, frozen=True):
         ]
         if not untrusted:
             return None
-        subject = f"{len(untrusted)} tasks come" if len(untrusted) > 1 else "a task comes"
+
         devices = list(dict.fromkeys(task.untrusted_device[:12] for task in untrusted))
-        origin = format_count(len(devices), "untrusted device")
-        cause = f"{subject} from {origin if len(devices) > 1 else 'an untrusted device'}"
+        cause = (
+            f"This worker skips {format_count(len(untrusted), 'task')} from "
+            f"{format_count(len(devices), 'untrusted device')}. It runs agents only on tasks from "
+            "devices that this one trusts."
+        )
         invite = UserAction(
-            label="To join by invitation, start this worker in a fresh clone, with WAGGLE_INVITE "
-            "set to the output of `waggle members invite` there"
+            label=(
+                f"If this machine should only work for {devices[0]}, run `waggle members invite` "
+                "on that device. Then start this worker in a fresh clone, with WAGGLE_INVITE set "
+                "to that command's output"
+            )
         )
         return Reason(cause, (*list_trust_actions(devices[0]), invite), f"untrusted {devices[0]}")
 
@@ -148,9 +158,9 @@ class StartConditions(Struct, frozen=True):
         if not changes:
             return ""
         return (
-            f"a model without files or tools cannot make a change, so this worker leaves "
-            f"{format_count(len(changes), 'task')}; add a coding client, as in `waggle work "
-            "--agent claude`"
+            f"This worker skips {format_count(len(changes), 'task')}, because its agents are only "
+            "calls to a model, which cannot read or change files. Add a coding agent, as in "
+            "`waggle work --agent claude`."
         )
 
     def list_ready_race_tasks(self, snapshot: Snapshot) -> list[str]:
@@ -173,7 +183,8 @@ class StartConditions(Struct, frozen=True):
             if limit := self.explain_usage_limit(snapshot.queue, agents):
                 delays[task.id] = limit
             elif due_ms > self.now_ms() and not item.candidate_to_rebase:
-                delays[task.id] = f"the next attempt is due at {format_local_time(due_ms)}"
+                due = format_local_time(due_ms, self.now_ms())
+                delays[task.id] = f"The worker will attempt this task again at {due}."
         return delays
 
     def explain_refused_work(self, snapshot: Snapshot) -> str | None:
@@ -206,14 +217,18 @@ class StartConditions(Struct, frozen=True):
     def _find_spent_budget(self) -> Reason | None:
         if not self.is_budget_spent():
             return None
-        text = "the budget is used up"
+        consequence = "starts no agents"
+        if any(map(budget.is_free, self.options.agents)):
+            consequence = "starts only agents that cost nothing"
+        text = f"The daily budget is used up, so this worker {consequence}."
         if self.options.budget_microusd:  # a budget of zero does not come back
             day = read_budget_day(self.space.read_snapshot(), self.now_ms())
-            text += f" until {format_local_time(day.window.end_ms)}"
-        if any(map(budget.is_free, self.options.agents)):
-            text += ", so only free agents start"
-        show = UserAction(label="Costs", command="cost", outcome="has the details", is_reading=True)
-        restart = UserAction(label="To go on sooner, start the worker again with another budget")
+            # The text is stored and read on later days, so it always names the day.
+            text += f" The budget starts again at {format_local_time(day.window.end_ms, now_ms=0)}."
+        show = UserAction(
+            label="Costs", command="cost", outcome="see what was spent", is_reading=True
+        )
+        restart = UserAction(label="To continue now, start the worker again with a larger budget")
         return Reason(text, (restart, show), code="budget")
 
     def is_task_budget_spent(self, task: QueuedTask) -> bool:
@@ -263,8 +278,12 @@ class StartConditions(Struct, frozen=True):
         first = self._find_first_return(queue_state, agents)
         if first is None:
             return ""
-        reason = sanitize_line(first.reason, NOTE_CHARS_MAX)
-        return f"no agent can start before {format_local_time(first.until_ms)}: {reason}"
+        # The backoff's reason says what was observed, which need not be a usage limit.
+        until = format_local_time(first.until_ms, self.now_ms())
+        return join_sentences(
+            f"The worker will wait until {until} before it tries an agent again.",
+            sanitize_line(first.reason, len(first.reason)),
+        )
 
     def find_resume_ms(self, queue_state: QueueState) -> int:
         """Return when the first of the worker's agents can start again, or 0 if one can now."""

@@ -38,7 +38,10 @@ def refresh_integration_branch(
         else:
             refresher.refresh(refresh)
     except WaggleError as error:
-        warn(f"waggle/next was not updated: {error.message}. {error.next_step}")
+        warn(
+            "waggle could not update the merge queue (the branch waggle/next) after this sync: "
+            f"{error.message}. {error.next_step}"
+        )
 
 
 def clean_up_after_sync(sync: FinishedSync) -> SyncUpkeep:
@@ -69,7 +72,11 @@ def update_leftover_checkpoint_refs(
     except WaggleError as error:
         if error.code == "interrupted":
             raise
-        return [f"the checkpoint refs were not updated: {error.message}. {error.next_step}"]
+        warning = (
+            "waggle could not update the remotes' copies of this device's unfinished agent work "
+            f"(its checkpoints): {error.message}. {error.next_step}"
+        )
+        return [warning]
     if update.push_error:
         return [*update.warnings, checkpoint_sync.describe_push_error(update.push_error)]
     return update.warnings

@@ -51,7 +51,12 @@ class DiskCleaner:
                     plan = disk_usage.plan_dir_removal(self._space, task, path)
                     await asyncio.to_thread(plan.remove_paths)
                 except (OSError, WaggleError) as error:
-                    self._context.notify("warning", f"{path} was not removed: {error}", task.id)
+                    self._context.notify(
+                        "warning",
+                        f"waggle could not delete {path}, the working directory of this ended "
+                        f"task, so it still takes up disk space: {error}",
+                        task.id,
+                    )
                 self._start_maintenance_if_due()
 
     def _start_maintenance_if_due(self) -> None:

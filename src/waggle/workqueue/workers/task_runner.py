@@ -32,6 +32,7 @@ from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, Deliver
 from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.base.errors import WaggleError
 from waggle.base.unexpected import needs_restart
+from waggle.base.utils.text import join_sentences
 from waggle.core.events import Event
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
@@ -39,7 +40,7 @@ from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.task_lists import add_dependencies_and_parents, is_forge_task
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes.choices import ResultChosen
-from waggle.core.votes.verdicts import Verdict, format_verdict
+from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.isolation.worktree import commits
@@ -55,7 +56,7 @@ from waggle.workqueue.scheduling.rivals import (
     list_passing_ids,
 )
 from waggle.workqueue.settings.untrusted_tasks import ForgeGuard
-from waggle.workqueue.workers import finished_runs
+from waggle.workqueue.workers import finished_runs, progress_text
 from waggle.workqueue.workers.background import to_waggle_error
 from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTestSlot
 from waggle.workqueue.workers.no_change import build_no_change_check
@@ -263,11 +264,17 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
                 error = to_waggle_error(cause)
                 if error.code in REFUSAL_CODES:
                     raise
-                message = f"the agent's work is kept, but could not be judged: {error.message}"
+                message = (
+                    "the agent's work is saved, but waggle could not finish testing and "
+                    f"recording it: {error.message}"
+                )
                 if not delays_s or needs_restart(error):
-                    next_step = f"{error.next_step} The next `waggle work` here judges it again."
+                    next_step = (
+                        f"{error.next_step} The next `waggle work` in this clone tries again, "
+                        "without rerunning the agent."
+                    )
                     raise NotJudgedError(error.code, message, next_step) from cause
-            message += f"; trying again in {delays_s[0]:g} s"
+            message += f". waggle will try again in {delays_s[0]:g} s."
             self.listen(Event(event="warning", task=delivery.task.id, message=message))
             await asyncio.sleep(delays_s.pop(0))
 
@@ -315,15 +322,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
 
     def _build_listener(self, plan: AttemptPlan, delivery: Delivery) -> Callable[[Event], None]:
         """Return a listener that adds what an attempt starts from, and the verdict at its end."""
-        description = "rebasing an earlier candidate" if plan.rebases else ""
-        description = description or (
-            f"joining {plan.joins_agent} on this task" if plan.joins_agent else ""
-        )
-        description = description or ("revising its pull request" if plan.revises else "")
-        description = description or ("continuing with your answer" if plan.answered else "")
-        description = description or (
-            "continuing an earlier attempt" if plan.initial_change else ""
-        )
+        description = progress_text.describe_start(plan)
         name = command_lines.resolve_agent_spec(plan.agent).name
 
         def listen(event: Event) -> None:
@@ -336,12 +335,17 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
                 event = replace(event, message=message or None)
             elif event.event == "ended" and verdict is not None:
                 if verdict.is_accepted and verdict.unexcused_failures:
-                    reason = "tests that fail on the target could not check it"
+                    reason = (
+                        "Some tests could not check this change, because they already fail "
+                        "without it."
+                    )
                     verdict = Verdict(kind="needs_review", reason=reason)
-                message = event.message or format_verdict(verdict)
+                message = progress_text.describe_end(event.message or "", verdict)
                 if verdict.is_review_owed and not plan.is_race:
-                    message += "; its review is still owed"
+                    message = join_sentences(message, "The change has not been reviewed yet.")
                 event = replace(event, verdict=verdict.kind, message=message)
+            elif event.event == "ended" and event.message:
+                event = replace(event, message=progress_text.describe_end(event.message, None))
             self.listen(event)
 
         return listen
@@ -445,8 +449,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         except WaggleError as error:
             raise NotJudgedError(
                 error.code,
-                f"the candidates are kept, but could not be {step}: {error.message}",
-                f"{error.next_step} The next `waggle work` tries that again.",
+                f"the task's candidates are saved, but could not be {step}: {error.message}",
+                f"{error.next_step} The next `waggle work` tries again.",
             ) from error
         finally:
             self.delivery.publishing.discard((task, _COMPARISON_SLOT))

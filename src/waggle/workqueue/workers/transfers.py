@@ -49,7 +49,12 @@ class Transfers:
     async def start(self) -> None:
         """Start listening and syncing, and wait for the first sync if the remote responds."""
         if problem := self.news.open():
-            self._context.notify("warning", f"new entries are found only by polling: {problem}", "")
+            self._context.notify(
+                "warning",
+                "This worker will notice new tasks and results with a delay, because it cannot "
+                f"be notified of them and has to check at intervals. The error was: {problem}",
+                "",
+            )
         self._publish_note()
         first_run = self.logs.job.request_run()
         self.logs.job.start(0)
@@ -114,11 +119,13 @@ class Transfers:
         self._wakeup.set()
         if self.is_stalled and not self._stalled_ms:
             self._stalled_ms = self._context.now_ms() - int(STALL_S * 1000)
-            message = f"a remote has not responded for {STALL_S:g} s; {STALL_CONSEQUENCE}"
+            message = f"A remote has not responded for {STALL_S:g} s. {STALL_CONSEQUENCE}"
             self._context.notify("remote", message, "")
         elif self._stalled_ms and not self.is_stalled:
             self._stalled_ms = 0
-            self._context.notify("remote", "no longer waiting for a remote to respond", "")
+            self._context.notify(
+                "remote", "The worker is no longer waiting for a remote to respond.", ""
+            )
         self._publish_note()
 
     def publish_plans(self, plans: WorkerPlans) -> None:

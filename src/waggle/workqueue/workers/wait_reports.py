@@ -32,7 +32,7 @@ class WaitReporter:
         if reason:
             self._notify("warning", reason, "")
         else:
-            self._notify("going_on", "agents can start again", "")
+            self._notify("going_on", "Agents can start again.", "")
         return True
 
     def report_skipped_tasks(self, reason: str) -> None:

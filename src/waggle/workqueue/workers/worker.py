@@ -15,7 +15,7 @@ from waggle.agents import budget
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.base.errors import WaggleError
 from waggle.base.utils.keep_awake import postpone_sleep
-from waggle.base.utils.text import format_count, format_local_time, shorten_id
+from waggle.base.utils.text import format_local_time
 from waggle.base.utils.waiting import finish_despite_cancellation, wait_at_most
 from waggle.core.events import EventName
 from waggle.core.state import claims
@@ -29,6 +29,7 @@ from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_order import are_tasks_entangled
 from waggle.workqueue.scheduling.start_point import is_any_task_blocked
 from waggle.workqueue.scheduling.task_states import StateRecorder
+from waggle.workqueue.workers import progress_text
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
 from waggle.workqueue.workers.companion import CompanionRunner
 from waggle.workqueue.workers.effect_rounds import EffectRounds
@@ -183,7 +184,7 @@ class Worker:
         await self.transfers.finish()
         for attempt in self.running:
             if not attempt.stopped:
-                self.running.stop(attempt, "the end time was reached")
+                self.running.stop(attempt, "The worker's end time (`--until`) has come.")
         await self._cancel_running_jobs()
         await self._checkpoints.finish()
         self._checkpoints.warn(await asyncio.to_thread(self.push_all_checkpoints))
@@ -278,11 +279,7 @@ class Worker:
                 missing.append(task)
         if not missing:
             return None
-        return (
-            f"no reviewer has decided on {format_count(len(missing), 'task')}, whose changes are "
-            "kept. Repeat this command once a reviewer works; `waggle status` shows the causes, "
-            "and how to approve a change yourself"
-        )
+        return progress_text.describe_missing_reviews(len(missing))
 
     def _get_closing_time_ms(self, snapshot: Snapshot) -> int | None:
         """Return when the agents must stop so that the branch is tested by the end time."""
@@ -295,7 +292,7 @@ class Worker:
         """Return why no agent runs this close to the end time, or "" if there is time left."""
         closing_ms = self._get_closing_time_ms(snapshot)
         is_closing = closing_ms is not None and self.context.now_ms() >= closing_ms
-        return "the time until the end is reserved for testing the branch" if is_closing else ""
+        return progress_text.END_TIME_IS_NEAR if is_closing else ""
 
     async def _remove_old_environments(self, snapshot: Snapshot) -> None:
         """Delete the environments of trees that nothing will use again, while no tests run."""
@@ -361,7 +358,10 @@ class Worker:
             try:
                 config = await self.context.reload_config(self._policy_commit)
             except WaggleError as error:
-                self._policy_error = f"{error.message}. {error.next_step}"
+                self._policy_error = progress_text.describe_error(
+                    "This worker starts no agents, because it cannot use the current settings",
+                    error,
+                )
                 if error.code == "environment":  # installing a program does not move the target
                     self._policy_retry_ms = self.context.now_ms() + POLICY_RETRY_MS
                 break
@@ -551,8 +551,7 @@ class Worker:
     def _report_race_tasks(self, snapshot: Snapshot) -> None:
         """Point out the tasks that come from races, since the user did not queue them."""
         for task in self.conditions.list_ready_race_tasks(snapshot):
-            hint = f"`waggle task remove {shorten_id(task)}` takes it out"
-            self._notify("queued", f"a race left this task open, so it is queued; {hint}", task)
+            self._notify("queued", progress_text.describe_race_task(task), task)
 
     def _report_delays(self, snapshot: Snapshot) -> None:
         """Say once what an idle worker is waiting for, since it would otherwise seem to hang."""
@@ -561,10 +560,11 @@ class Worker:
         delays = self.conditions.explain_delays(snapshot)
         for task, turn in self._list_later_reviews(snapshot).items():
             name = resolve_agent_spec(turn.agent).name
-            delays[task] = f"{name} is asked for its review at {format_local_time(turn.due_ms)}"
+            due = format_local_time(turn.due_ms, self.context.now_ms())
+            delays[task] = f"The worker will ask {name} to review this task's change at {due}."
         for task, item in self._starter.assess_tasks(snapshot).list_eligible_tasks().items():
             if item.state == "ready" and self._starter.awaits_files(snapshot.queue.tasks[task]):
-                delays[task] = "its files are still on their way from another device"
+                delays[task] = progress_text.AWAITED_FILES
         self._waits.report_delays(delays)
 
     def _notify(self, event: EventName, message: str, task: str = "") -> None:
@@ -574,13 +574,7 @@ class Worker:
 def _require_startable_tests(start_error: str, options: WorkerOptions) -> None:
     """Raise `environment` rather than pay agents for changes that cannot be accepted."""
     if start_error and options.has_coding_agent and not options.allows_failing_target:
-        raise WaggleError(
-            "environment",
-            f"no agent is started, because {start_error}",
-            "Correct the settings in .waggle.toml, check them with `waggle doctor`, and commit "
-            "them to the target. If a task is the fix, repeat this command with "
-            "--allow-failing-target.",
-        )
+        raise progress_text.build_unstartable_tests_error(start_error)
 
 
 def _needs_baseline(snapshot: Snapshot, conditions: StartConditions) -> bool:

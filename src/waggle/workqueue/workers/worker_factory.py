@@ -131,7 +131,10 @@ class WorkerFactory:
         announced = _list_network_warnings(self.test_env.sandbox)
         config = self.build_config(loaded_policy, effective_policy, target_commit)
         if changes:  # only now, because a policy that cannot be applied is tried repeatedly
-            message = f"{policy.POLICY_FILE} has changed: {changes}"
+            message = (
+                f"{policy.POLICY_FILE} has changed, and the worker now uses the new settings: "
+                f"{changes}"
+            )
             self._listen(Event(event="policy", task="", message=message))
         for warning in _list_network_warnings(self.test_env.sandbox):
             if warning not in announced:

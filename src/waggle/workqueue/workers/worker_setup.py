@@ -167,6 +167,7 @@ def acquire_worker_name(store_dir: str) -> Iterator[str]:
             return
     raise WaggleError(
         "busy",
-        f"{WORKERS_MAX} workers are already running in this clone",
-        "No worker was started. Wait for one of them to finish.",
+        f"no worker was started, because {WORKERS_MAX} workers are already running in this clone, "
+        "which is the limit",
+        "Wait for one of them to finish, or stop one, and then run the command again.",
     )

@@ -2,6 +2,7 @@
 
 add              adds tasks
 edit             edits, completes and removes tasks
+edit_text        what those commands print
 claims           takes, renews and releases claims
 places           takes and ends one attempt at a question
 free_places      finds the questions that have a place for the caller

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from waggle.base.errors import NotFoundError, WaggleError
 from waggle.base.utils.clock import SAMPLES_MAX
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.base.utils.text import quote_title, shorten_id
 from waggle.core.log.format.line import validate_name
 from waggle.core.log.journal.identity import is_race_agent
 from waggle.core.state.duplicate_titles import Similar, find_similar_tasks
@@ -36,15 +36,16 @@ from waggle.interfaces.commands.tasks.shared_attempts import send_task
 WorkOpt = Annotated[
     tuple[str, ...],
     opt(
-        "let candidates change these protected files without review, such as 'Makefile' or "
-        "'tests/**'",
+        "protected files that agents may change for this task without a review, such as "
+        "'Makefile' or 'tests/**'",
         "GLOB",
     ),
 ]
 ProtectOpt = Annotated[
     tuple[str, ...],
     opt(
-        "files whose changes are reverted for the test run, in addition to tests and scripts",
+        "further files to protect like tests and scripts: waggle runs the tests without the "
+        "agents' changes to them",
         "GLOB",
     ),
 ]
@@ -52,12 +53,24 @@ ResultsOpt = Annotated[
     tuple[str, ...], opt("glob of the JUnit XML or TAP reports that the tests write", "GLOB")
 ]
 FROM_FILE_HELP = "; @FILE reads it from a file (up to 1 MiB)"
-ATTEMPTS_HELP = "how many agents attempt it independently; with --lead or --check, the most samples"
+ATTEMPTS_HELP = (
+    "how many agents attempt the task independently; with --lead or --check, the most attempts "
+    "that waggle may make"
+)
 PromptOpt = Annotated[str | None, opt(f"the full prompt for agents{FROM_FILE_HELP}", "TEXT")]
 BaseOpt = Annotated[str | None, opt("the commit to start from (default: HEAD)", "COMMIT")]
-AnswerOpt = Annotated[bool, opt("ask for an answer in text, and discard changes to files")]
+AnswerOpt = Annotated[
+    bool,
+    opt(
+        "ask for an answer in text instead of a change; the agents' changes to files are discarded"
+    ),
+]
 OntoOpt = Annotated[
-    str | None, opt("the branch to land on (default: that of the first worker)", "BRANCH")
+    str | None,
+    opt(
+        "the branch to land on (default: the branch of the first worker that attempts the task)",
+        "BRANCH",
+    ),
 ]
 
 
@@ -67,7 +80,14 @@ class TaskAddRequest(Struct, frozen=True, kw_only=True):
     title: Annotated[str, arg("TITLE", "a one-line description of the task")]
     prompt: PromptOpt = None
     base: BaseOpt = None
-    rule: Annotated[str | None, opt("the ranking rule, such as 'checks > votes'", "RULE")] = None
+    rule: Annotated[
+        str | None,
+        opt(
+            "how to rank the task's candidates; for example, 'checks > votes' ranks by test "
+            "results and then by votes",
+            "RULE",
+        ),
+    ] = None
     test: Annotated[tuple[str, ...], opt("a command that tests each candidate", "CMD")] = ()
     setup: Annotated[
         str | None, opt("command to run once before the tests, with network access", "CMD")
@@ -77,7 +97,7 @@ class TaskAddRequest(Struct, frozen=True, kw_only=True):
     results: ResultsOpt = ()
     voter: Annotated[
         tuple[str, ...],
-        opt("an agent whose votes can decide the task, as NAME or NAME@DEVICE", "NAME"),
+        opt("an agent whose votes can decide which candidate wins, as NAME or NAME@DEVICE", "NAME"),
     ] = ()
     depends: Annotated[tuple[str, ...], opt("a task that must be done first", "TASK")] = ()
     priority: Annotated[
@@ -143,7 +163,8 @@ def refuse_change_options(**options: object) -> None:
             option = f"--{name.replace('_', '-')}"
             raise WaggleError(
                 "usage",
-                f"{option} applies to changes, but this task asks for an answer; nothing was done",
+                f"nothing was done, because {option} applies only to changes, and this task asks "
+                "for an answer in text",
                 f"Omit {option}.",
             )
 
@@ -156,8 +177,9 @@ def _refuse_single_agent_for_attempts(body: TaskAdd) -> None:
     if lacks_agents(body):
         raise WaggleError(
             "usage",
-            "the task was not added: --attempts needs several agents, but --assignee allows one",
-            "Omit one of them.",
+            "the task was not added, because --attempts needs several agents, and --assignee "
+            "allows only one",
+            "Omit either --attempts or --assignee.",
         )
 
 
@@ -218,7 +240,7 @@ def validate_agent_name(name: str | None) -> str:
 
 
 def _format_added_task(result: TaskAdded) -> Iterator[str]:
-    yield f"task {shorten_id(result.task.id)}  {sanitize_line(result.task.title)}"
+    yield f"Task {shorten_id(result.task.id)} was added: {quote_title(result.task.title)}."
     yield from output.format_similar_tasks(result.similar)
 
 
@@ -251,7 +273,8 @@ def _format_added_task(result: TaskAdded) -> Iterator[str]:
 def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
     """Add a task for agents to work on.
 
-    With --attempts, also sends the log to the remote if you trust other devices.
+    With --attempts, this also pushes waggle's log to the remote if you trust other devices, so that
+    their workers can attempt the task too.
     """
     from waggle.core.state import prompts
 

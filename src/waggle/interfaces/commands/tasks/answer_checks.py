@@ -26,9 +26,10 @@ def check_conclusions(
     if not context.is_task_from_this_device(task):
         raise WaggleError(
             "not_allowed",
-            "this task comes from another device, whose commands are not run automatically",
-            f"If you trust that device, `waggle race --resume --task {shorten_id(task.id)}` runs "
-            "its check.",
+            "the task's check was not run, because the task was added on another device, and "
+            "waggle does not run another device's commands unless you ask",
+            "If you trust that device, run the check with `waggle race --resume --task "
+            f"{shorten_id(task.id)}`.",
         )
     leaderboard.require_base_commit(context.space, task)
     base = task.body.base or resolve_head_commit(context.cwd_repository)

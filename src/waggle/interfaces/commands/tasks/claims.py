@@ -13,6 +13,8 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
     format_epoch_ms,
+    format_local_time,
+    join_sentences,
     quote_untrusted,
     sanitize_line,
     shorten_id,
@@ -60,13 +62,15 @@ if TYPE_CHECKING:
 
 LEASE_S = 1800
 EXCLUSIVE_NOTE = (
-    "claimed exclusively: no other device can take it with --exclusive until your lease expires"
+    "You have claimed this task exclusively. No other device can take it with --exclusive until "
+    "your claim expires."
 )
 
 
 _SHARED_NAME_NOTE = (
-    "renewed the claim of {}, the name of every agent that uses your client without `as`. If "
-    "another agent took this task, take a different one, and pass `as` in every call"
+    "You renewed the claim of {}. Every agent that uses your client without `as` has that name, "
+    "so the claim may be another agent's. If another agent took this task, take a different one, "
+    "and pass `as` in every call."
 )
 
 
@@ -121,7 +125,7 @@ def task_take(
     lease: Annotated[
         int,
         opt(
-            "the claim's duration in seconds; take the task again to renew it",
+            "how many seconds the claim lasts; take the task again to renew it",
             "S",
             minimum=1,
             maximum=LEASE_S_MAX,
@@ -133,7 +137,8 @@ def task_take(
     exclusive: Annotated[
         bool,
         opt(
-            "exclude other devices that use --exclusive (needs a ledger: see `waggle ledger init`)"
+            "make sure that no other device takes the task with --exclusive too, even before you "
+            "sync; this needs the shared record that `waggle ledger init` creates"
         ),
     ] = False,
 ) -> Taken:
@@ -152,7 +157,7 @@ def task_take(
     if selected.state != "open" or not selected.visible:
         raise WaggleError(
             "invalid",
-            f"task {shorten_id(selected.id)} is "
+            f"task {shorten_id(selected.id)} was not claimed, because it is "
             f"{selected.state if selected.visible else 'removed'}",
             "Take another with `waggle task take`. If this one really must be redone, run "
             f"`waggle task edit {shorten_id(selected.id)} --state open`.",
@@ -208,16 +213,16 @@ def _find_refusal(context: Context, task: Task, now_ms: int) -> Taken | None:
         return refusal
     if obstacle == "assigned":
         reason = (
-            f"it is assigned to {quote_untrusted(assignee, NAME_CHARS_MAX)}, and you are acting "
-            f"as {quote_untrusted(context.agent.name, NAME_CHARS_MAX)}"
+            f"It is assigned to {quote_untrusted(assignee, NAME_CHARS_MAX)}, and you are acting as "
+            f"{quote_untrusted(context.agent.name, NAME_CHARS_MAX)}."
         )
     elif obstacle is None:
         reason = no_place or ""
     else:
-        reason = f"it waits for {format_count(task.blockers, 'unfinished task')}"
+        reason = f"It waits for {format_count(task.blockers, 'unfinished task')}."
     take_command = context.format_follow_up_command("task take")
-    next_step = f"take another with `{take_command}`, or add --anyway if the user wants that"
-    return replace(refusal, note=f"not claimed: {reason}; {next_step}")
+    next_step = f"Take another with `{take_command}`, or add --anyway if the user wants this one."
+    return replace(refusal, note=join_sentences("The task was not claimed.", reason, next_step))
 
 
 def _append_claim(
@@ -273,10 +278,11 @@ def _reserve_in_ledger(
         elif requested:
             raise WaggleError(
                 "invalid",
-                f"task {shorten_id(task.id)} was completed by "
-                f"{label_writer(reservation.holder)}, which has not been synced to this device "
-                "yet",
-                f"Take another: `{context.format_follow_up_command('task take')} --exclusive`.",
+                f"task {shorten_id(task.id)} was not claimed, because "
+                f"{label_writer(reservation.holder)} has already completed it. That work has not "
+                "been synced to this device yet",
+                f"Take another task with `{context.format_follow_up_command('task take')} "
+                "--exclusive`.",
             )
     if first_taken is None:
         raise _build_no_ready_task_error(context, context.runtime.now_ms())
@@ -322,17 +328,17 @@ def _describe_answer_form(question: Task) -> Iterator[str]:
     """Yield the sentences that tell an agent how to write an answer that can be counted."""
     body = question.body
     if body.schema:
-        subject = "Its conclusion" if body.wants_reasoning else "That"
+        subject = "Your final answer" if body.wants_reasoning else "Your answer"
         yield f"{subject} must be JSON that fits {sanitize_line(body.schema, len(body.schema))}"
     if body.vote_on:
         fields = ", ".join(map(sanitize_line, body.vote_on))
-        yield f"Give the whole record, although only these fields are counted: {fields}"
+        yield f"Give the whole JSON object, although only these fields count in the vote: {fields}"
     if body.wants_reasoning:
         yield f"{EXPLANATION_REQUEST}, and end with the line `ANSWER: CONCLUSION`"
     elif body.lead or body.margin or body.schema:
         yield (
-            "Give only your bare conclusion, or start with `ANSWER: CONCLUSION` and give "
-            "your evidence after a blank line"
+            "Give only your final answer, or start with `ANSWER: CONCLUSION` and give your "
+            "evidence after a blank line"
         )
 
 
@@ -354,8 +360,8 @@ def _build_claim_result(
         note = EXCLUSIVE_NOTE if reservation else NOT_EXCLUSIVE_NOTE
         if current.body.wants_answer:
             publish = context.format_follow_up_command(f"publish {shorten_id(task)} --text TEXT")
-            note += f". It asks for an answer: `{publish}`"
-            note = ". ".join([note, *_describe_answer_form(current)])
+            request = f"The task asks for an answer. To give yours, run `{publish}`."
+            note = join_sentences(note, request, *_describe_answer_form(current))
     else:
         note = _explain_failed_claim(context, winner, own_claim)
     return Taken(
@@ -373,13 +379,16 @@ def _build_claim_result(
 
 def _explain_failed_claim(context: Context, winner: Claim | None, own_claim: Claim | None) -> str:
     if winner is None:
-        return "the claim was released or has expired; take the task again"
-    prefix, take_command = (
-        "lost to" if own_claim else "already taken by",
-        context.format_follow_up_command("task take"),
-    )
-    holder, expiry = label_writer(winner.by), format_epoch_ms(winner.ends_ms)
-    return f"{prefix} {holder} until {expiry}; take another: `{take_command}`"
+        return (
+            "You do not hold this task, because your claim was released or has expired. Take the "
+            "task again."
+        )
+    holder = label_writer(winner.by)
+    expiry = format_local_time(winner.ends_ms, context.runtime.now_ms())
+    next_step = f"Take another with `{context.format_follow_up_command('task take')}`."
+    if own_claim:
+        return f"Your claim lost to {holder}, who holds the task until {expiry}. {next_step}"
+    return f"The task is already taken by {holder} until {expiry}. {next_step}"
 
 
 class Released(Model, frozen=True, kw_only=True):
@@ -397,12 +406,13 @@ def _resolve_task_to_release(context: Context, prefix: str) -> Task:
         raise WaggleError(
             "not_found",
             error.message,
-            "See `waggle task list --mine`. To release a quarantined entry, use `waggle release`.",
+            "To list the tasks that you have claimed, run `waggle task list --mine`. If this id "
+            "is from `waggle held`, use `waggle release` instead.",
         ) from error
 
 
 def _format_released(result: Released) -> Iterator[str]:
-    yield f"released {format_count(len(result.claims), 'claim')}"
+    yield f"You released {format_count(len(result.claims), 'claim')} on this task:"
     yield from format_task_row(result.task)
 
 
@@ -429,10 +439,10 @@ def task_release(context: Context, task: RequiredTaskArg) -> Released:
         if release is None:
             raise WaggleError(
                 "not_found",
-                f"you are acting as {context.agent.name}, who has no claim on task "
-                f"{shorten_id(task)}",
-                "List your claims with `waggle task list --mine`. WAGGLE_AGENT or `--as` sets "
-                "the acting agent.",
+                f"nothing was released, because you are acting as {context.agent.name}, who has "
+                f"no claim on task {shorten_id(task)}",
+                "List your claims with `waggle task list --mine`. If you claimed the task under "
+                "another name, give that name with `--as` or WAGGLE_AGENT.",
             )
         _, release = context.append(release)
     else:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Annotated
 
 from msgspec import UNSET, Struct, convert
@@ -11,7 +11,11 @@ from msgspec.structs import replace
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.utils.clock import GOAL_ROUNDS_MAX, SAMPLES_MAX
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.base.utils.text import (
+    join_sentences,
+    quote_title,
+    shorten_id,
+)
 from waggle.core.ledger import task_locks
 from waggle.core.log.format.entry import Body
 from waggle.core.log.journal.identity import is_race_agent
@@ -49,7 +53,7 @@ from waggle.interfaces.commands.operation import (
 )
 from waggle.interfaces.commands.states.stage_reader import read_stages
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
-from waggle.interfaces.commands.tasks import goal_endings, output
+from waggle.interfaces.commands.tasks import edit_text, goal_endings, output
 from waggle.interfaces.commands.tasks.add import (
     ATTEMPTS_HELP,
     AnswerOpt,
@@ -70,7 +74,8 @@ def require_own_globs(context: Context, task: Task) -> None:
     if not context.is_task_from_this_device(task):
         raise WaggleError(
             "not_allowed",
-            "this task was added on another device, which runs its tests; nothing was changed",
+            "nothing was changed, because this task was added on another device, and only that "
+            "device decides which files its tests use",
             "Set --work and --protect on that device, or add your own task with `waggle task add`.",
         )
 
@@ -97,17 +102,9 @@ class TaskList(Model, frozen=True, kw_only=True):
     tasks: list[output.TaskShape]
 
 
-def _format_task_summaries(result: TaskList) -> Iterator[str]:
-    if not result.tasks:
-        yield "no tasks yet; add one with `waggle task add TITLE`"
-    stage_width = output.measure_stage_column(result.tasks)
-    for task in result.tasks:
-        stage = (task.stage or "").ljust(stage_width)
-        count = f"{task.candidates:3} candidate{' ' if task.candidates == 1 else 's'}"
-        yield f"{shorten_id(task.id)}  {task.at}  {count}  {stage}  {sanitize_line(task.title, 70)}"
-
-
-@operation("tasks", example="waggle tasks --limit 5", show=_format_task_summaries, reads=True)
+@operation(
+    "tasks", example="waggle tasks --limit 5", show=edit_text.format_task_summaries, reads=True
+)
 def tasks(context: Context, *, limit: LimitOpt = 20) -> TaskList:
     """List tasks newest first, with less detail than `task list`."""
     db = context.space.refresh_view()
@@ -125,7 +122,11 @@ def tasks(context: Context, *, limit: LimitOpt = 20) -> TaskList:
 
 SupersedesOpt = Annotated[
     tuple[str, ...],
-    opt("the values to replace: ids, the `seen` value from `task show`, or 'all'", "IDS"),
+    opt(
+        "also replace values that other agents wrote, which otherwise stay as a conflict; give "
+        "their ids, the list that `task show` prints, or 'all'",
+        "IDS",
+    ),
 ]
 
 
@@ -152,17 +153,23 @@ class EditRequest(Struct, frozen=True, kw_only=True):
     protect: ProtectOpt = ()
     no_globs: Annotated[bool, opt("remove all --work and --protect globs")] = False
     keep: Annotated[
-        bool, opt("only correct the text: running agents and candidates stay valid")
+        bool,
+        opt(
+            "treat the edit as a mere correction of the text, so that running agents continue "
+            "and existing candidates stay valid"
+        ),
     ] = False
     supersedes: SupersedesOpt = ()
-    onto: Annotated[str | None, opt("put the task into this branch's queue", "BRANCH")] = None
+    onto: Annotated[
+        str | None, opt("move the task to the merge queue of this branch", "BRANCH")
+    ] = None
     answer: AnswerOpt = False
     no_answer: Annotated[bool, opt("ask for a change instead of an answer")] = False
     attempts: Annotated[int | None, opt(ATTEMPTS_HELP, "N", minimum=1, maximum=SAMPLES_MAX)] = None
     lead: Annotated[
         int | None,
         opt(
-            "sample until one answer is K ahead; 0 removes the lead",
+            "keep asking agents until one answer is K votes ahead; 0 removes that requirement",
             "K",
             minimum=0,
             maximum=SAMPLES_MAX,
@@ -170,10 +177,20 @@ class EditRequest(Struct, frozen=True, kw_only=True):
     ] = None
     rounds: Annotated[
         int | None,
-        opt("for a goal, allow N rounds in all", "N", minimum=1, maximum=GOAL_ROUNDS_MAX),
+        opt(
+            "for a goal: allow N rounds of work in all, including those so far",
+            "N",
+            minimum=1,
+            maximum=GOAL_ROUNDS_MAX,
+        ),
     ] = None
     goal_test: Annotated[
-        str | None, opt("for a goal, set its test, with the files of your last commit", "CMD")
+        str | None,
+        opt(
+            "for a goal: set the command that tests whether it is met; the test's own files come "
+            "from your last commit",
+            "CMD",
+        ),
     ] = None
     no_goal_test: Annotated[bool, opt("for a goal, remove its test")] = False
 
@@ -204,6 +221,10 @@ class TaskWritten(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
     effect: str = ""
     """What a new text means for the work on the task, or how a question stands after an attempt."""
+    goal_title: str = ""
+    """If the task is a goal's question, the title of that goal."""
+    has_worker: bool | None = None
+    """If the task is ready, whether a worker is running in this clone. None for a race's agent."""
 
 
 def _append_task_edit(
@@ -243,30 +264,26 @@ def _write_task_edit(
 def _describe_written_task(context: Context, entry: str, task_id: str) -> TaskWritten:
     db = context.space.refresh_view()
     task = find_task(db, task_id)
+    row = output.build_task_row(context, task)
+    has_worker = None
+    if row.stage == "ready":
+        from waggle.interfaces.commands.tasks import text_edits
+
+        has_worker = text_edits.has_worker(context)
     return TaskWritten(
         entry=entry,
-        task=output.build_task_row(context, task),
+        task=row,
+        goal_title=goal_endings.read_goal_title(context, task.id),
+        has_worker=has_worker,
         conflicts=output.list_conflicting_fields(read_task_fields(db, task.id)),
         cycle=cycles.find_cycle_through(db, task.id),
     )
 
 
-def _format_written_task(result: TaskWritten) -> Iterator[str]:
-    yield from output.format_task_row(result.task)
-    yield from filter(None, [result.effect])
-    yield from output.format_conflicts(result.conflicts)
-    if result.conflicts:
-        name = shorten_id(result.task.id)
-        yield f"review the values, then replace them: waggle task edit {name} --supersedes IDS ..."
-        yield f"  ids of all values shown: {result.task.seen}"
-    if result.cycle:
-        yield f"dependency cycle: {output.format_cycle(result.cycle)}"
-
-
 @operation(
     "task edit",
     example='waggle task edit 3fa2b1c0 --priority 1 --label parser --note "see the issue"',
-    show=_format_written_task,
+    show=edit_text.format_edited_task,
     writes=True,
     tool=Tool(
         "Edit a task. Others' values stay as conflicts unless in `supersedes`.",
@@ -289,12 +306,14 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
     """Edit a task.
 
     Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`.
-    A new prompt or note, or a new title if there is no prompt, redirects running agents. Candidates
-    that have not landed are then out of date until an agent revises them, unless you pass `--keep`.
+    If you change the prompt or the note, or the title of a task without a prompt, running agents
+    continue with the new text. Candidates that have not landed are then out of date until an agent
+    revises them, unless you pass `--keep`.
     `--answer`, `--no-answer`, `--attempts` and `--lead` apply only until the task has started.
 
-    A person corrects a goal through its question: `--prompt` rewords it, and `--goal-test`,
-    `--work`, `--protect` and `--rounds` change how it is checked.
+    To correct a goal, use the id that `waggle status` shows for it. `--prompt` rewords the goal,
+    and `--goal-test`, `--work`, `--protect` and `--rounds` change how it is checked. Agents cannot
+    use those four options on a goal.
     """
     task = context.resolve_task(request.task).id
     goal = goal_endings.find_goal_of_question(context, task)
@@ -303,8 +322,8 @@ def task_edit(context: Context, request: EditRequest) -> TaskWritten:
     if request.has_goal_terms:
         raise WaggleError(
             "usage",
-            f"--rounds and --goal-test apply to a goal, but task {shorten_id(task)} is not a "
-            "goal's question; nothing was changed",
+            "nothing was changed, because --rounds and --goal-test apply only to a goal, and "
+            f"{shorten_id(task)} is not the id of a goal",
             "Use the id that `waggle status` shows for the goal.",
         )
     return _edit_task(context, request, context.expand_file_argument(request.prompt or ""))
@@ -325,7 +344,7 @@ def _edit_goal(context: Context, goal: Goal, request: EditRequest) -> TaskWritte
     request = replace(request, work=(), protect=(), no_globs=False)
     outcome = _edit_task(context, request, prompt, entries)
     effects = [outcome.effect, *goal_edits.describe_edit(entries)]
-    return replace(outcome, effect="; ".join(filter(None, effects)))
+    return replace(outcome, effect=join_sentences(*effects))
 
 
 def _edit_task(
@@ -335,8 +354,9 @@ def _edit_task(
     if request.no_review and is_race_agent(context.environ):
         raise WaggleError(
             "not_allowed",
-            "an agent in a race cannot remove the review requirement; nothing was changed",
-            "Keep the requirement. The operator can approve the candidate or edit the task.",
+            "nothing was changed, because an agent in a race cannot remove a task's need for "
+            "approval",
+            "Omit --no-review. The user can approve the candidate or edit the task.",
         )
     from waggle.core.state import prompts
 
@@ -364,7 +384,7 @@ def _edit_task(
     if not (values or request.keep):
         raise WaggleError(
             "invalid",
-            "no changes were specified",
+            "nothing was changed, because you did not say what to change",
             "Specify a field to change, such as title, prompt, note or priority.",
         )
     superseded = select_superseded_writes(
@@ -393,7 +413,7 @@ def _append_terms_edit(
     task = context.resolve_task(body.task)
     term_edits.announce_terms(context, task)
     effects = [outcome.effect, *term_edits.explain_terms(context, before, task)]
-    return replace(outcome, effect="; ".join(filter(None, effects)))
+    return replace(outcome, effect=join_sentences(*effects))
 
 
 def _build_setting_entries(
@@ -446,7 +466,10 @@ def _append_text_edit(
         return _describe_written_task(context, entry, task.id)
     if keep:
         text_edits.refresh_task_states(context, task.id)
-        effect = "its runs and candidates count for this text"
+        effect = (
+            "Running agents continue, and the existing candidates stay valid for the corrected "
+            "text."
+        )
     else:
         changed = [] if before == hash_task_text(space, task) else [task]
         effect = "".join(text_edits.explain_text_changes(context, changed))
@@ -456,7 +479,7 @@ def _append_text_edit(
 @operation(
     "task done",
     example="waggle task done 3fa2b1c0 --result 9bd01c22",
-    show=_format_written_task,
+    show=edit_text.format_done_task,
     writes=True,
     tool=Tool(
         "Finish a task, or your attempt at a question.",
@@ -479,8 +502,8 @@ def task_done(
 ) -> TaskWritten:
     """Mark a task as done and release your claim.
 
-    On a question that you have answered, this ends your attempt, and the question is decided once
-    it has the answers that it needs.
+    If the task asks for an answer and you have published one, this ends only your own attempt.
+    waggle chooses an answer once the task has as many as it needs.
     """
     resolved_task = context.resolve_task(task)
     task = resolved_task.id
@@ -543,24 +566,17 @@ def _end_attempt(
     return replace(
         outcome,
         task=output.build_task_row(context, context.resolve_task(task.id)),
-        effect=f"your attempt has ended; {places.describe_question_state(context, task.id)}",
+        effect=join_sentences(
+            f"Your attempt at {quote_title(task.body.title)} has ended.",
+            places.describe_question_state(context, task.id),
+        ),
     )
-
-
-def _format_removed_task(result: TaskWritten) -> Iterator[str]:
-    yield from output.format_task_row(result.task)
-    if not result.task.removed:
-        name = shorten_id(result.task.id)
-        yield (
-            f"review the edit, then remove the task again: waggle task remove {name} --supersedes "
-            f"{result.task.seen}"
-        )
 
 
 @operation(
     "task remove",
     example="waggle task remove 3fa2b1c0",
-    show=_format_removed_task,
+    show=edit_text.format_removed_task,
     status=lambda result: 0 if result.task.removed else EXIT_FAILED,
     writes=True,
     in_race="own tasks",
@@ -570,7 +586,8 @@ def task_remove(
 ) -> TaskWritten:
     """Remove a task.
 
-    The task is kept if it has an edit that you have not seen.
+    If someone else has edited the task, it is kept unless you name that edit with `--supersedes`.
+    This prevents you from removing a task whose latest edit you have not seen.
     """
     task = context.resolve_task(task).id
     superseded = select_superseded_writes(context.space, context.writer, task, FIELDS, supersedes)

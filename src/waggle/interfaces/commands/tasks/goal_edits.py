@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.revisions import resolve_head_commit
-from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.base.utils.text import format_count, format_truncated_list, shorten_id
 from waggle.core.log.format.entry import Body
 from waggle.core.log.journal.identity import get_default_agent_name
 from waggle.core.state.tasks import list_tasks_by_id
@@ -41,7 +41,7 @@ class GoalOptions(Struct, frozen=True, kw_only=True):
 
 def build_closing(context: Context, goal: Goal) -> GoalEdit:
     """Return the entry which shows that a person has closed `goal`. Raise `not_allowed`."""
-    _require_person(context, goal, "close a goal, which waives its test")
+    _require_person(context, goal, "close a goal, because that skips the goal's test")
     return GoalEdit(question=goal.first_question, closes=True)
 
 
@@ -51,16 +51,22 @@ def warn_about_remaining_work(context: Context, goal: Goal) -> None:
     decision, _ = read_person_decision(view, goal)
     tasks = (task for task in list_tasks_by_id(view.db, goal.tasks) if task.visible)
     remaining = []
-    fate = "workers still do these tasks of the goal, and no check follows"
+    fate = (
+        "The goal is closed, but workers will still do its open tasks, and nothing will check "
+        "afterwards whether the goal is met."
+    )
     if decision == "closed":
         remaining = [task.id for task in tasks if task.state == "open"]
     elif decision == "dropped":
-        fate = "the accepted changes of these tasks of the goal can still land"
+        fate = (
+            "The goal is dropped, but the changes that were already accepted for its tasks can "
+            "still land."
+        )
         remaining = list_unlanded_tasks(view, goal.tasks)
     if remaining:
         names = ", ".join(map(shorten_id, remaining))
-        advice = "`waggle task edit TASK --state dropped` ends one"
-        context.emit("warning", f"{fate}: {names}. {advice}")
+        advice = "To give up one of them, run `waggle task edit TASK --state dropped`."
+        context.emit("warning", f"{fate} This affects these tasks: {names}. {advice}")
 
 
 def build_term_entries(context: Context, goal: Goal, options: GoalOptions) -> list[Body]:
@@ -82,7 +88,7 @@ def _build_edit(context: Context, goal: Goal, options: GoalOptions) -> GoalEdit:
     if options.goal_test is not None and options.no_goal_test:
         raise WaggleError(
             "usage",
-            "--goal-test contradicts --no-goal-test; nothing was changed",
+            "nothing was changed, because --goal-test contradicts --no-goal-test",
             "Omit one of them.",
         )
     edit = GoalEdit(question=goal.first_question)
@@ -108,9 +114,10 @@ def _validate_rounds(goal: Goal, rounds: int) -> int:
     if rounds < len(goal.rounds):
         raise WaggleError(
             "usage",
-            f"the goal is already in round {len(goal.rounds)}; nothing was changed",
-            f"--rounds counts all its rounds. Use --rounds {len(goal.rounds)} to make this one "
-            "the last, or a higher number to allow more.",
+            f"nothing was changed, because the goal is already in round {len(goal.rounds)}, which "
+            f"is more than --rounds {rounds} allows",
+            f"--rounds includes the rounds so far. Use --rounds {len(goal.rounds)} to make the "
+            "current round the last, or a higher number to allow more.",
         )
     return rounds
 
@@ -121,8 +128,8 @@ def _require_person(context: Context, goal: Goal, action: str) -> None:
     if context.in_race or context.agent.name != get_default_agent_name(environ):
         raise WaggleError(
             "not_allowed",
-            f"only a person can {action}, and this command acts as the agent "
-            f"{context.agent.name}; nothing was changed",
+            f"only a person can {action}. This command acts as the agent {context.agent.name}, so "
+            "nothing was changed",
             f"Tell the user what goal {shorten_id(goal.question)} needs, so that they can run the "
             "command under their own name.",
         )
@@ -135,14 +142,21 @@ def describe_edit(entries: list[Body]) -> Iterator[str]:
         if not isinstance(edit, GoalEdit):
             continue
         if edit.rounds_max is not UNSET:
-            yield f"the goal can take up to round {edit.rounds_max}"
+            yield f"The goal may now take up to {format_count(edit.rounds_max, 'round')} in all."
         if edit.test is None:
-            yield "the goal has no test, so only its question decides"
+            yield (
+                "The goal no longer has a test, so only an agent's answer decides whether it is "
+                "met."
+            )
         elif edit.test is not UNSET:
             yield (
-                f"the goal's test is `{edit.test}`, with the files of commit {str(edit.base)[:12]}"
-                ", which workers on other devices must be able to fetch"
+                f"The goal's test is now `{edit.test}`. It uses the test files of commit "
+                f"{str(edit.base)[:12]}, so workers on other devices must be able to fetch that "
+                "commit."
             )
         if edit.work:
-            yield f"changes to {format_truncated_list(edit.work, 3)} count for its test"
-        yield "`waggle work` continues it"
+            yield (
+                "The goal's test now includes the agents' changes to "
+                f"{format_truncated_list(edit.work, 3)}."
+            )
+        yield "To continue working on the goal, run `waggle work`."

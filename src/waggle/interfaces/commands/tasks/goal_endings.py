@@ -44,3 +44,13 @@ def warn_about_ended_goal(context: Context, task: str) -> None:
         from waggle.interfaces.commands.tasks import goal_edits  # slow to load
 
         goal_edits.warn_about_remaining_work(context, goal)
+
+
+def read_goal_title(context: Context, task: str) -> str:
+    """Return the title of the goal whose question `task` is, or "" if it is none."""
+    goal = find_goal_of_question(context, task)
+    if goal is None:
+        return ""
+    from waggle.workqueue.goals.text import read_goal_text
+
+    return read_goal_text(context.space, goal).heading

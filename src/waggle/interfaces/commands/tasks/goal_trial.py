@@ -64,7 +64,7 @@ def prepare_command(context: Context, command: str) -> str:
         raise WaggleError(
             "usage",
             f"--goal-test must be a command of up to {TITLE_CHARS_MAX} characters",
-            "Give one that exits with 0 once the goal is met. Nothing was started.",
+            "Nothing was started. Give a command that exits with 0 once the goal is met.",
         )
     refuse_secrets(context, command)
     _warn_about_uncommitted_files(context, command)
@@ -76,8 +76,10 @@ def refuse_secrets(context: Context, text: str) -> None:
     if context.space.scan_for_secrets(text, place="prompt"):
         raise WaggleError(
             "invalid",
-            "the goal or its test looks like it contains a secret, and would be stored in the log",
-            "Remove the secret, or let the test read it from a variable. Nothing was started.",
+            "the goal or its test looks like it contains a secret, which would stay in waggle's "
+            "log forever",
+            "Nothing was started. Remove the secret, or let the test read it from an environment "
+            "variable.",
         )
 
 
@@ -91,8 +93,8 @@ def _warn_about_uncommitted_files(context: Context, test: str) -> None:
             if git.run_text("status", "--porcelain", "--untracked-files=normal", "--", pathspec):
                 context.emit(
                     "warning",
-                    f"{word} has uncommitted changes, which the goal's test will not see until "
-                    "you commit them",
+                    f"{word} has uncommitted changes, which the goal's test will not see. Commit "
+                    "them, and then set the test again.",
                 )
 
 
@@ -155,14 +157,17 @@ def _format_details(trial: GoalTrial) -> Iterator[str]:
         yield f"| {sanitize_line(line, 200)}"
     if trial.problem:
         return
-    files = "tests or their settings"
+    files = "tests and their settings"
     if trial.frozen:
-        files = f"{_format_files(trial.frozen)}, other {files}"
-    yield f"it ignores agents' changes to {files}; --work GLOB lets a file count"
+        files = f"{_format_files(trial.frozen)}, and to other {files}"
+    yield (
+        f"So that agents cannot weaken the goal's test, it ignores their changes to {files}. To "
+        "let it use their changes to such a file, add --work GLOB."
+    )
     if trial.under_test:
         yield (
-            f"agents may change {_format_files(trial.under_test)}, whose output it checks; "
-            "--protect GLOB freezes a file"
+            f"Agents may change {_format_files(trial.under_test)}, whose output the goal's test "
+            "checks. To make the test ignore their changes to a file, add --protect GLOB."
         )
 
 

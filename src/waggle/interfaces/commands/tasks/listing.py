@@ -69,7 +69,7 @@ class TaskRows(Model, frozen=True, kw_only=True):
 
 def _format_task_list(result: TaskRows) -> Iterator[str]:
     if not result.tasks:
-        yield "no matching tasks; list all with `waggle task list --all`"
+        yield "No task matches. To list all tasks, run `waggle task list --all`."
     yield from _format_task_rows(result)
 
 
@@ -98,7 +98,7 @@ def task_list(
     state: Annotated[State, opt("only tasks in this state")] = "open",
     label: LabelOpt = (),
     mine: Annotated[bool, opt("only tasks that you claimed, in any state")] = False,
-    conflicts: Annotated[bool, opt("only tasks with a conflict, in any state")] = False,
+    conflicts: Annotated[bool, opt("only tasks with conflicting edits, in any state")] = False,
     all_: Annotated[bool, opt("include tasks in every state, and removed ones")] = False,
     limit: LimitOpt = 20,
 ) -> TaskRows:
@@ -137,16 +137,19 @@ def _format_task_rows(result: TaskRows) -> Iterator[str]:
     for task in result.tasks:
         yield from output.format_task_row(task, stage_width)
     if result.more:
-        yield "more tasks exist; show all with --limit 0"
+        yield "There are more tasks. To list them all, add --limit 0."
     for cycle in result.cycles:
-        yield f"dependency cycle: {output.format_cycle(cycle)}"
+        yield output.describe_cycle(cycle)
     yield from output.format_lost_claims(result.lost)
     yield from format_last_sync(result.last_sync)
 
 
 def _format_ready_tasks(result: TaskRows) -> Iterator[str]:
     if not result.tasks:
-        yield "no task is ready; run `waggle task list` to see what is blocked or assigned"
+        yield (
+            "No task is ready. To see which tasks are claimed, assigned or waiting for others, "
+            "run `waggle task list`."
+        )
     yield from _format_task_rows(result)
 
 
@@ -162,7 +165,8 @@ def task_ready(context: Context, *, label: LabelOpt = (), limit: LimitOpt = 20) 
     """List tasks that are ready to be claimed.
 
     A task is ready if it is open, unclaimed, not waiting for another task, and not assigned to
-    another agent. A question is ready while it has a place for you.
+    another agent. A task that needs answers from several agents is ready as long as it needs one
+    from you, even if others have claimed it.
     """
     now_ms = context.runtime.now_ms()
     db, agent = context.space.refresh_view(), context.agent.name
@@ -226,14 +230,17 @@ class TaskDetail(Model, frozen=True, kw_only=True):
 def _format_progress(result: TaskDetail) -> Iterator[str]:
     stage = result.task.stage
     if stage == "needs input" and result.queue_state == "needs_input":
-        yield "its agent has an answer:" if result.offered_answers else "its agent asks:"
+        if result.offered_answers:
+            yield "The agent replied with an answer instead of changing files:"
+        else:
+            yield "The agent needs your reply before it can continue. It asks:"
         yield from format_question_or_answers(
             result.task.id, result.queue_reason, result.offered_answers
         )
         return
     has_reason = result.queue_state in {"review", "failed", "stopped"}
     if result.task.unknown:
-        yield from format_heading_with_reason("unknown", result.task.unknown)
+        yield from format_heading_with_reason("state unknown", result.task.unknown)
     elif has_reason and stage in {"in review", "failed", "stopped"}:
         yield from format_heading_with_reason(stage, result.queue_reason)
     elif result.progress:
@@ -250,10 +257,10 @@ def _format_progress(result: TaskDetail) -> Iterator[str]:
 def _format_further_claims(claims: Sequence[ClaimShape]) -> Iterator[str]:
     for claim in claims[1:]:
         if claim.is_place:
-            yield f"also being answered by {label_writer(claim.by)}"
+            yield f"{label_writer(claim.by)} is also answering this task."
         else:
             winner = label_writer(claims[0].by)
-            yield f"also claimed by {label_writer(claim.by)}: lost to {winner}"
+            yield f"{label_writer(claim.by)} also claimed this task, but lost to {winner}."
 
 
 def _format_task_detail(result: TaskDetail) -> Iterator[str]:
@@ -269,7 +276,10 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
         if text and text != result.task.title:
             yield from (f"{name}: {sanitize_line(line)}" for line in text.splitlines())
     if result.task.explain:
-        yield "explain: agents explain first, and only their answers count"
+        yield (
+            "explain: agents are asked to explain first, but only their final answers count in "
+            "the vote"
+        )
     is_shown_below = result.answers or (result.verdict and result.result == result.best_candidate)
     if result.result and not is_shown_below:
         yield f"completed by candidate {shorten_id(result.result)}"
@@ -282,10 +292,13 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
     if result.dependents:
         yield f"required by {' '.join(shorten_id(entry) for entry in result.dependents)}"
     if result.cycle:
-        yield f"dependency cycle: {output.format_cycle(result.cycle)}"
+        yield output.describe_cycle(result.cycle)
     yield from output.format_conflicts(result.conflicts)
     yield from output.format_similar_tasks(result.similar)
-    yield f"to replace values that other agents wrote, edit with --supersedes {result.task.seen}"
+    yield (
+        f"If you edit this task, add `--supersedes {result.task.seen}` to overwrite what other "
+        "agents wrote. Otherwise their values stay beside yours as a conflict."
+    )
     yield from format_last_sync(result.last_sync)
 
 
@@ -301,7 +314,8 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
 def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
     """Show a task's details.
 
-    Includes its fields, conflicts, claims, dependencies and dependents.
+    Shows its prompt and state, any conflicting edits, who has claimed it, the tasks that it
+    depends on, and those that depend on it.
     """
     db, resolved_task = context.space.refresh_view(), context.resolve_task(task)
     fields = tasks.read_task_fields(db, resolved_task.id)

@@ -8,14 +8,16 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from waggle.base.actions import format_actions
+from waggle.base.actions import format_action_lines
 from waggle.base.utils.ids import SEEN_ID_CHARS
 from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.text import (
+    format_count,
     format_epoch_ms,
     format_timestamp,
     format_truncated_list,
+    quote_title,
     sanitize_line,
     shorten_id,
 )
@@ -43,6 +45,7 @@ from waggle.core.state.tasks import Task
 from waggle.core.task_actions import build_drop_action, build_rewire_action
 from waggle.core.votes import candidates
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.output.local_time import localize_time
 from waggle.interfaces.commands.states.forge_links import (
     ForgeLinks,
     format_brief_links,
@@ -57,11 +60,15 @@ MAX_BLOCKERS_SHOWN = 5
 STAGE_COLUMN_MIN = 7
 """The width of the common stages, so that the rows of separate commands line up."""
 NOT_EXCLUSIVE_NOTE = (
-    "claimed, but not exclusively: another agent may claim it too before you both sync"
+    "You have claimed this task, but not exclusively. An agent on another device may claim it too "
+    "before you have both synced."
 )
 
 
-_REPLACED_NOTE = "replaced: its chain has gone on with another answer or text"
+_REPLACED_NOTE = (
+    "This step was replaced, because its chain of steps has continued with a different answer or "
+    "text. You do not need to do anything."
+)
 
 
 class TaskShape(Model, frozen=True, kw_only=True):
@@ -319,7 +326,10 @@ def _format_removal_notes(db: sqlite3.Connection, task: Task, fields: Fields) ->
     unseen_edits = find_edits_surviving_removal(db, task.id, fields)
     if unseen_edits:
         editors = ", ".join(sorted({label_writer(head.by) for head in unseen_edits}))
-        yield f"not removed: the removal did not include an edit by {editors}"
+        yield (
+            "waggle kept this task, because whoever tried to remove it had not seen an edit by "
+            f"{editors}."
+        )
 
 
 def _format_terms_notes(db: sqlite3.Connection, task: Task) -> Iterator[str]:
@@ -333,7 +343,10 @@ def _format_terms_notes(db: sqlite3.Connection, task: Task) -> Iterator[str]:
     earlier.append(get_terms(tasks.read_added_body(db, task.id)))
     for terms in earlier:
         if is_lowered(terms, get_terms(task.body)):
-            yield f"{label_writer(task.terms_by)} lowered its terms from {_format_terms(terms)}"
+            yield (
+                f"{label_writer(task.terms_by)} lowered the requirements for deciding this task. "
+                f"They were `{_format_terms(terms)}` before."
+            )
             return
 
 
@@ -375,19 +388,22 @@ def format_unblock_hints(
         name = shorten_id(dependency.id)
         if dependency.state == "unknown":
             yield (
-                f"waiting for {name}, which is unknown on this device: run "
-                f"`{render_command('waggle sync')}`"
+                f"This task is waiting for task {name}, which this device does not have. To fetch "
+                f"it, run `{render_command('waggle sync')}`."
             )
         elif dependency.id in replaced:
-            yield f"waiting for {name}, a step that was replaced when its chain went on otherwise"
+            yield (
+                f"This task is waiting for step {name}, which will not finish. That step was "
+                "replaced when its chain continued with a different answer or text."
+            )
         else:
             reopen_command = render_command(f"waggle task edit {name} --state open")
             yield (
-                f"waiting for {name}, which was {dependency.state}: reopen it with "
-                f"`{reopen_command}`"
+                f"This task is waiting for task {name}, which was {dependency.state} and so will "
+                f"not finish. To reopen that task, run `{reopen_command}`."
             )
     if stuck and task.body.assignee:  # it may be an effect
-        yield format_actions([build_rewire_action(task.id), build_drop_action(task.id)])
+        yield from format_action_lines([build_rewire_action(task.id), build_drop_action(task.id)])
     elif stuck:
         remaining = set(task.body.depends) - {dependency.id for dependency in stuck}
         options = (
@@ -395,7 +411,7 @@ def format_unblock_hints(
             or " --no-depends"
         )
         edit_command = render_command(f"waggle task edit {shorten_id(task.id)}{options}")
-        yield f"to continue without it, run `{edit_command}`"
+        yield f"To let this task continue without waiting for that, run `{edit_command}`."
 
 
 def encode_current_writes_token(fields: Fields) -> str:
@@ -450,8 +466,8 @@ def list_lost_claims(context: Context) -> list[LostClaim]:
 
 def _describe_holder(holder: str, until: str | None) -> str:
     if is_effect_writer(holder):
-        return "an effect: see `waggle effects`"
-    return f"claimed by {label_writer(holder)} until {until}"
+        return "an effect (see `waggle effects`)"
+    return f"claimed by {label_writer(holder)} until {localize_time(until)}"
 
 
 def _list_terms(task: TaskRow) -> list[str]:
@@ -459,11 +475,11 @@ def _list_terms(task: TaskRow) -> list[str]:
     if task.answer:
         terms.append("(answer)")
     if task.lead:
-        terms.append(f"(lead {task.lead} in at most {task.attempts})")
+        terms.append(f"(needs a lead of {task.lead} in at most {task.attempts} attempts)")
     elif task.attempts > 1:
         terms.append(f"({task.attempts} attempts)")
     if task.margin:
-        terms.append(f"(must be {task.margin} ahead)")
+        terms.append(f"(the winner must be {format_count(task.margin, 'vote')} ahead)")
     return terms
 
 
@@ -477,7 +493,8 @@ def _list_state_notes(task: TaskRow) -> list[str]:
     return notes
 
 
-def _list_annotations(task: TaskRow) -> list[str]:
+def list_annotations(task: TaskRow) -> list[str]:
+    """Return the short remarks that follow the title in the row of `task`."""
     annotations = [f"[{label}]" for label in task.labels]
     annotations += _list_terms(task)
     annotations += _list_state_notes(task)
@@ -489,11 +506,11 @@ def _list_annotations(task: TaskRow) -> list[str]:
     if task.assignee:
         annotations.append(f"assigned to {sanitize_line(task.assignee, 40)}")
     if task.onto:
-        annotations.append(f"onto {sanitize_line(task.onto, 40)}")
+        annotations.append(f"lands on {sanitize_line(task.onto, 40)}")
     if task.review and task.stage not in FINISHED_STAGES:
         annotations.append("needs approval")
     if task.mine == "held" and task.answer and task.attempts > 1:
-        annotations.append("you have a place")  # The holder may have another one.
+        annotations.append("you have claimed an attempt")  # The holder may have another one.
     elif task.holder:
         annotations.append(_describe_holder(task.holder, task.until))
     if task.mine == "lost":
@@ -508,7 +525,7 @@ def measure_stage_column(listed_tasks: Iterable[TaskShape]) -> int:
 
 
 def format_task_row(task: TaskRow, stage_width: int = 0) -> Iterator[str]:
-    annotations = _list_annotations(task)
+    annotations = list_annotations(task)
     stage = (task.stage or task.state).ljust(max(stage_width, STAGE_COLUMN_MIN))
     title = sanitize_line(task.title, 70)
     yield (
@@ -521,22 +538,32 @@ def format_task_row(task: TaskRow, stage_width: int = 0) -> Iterator[str]:
 def format_conflicts(conflicts: Iterable[ConflictShape]) -> Iterator[str]:
     """Yield conflicting values, starting with the displayed one."""
     for conflict in conflicts:
-        yield f"conflict in {conflict.field}; the first value is used:"
+        yield (
+            f"This task has conflicting edits of its {conflict.field}. waggle uses the first of "
+            "these values until an edit replaces them:"
+        )
         for write in conflict.values:
             yield (
-                f"  {shorten_id(write.id)}  {label_writer(write.by)}  {write.at}  "
+                f"  {shorten_id(write.id)}  {label_writer(write.by)}  {localize_time(write.at)}  "
                 f"{sanitize_line(write.value, 100)}"
             )
 
 
 def format_lost_claims(lost_claims: Iterable[LostClaim]) -> Iterator[str]:
     for claim in lost_claims:
-        winner_text = f" to {label_writer(claim.to)}" if claim.to else ""
-        yield (
-            f"you lost your claim on {shorten_id(claim.task)}{winner_text}: "
-            f"{sanitize_line(claim.title, 60)}"
-        )
-        yield f"  release it: waggle task release {shorten_id(claim.task)}"
+        name = shorten_id(claim.task)
+        winner = label_writer(claim.to) if claim.to else "another agent"
+        yield f"You lost your claim on {quote_title(claim.title)} ({name}) to {winner}."
+        yield f"  Stop working on it, and run `waggle task release {name}`."
+
+
+def describe_cycle(ids: Sequence[str]) -> str:
+    """Return the sentences about a dependency cycle of the tasks `ids`."""
+    return (
+        "These tasks wait for each other in a dependency cycle, so none of them can start: "
+        f"{format_cycle(ids)}. To break the cycle, change the dependencies of one of them with "
+        "`waggle task edit TASK --depends OTHER` or `--no-depends`."
+    )
 
 
 def format_cycle(ids: Sequence[str]) -> str:
@@ -547,5 +574,6 @@ def format_cycle(ids: Sequence[str]) -> str:
 def format_similar_tasks(similar_tasks: list[Similar]) -> Iterator[str]:
     for match in similar_tasks:
         yield (
-            f"similar ({match.percent}%): {shorten_id(match.id)}  {sanitize_line(match.title, 70)}"
+            f"This may be a duplicate of the open task {quote_title(match.title)} "
+            f"({shorten_id(match.id)}), whose title is {match.percent}% similar."
         )

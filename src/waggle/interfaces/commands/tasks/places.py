@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.ids import get_writer_name
-from waggle.base.utils.text import shorten_id
+from waggle.base.utils.text import join_sentences, shorten_id
 from waggle.core.state import claims
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.question_terms import is_counted
@@ -22,17 +22,21 @@ def explain_missing_place(context: Context, task: Task) -> str:
     """Return why the caller can take no place on the question `task`, or "" if one is free."""
     decision = AnswerReader(context.space).read_decision(task)
     if context.writer in decision.tally.authors:
-        return "you have answered it already, and each agent counts once"
+        return "You have already answered it, and each agent's answer counts only once."
     proposal = decision.propose()
     if proposal.action is not QuestionAction.SAMPLE:
-        return "it needs no more answers"
+        return "It needs no more answers."
     active = claims.list_active_claims(context.space.view.db, task.id, context.runtime.now_ms())
     others = [item for item in active if item.by != context.writer and not item.placeholder]
     for claim in others:
         if not (claim.is_place or get_writer_name(claim.by).startswith(WORKER_NAME_PREFIX)):
-            return "another agent has claimed all of it"
+            return "Another agent has claimed the whole task."
     working = [claim for claim in others if claim.by not in decision.tally.authors]
-    return "" if len(working) < proposal.count else "other agents have taken its free places"
+    return (
+        ""
+        if len(working) < proposal.count
+        else "Other agents are already working on all the answers that it needs."
+    )
 
 
 def is_ending_attempt(context: Context, task: Task, result: str | None) -> bool:
@@ -55,8 +59,9 @@ def is_ending_attempt(context: Context, task: Task, result: str | None) -> bool:
         release = context.format_follow_up_command(f"task release {name}")
         raise WaggleError(
             "invalid",
-            f"task {name} asks for an answer, and you have published none; nothing was changed",
-            f"Run `{publish}` first, or give up your place with `{release}`.",
+            f"task {name} was not marked as done, because it asks for an answer, and you have not "
+            "published one",
+            f"Run `{publish}` first. To give up your attempt instead, run `{release}`.",
         )
     return bool(own)
 
@@ -73,7 +78,7 @@ def check_and_decide(context: Context, task: Task) -> None:
     try:
         check_conclusions(context, task, [item.first for item in proposal.conclusions])
     except WaggleError as error:
-        message = f"your attempt has ended, but {error.message}"
+        message = f"your attempt has ended, but waggle could not check the answers: {error.message}"
         raise WaggleError("unfinished", message, error.next_step) from error
     let_rule_decide(context, task.id)
 
@@ -108,16 +113,16 @@ def describe_question_state(context: Context, task_id: str) -> str:
     task = find_task(context.space.refresh_view(), task_id)
     decision = AnswerReader(context.space).read_decision(task)
     if decision.chosen:
-        return f"answer {shorten_id(decision.chosen.id)} by {decision.chosen.name} is chosen"
+        return f"The answer of {decision.chosen.name} ({shorten_id(decision.chosen.id)}) is chosen."
     if decision.hold:
-        return f"the question stays open: {decision.hold}"
+        return join_sentences("The question stays open.", decision.hold)
     proposal = decision.propose()
-    text = f"the question stays open: {proposal.reason}"
+    text = join_sentences("The question stays open.", proposal.reason)
     if task.body.has_check_function and proposal.action is not QuestionAction.SAMPLE:
-        return f"{text}; the program that asked it decides"
+        return f"{text} The Python program that asked the question will decide it."
     if proposal.action is not QuestionAction.CHECK:
         return text
     command = "work"
     if context.is_task_from_this_device(task):
         command = f"check {shorten_id(proposal.conclusions[0].first.id)}"
-    return f"{text}; `{context.render_command(f'waggle {command}')}` runs it"
+    return f"{text} To run the check, run `{context.render_command(f'waggle {command}')}`."

@@ -20,8 +20,9 @@ def warn_about_question_edit(context: Context, body: Body) -> None:
     elif task.body.step and (body.title or body.prompt is not None):
         context.emit(
             "warning",
-            "the program that asked this step does not see the edit, and will act on the answer as "
-            "one to its own question. To change what it does, correct an earlier answer",
+            "The program that asked this question does not see your edit. It will treat the "
+            "answer as an answer to its original question. To change what the program does, "
+            "correct the answer to an earlier step instead.",
         )
 
 
@@ -34,4 +35,8 @@ def _warn_about_started_effects(context: Context, question: Task) -> None:
     answers = AnswerReader(context.space).read_decision(question).answers
     if uses := list_effect_uses(context.space.read_snapshot(), (item.id for item in answers)):
         effects = format_effects(uses)
-        context.emit("warning", f"this does not undo the effect {effects}, which has started")
+        context.emit(
+            "warning",
+            "An effect has already started with an answer to this question, and ending the "
+            f"question does not undo that. This concerns the effect {effects}.",
+        )

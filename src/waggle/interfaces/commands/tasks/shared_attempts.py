@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import end_sentence
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
 
@@ -36,11 +37,11 @@ def _prepare_sync(context: Context) -> GitSync:
 def send_task(context: Context, task: Task, verb: str = "added") -> None:
     """Send a task with several attempts, so that any device's worker can be the first."""
     if _involves_other_devices(context, task):
-        send_log(context, f"the task was {verb}")
+        send_log(context, f"The task was {verb}.")
 
 
 def send_log(context: Context, done: str) -> None:
-    """Send this device's log if it trusts others. A warning says what was `done` but not sent."""
+    """Send this device's log if it trusts others. A warning starts with the sentence `done`."""
     if not _trusts_other_devices(context):
         return
     from waggle.core.sync.upkeep import upload_content  # slow to load
@@ -53,14 +54,18 @@ def send_log(context: Context, done: str) -> None:
     except WaggleError as error:
         reasons = [error.message]
     for reason in reasons:
-        context.emit("warning", f"{done} but not sent ({reason}); run `waggle sync`")
+        context.emit(
+            "warning",
+            f"{end_sentence(done)} Other devices may not see this yet, because waggle could not "
+            f"send it to a remote: {end_sentence(reason)} To try again, run `waggle sync`.",
+        )
 
 
 def fetch_attempts(context: Context, task: Task) -> list[str]:
     """Fetch the logs if another device may have decided `task`; return notes on failures."""
     if not _involves_other_devices(context, task):
         return []
-    return [f"other devices' attempts may be missing: {reason}" for reason in fetch_logs(context)]
+    return [f"Other devices' attempts may be missing. {reason}" for reason in fetch_logs(context)]
 
 
 def fetch_logs(context: Context) -> list[str]:
@@ -73,5 +78,9 @@ def fetch_logs(context: Context) -> list[str]:
     except WaggleError as error:
         if error.code == "interrupted":
             raise
-        return [error.message]
-    return [f"a fetch failed ({item.trouble.kind})" for item in report.remotes if item.trouble]
+        return [f"waggle could not fetch from the remotes: {error.message}."]
+    return [
+        f"A fetch from a remote failed ({item.trouble.kind})."
+        for item in report.remotes
+        if item.trouble
+    ]

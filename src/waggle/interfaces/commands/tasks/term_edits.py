@@ -44,7 +44,7 @@ def resolve_terms(context: Context, task: Task, request: TermOptions) -> TaskTer
     if context.in_race or is_race_agent(context.environ):
         raise WaggleError(
             "not_allowed",
-            "an agent in a race cannot change how a task is decided; nothing was changed",
+            "nothing was changed, because an agent in a race cannot change how a task is decided",
             "Omit --answer, --no-answer, --attempts and --lead. To ask a question, use "
             "`waggle task add TITLE --answer`.",
         )
@@ -57,7 +57,8 @@ def resolve_terms(context: Context, task: Task, request: TermOptions) -> TaskTer
     if question_terms.lacks_agents(body):
         raise WaggleError(
             "usage",
-            "--attempts needs several agents, but the task's assignee is one; nothing was changed",
+            "nothing was changed, because --attempts needs several agents, and the task is "
+            "assigned to one",
             "Use --no-assignee, or --attempts 1.",
         )
     terms = get_terms(body)
@@ -70,7 +71,9 @@ def _build_edited_body(context: Context, task: Task, request: TermOptions) -> Ta
     """Return `task` with the terms and the assignee that it would have after `request`."""
     if request.answer and request.no_answer:
         raise WaggleError(
-            "usage", "--answer contradicts --no-answer; nothing was changed", "Omit one of them."
+            "usage",
+            "nothing was changed, because --answer contradicts --no-answer",
+            "Omit one of them.",
         )
     current = get_terms(task.body)
     wants_answer = request.answer or (current.wants_answer and not request.no_answer)
@@ -91,8 +94,8 @@ def _refuse_issue_task(context: Context, task: Task) -> None:
     if is_forge_task(context.space.refresh_view(), task.id):
         raise WaggleError(
             "not_allowed",
-            f"task {shorten_id(task.id)} comes from an issue, which waits for a pull request; "
-            "nothing was changed",
+            f"nothing was changed: task {shorten_id(task.id)} comes from an issue that waits for "
+            "a pull request, so it cannot ask for an answer instead",
             "Ask the question in a new task, with `waggle task add TITLE --answer`.",
         )
 
@@ -106,8 +109,8 @@ def _refuse_goal_question(context: Context, task: Task) -> None:
     if any(body.question == task.id for body in list_rounds(view)):
         raise WaggleError(
             "not_allowed",
-            f"task {shorten_id(task.id)} asks whether a goal is met, and must stay a question; "
-            "nothing was changed",
+            f"nothing was changed: task {shorten_id(task.id)} asks whether a goal is met, so it "
+            "cannot ask for a change instead",
             f"To end the goal, run `waggle task edit {shorten_id(task.id)} --state dropped`.",
         )
 
@@ -133,11 +136,14 @@ def _require_unstarted(context: Context, task: Task) -> None:
         f"`waggle task edit {name} --state dropped`."
     )
     if list_direct_dependents(db, task.id):
-        next_step += " Then give its dependents the new one with `waggle task edit TASK --depends`."
+        next_step += (
+            " Then make each task that depends on this one depend on the new one, with `waggle "
+            "task edit TASK --depends NEW`."
+        )
     if candidates.exist_for_task(db, task.id):
-        reason = "it has a candidate"
+        reason = "It already has a candidate"
     elif _has_runs(context, task):
-        reason = "an agent has run on it"
+        reason = "An agent has already worked on it"
     elif claim := claims.find_working_claim(db, task.id, context.runtime.now_ms()):
         reason = f"{label_writer(claim.by, context.space.replica)} has claimed it"
         if claim.by == context.writer:
@@ -146,7 +152,8 @@ def _require_unstarted(context: Context, task: Task) -> None:
         return
     raise WaggleError(
         "not_allowed",
-        f"task {name} has started ({reason}), so its terms are fixed; nothing was changed",
+        "nothing was changed, because --answer, --no-answer, --attempts and --lead cannot be "
+        f"changed once task {name} has started. {reason}",
         next_step,
     )
 
@@ -169,7 +176,7 @@ def announce_terms(context: Context, task: Task) -> None:
 def explain_terms(context: Context, before: Task, after: Task) -> Iterator[str]:
     """Yield what follows from the new terms, beyond what the task's row shows."""
     if before.body.tests and not after.body.tests:
-        yield "its tests do not apply to an answer"
+        yield "The task now asks for an answer, so its test commands will not be run."
     view = context.space.read_snapshot()
     if view.has_peers and get_terms(after.body) != get_terms(read_added_body(view.db, after.id)):
-        yield "workers on 0.13.0 or older will skip the task once they have synced"
+        yield "Workers that run waggle 0.13.0 or older will skip this task once they have synced."

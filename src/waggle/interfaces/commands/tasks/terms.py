@@ -18,22 +18,37 @@ SCHEMA_FILE_BYTES_MAX = 1024 * 1024
 LeadOpt = Annotated[
     int | None,
     opt(
-        "sample until one answer is K ahead; weaker models and longer chains need a larger K",
+        "keep asking agents until one answer is K votes ahead of every other; weaker models and "
+        "longer chains of steps need a larger K",
         "K",
         minimum=1,
         maximum=SAMPLES_MAX,
     ),
 ]
 CheckOpt = Annotated[
-    str | None, opt("a command that an answer's conclusion, on standard input, must pass", "CMD")
+    str | None,
+    opt(
+        "a command that checks each final answer: it gets the answer on standard input, and must "
+        "exit with 0 for the answer to count",
+        "CMD",
+    ),
 ]
 SchemaOpt = Annotated[
-    str | None, opt("a JSON Schema, or its file, that an answer's conclusion must fit", "FILE")
+    str | None,
+    opt("a JSON Schema that each final answer must fit, as text or as the name of a file", "FILE"),
 ]
-ExplainOpt = Annotated[bool, opt("ask for a short explanation first, and count only the answer")]
+ExplainOpt = Annotated[
+    bool,
+    opt(
+        "ask agents to explain briefly before they answer; only the final answer counts in the vote"
+    ),
+]
 VoteOnOpt = Annotated[
     tuple[str, ...],
-    opt("count only this field of the schema's record (repeatable)", "FIELD"),
+    opt(
+        "if --schema describes a JSON object, compare answers only by this field (repeatable)",
+        "FIELD",
+    ),
 ]
 
 
@@ -80,8 +95,9 @@ def add_terms(context: Context, body: TaskAdd, options: QuestionOptions, attempt
     if body.margin:
         context.emit(
             "notice",
-            f"ahead({body.margin}) counts equal answers and approvals, and takes no extra samples; "
-            f"to sample until one answer leads, use --lead {body.margin} instead",
+            f"The rule ahead({body.margin}) counts equal answers and approvals, but does not ask "
+            "more agents if no answer is far enough ahead. To keep asking until one is, use "
+            f"--lead {body.margin} instead.",
         )
     return body
 
@@ -134,9 +150,12 @@ def require_same_terms(context: Context, task: Task, options: QuestionOptions) -
             )
             if name == "lead":
                 command = f"waggle task edit {task_id} --answer --lead {options.lead}"
-                next_step += f" Until the task has started, `{command}` sets its lead."
+                next_step += (
+                    f" If the task has not started yet, you can change its lead with `{command}`."
+                )
             raise WaggleError(
                 "usage",
-                f"--{name} differs from the terms of task {task_id}; nothing was started",
+                f"nothing was started, because task {task_id} was created with a different "
+                f"--{name}, or without one",
                 next_step,
             )

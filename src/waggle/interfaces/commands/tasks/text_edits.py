@@ -51,3 +51,12 @@ def explain_text_changes(context: Context, tasks: Sequence[Task]) -> list[str]:
 
     effects = (explain_text_change(space, task, holders[task.id]) for task in worked_on)
     return list(filter(None, effects))
+
+
+def has_worker(context: Context) -> bool | None:
+    """Return whether a worker is running in this clone, or None if the caller cannot know."""
+    if context.in_race or not is_package_present("workqueue"):
+        return None
+    from waggle.workqueue.scheduling.status_cache import is_worker_running
+
+    return is_worker_running(context.space.store_dir)

@@ -9,5 +9,6 @@ pause           `pause` and `resume`
 answer          `answer`, the reply to an agent's question
 remark          `remark`, which sends review comments to an agent
 single_run      one attempt outside a worker, for such feedback
+run_text        what those two commands print about a run without a candidate
 cost            `cost`
 """

@@ -22,15 +22,19 @@ from waggle.agents.records.agent_questions import (
 )
 from waggle.agents.records.remarks import list_comments_for_run
 from waggle.agents.records.runs import Run, RunPlan, list_runs
+from waggle.base.actions import TextInput, UserAction
 from waggle.base.errors import EXIT_FAILED
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
+    end_sentence,
     format_count,
+    quote_title,
     replace_control_chars,
     sanitize_line,
     shorten_id,
 )
 from waggle.core.events import RunStatus
+from waggle.core.log.format.device_labels import label_agent
 from waggle.core.state.tasks import Task
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context, Durable
@@ -40,6 +44,8 @@ from waggle.interfaces.commands.race.options import require_runnable_agent
 from waggle.interfaces.commands.results import output
 from waggle.interfaces.commands.results.output import CandidateShape
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.tasks.text_edits import has_worker
+from waggle.interfaces.commands.worker.run_text import format_failed_run
 from waggle.interfaces.commands.worker.single_run import run_single_attempt
 
 
@@ -67,26 +73,52 @@ class Answered(Model, frozen=True, kw_only=True):
     resumed: list[ResumedRun]
     """The agents that this command resumed itself: those of a race or a review comment."""
     durable: Durable = Durable()
+    title: str = ""
+    """The task's title."""
+    has_worker: bool | None = None
+    """If the task is back in the queue, whether a worker is running in this clone."""
 
 
-def _format_answered(result: Answered) -> Iterator[str]:
+def _format_answered(result: Answered) -> Iterator[str | UserAction]:
     task = shorten_id(result.task)
-    yield f"Replied to {format_count(len(result.questions), 'request')} for input on task {task}."
-    if result.queued:
-        yield "A running worker resumes the agent. If none is running, start one: `waggle work`."
+    requests = format_count(len(result.questions), "request")
+    yield f"Replied to {requests} for input on {quote_title(result.title)} ({task})."
+    if result.queued and result.has_worker:
+        yield (
+            "The task is in the queue, and a worker is running. An agent will continue with your "
+            "reply."
+        )
+    elif result.queued:
+        yield "The task is in the queue, but no worker is running on this device."
+        yield UserAction(label="Have an agent continue with your reply", command="work")
     for run in result.resumed:
-        agent = sanitize_line(run.agent, 40)
-        if run.question is not None:
-            yield f"{agent} asks:"
-            yield from (f"  {replace_control_chars(line)}" for line in run.question.split("\n"))
-            yield f"Reply with `waggle answer {task} TEXT`."
-        elif run.result is not None:
-            candidate = shorten_id(run.result.id)
-            yield f"{agent} made candidate {candidate}: {run.result.tested}"
-            yield f"`waggle diff {candidate}` shows it, and `waggle show {task}` ranks it."
-        else:
-            yield f"{agent} made no candidate ({run.status}): {sanitize_line(run.note, 400)}"
-            yield f"`waggle transcript {task}` shows what it printed."
+        yield from _format_resumed_run(run, task)
+
+
+def _format_resumed_run(run: ResumedRun, task: str) -> Iterator[str | UserAction]:
+    agent = sanitize_line(label_agent(run.agent), 80)
+    if run.question is not None:
+        yield f"{agent} now asks:"
+        yield from (f"  {replace_control_chars(line)}" for line in run.question.split("\n"))
+        reply = TextInput(caption="Your reply")
+        yield UserAction(label="Reply", command="answer", operands=(task,), text=reply)
+    elif run.result is not None:
+        candidate = shorten_id(run.result.id)
+        yield end_sentence(f"{agent} made candidate {candidate}: {run.result.tested}")
+        yield UserAction(
+            label="See its change", command="diff", operands=(candidate,), is_reading=True
+        )
+        yield UserAction(
+            label="See how it ranks", command="show", operands=(task,), is_reading=True
+        )
+    else:
+        yield from format_failed_run(f"{agent} made no candidate.", run.status, run.note)
+        yield UserAction(
+            label="See what the agent printed",
+            command="transcript",
+            operands=(task,),
+            is_reading=True,
+        )
 
 
 def _get_exit_status(result: Answered) -> int:
@@ -100,15 +132,15 @@ def _get_exit_status(result: Answered) -> int:
     writes=True,
     progress_style="race",
     status=_get_exit_status,
-    race_refusal="only the operator replies to a request for input",
+    race_refusal="only a person can reply to an agent's request for input",
 )
 def answer(
     context: Context, task: RequiredTaskArg, text: Annotated[str, arg("TEXT", "your reply")]
 ) -> Answered:
     """Reply to an agent that needs input, and resume its task.
 
-    A worker resumes a task from the queue. An agent that asked during a race is resumed
-    immediately.
+    If the task is in the queue, it continues when a worker (`waggle work`) picks it up. If the
+    agent asked during a race, this command resumes the agent immediately.
     """
     resolved_task = context.resolve_task(task)
     validate_answer_text(text)
@@ -124,10 +156,13 @@ def answer(
     slots = list_resuming_slots(space, resolved_task.id, raced)
     _resume_runs(context, resolved_task, slots)
     refresh_snapshot(context, resolved_task.id)
+    is_queued = len(raced) < len(questions)
     return Answered(
         task=resolved_task.id,
+        title=resolved_task.body.title,
+        has_worker=has_worker(context) if is_queued else None,
         questions=[question.text for question in questions],
-        queued=len(raced) < len(questions),
+        queued=is_queued,
         resumed=[
             _build_resumed_run_model(context, run)
             for run in _list_runs(context, resolved_task, slots)

@@ -54,12 +54,20 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
     ] = ()
     test: Annotated[tuple[str, ...], opt("a test command; default: the project's own", "CMD")] = ()
     setup: Annotated[
-        str | None, opt("a command that installs dependencies; rerun when they change", "CMD")
+        str | None,
+        opt("a command that installs dependencies; waggle runs it again when they change", "CMD"),
     ] = None
     onto: Annotated[
-        str | None, opt("the target branch; default: the remote's default branch", "BRANCH")
+        str | None,
+        opt("the branch that the changes are for; default: the remote's default branch", "BRANCH"),
     ] = None
-    land: Annotated[bool, opt("update the target whenever the candidates pass together")] = False
+    land: Annotated[
+        bool,
+        opt(
+            "land the changes on that branch without asking, whenever they pass the tests "
+            "together; if the branch has a remote, this pushes to it"
+        ),
+    ] = False
     until: Annotated[
         str,
         opt(
@@ -72,12 +80,19 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
         opt("exit after this many tasks, without waiting for other workers", "N", minimum=1),
     ] = None
     allow_failing_target: Annotated[
-        bool, opt("start agents even if no test can start on the target, because a task fixes that")
+        bool,
+        opt(
+            "start agents even if the tests cannot start on the branch as it is; use this if one "
+            "of the tasks is meant to fix that"
+        ),
     ] = False
     jobs: Annotated[
         int | None,
         opt(
-            "number of agents to run concurrently; default: one of each", "J", minimum=1, maximum=64
+            "how many agents run at the same time; default: one for each --agent",
+            "J",
+            minimum=1,
+            maximum=64,
         ),
     ] = None
     race: Annotated[
@@ -94,33 +109,54 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
     )
     cheapest_first: Annotated[
         bool,
-        opt("prefer the agent whose accepted candidates cost least; default: the order given"),
+        opt(
+            "prefer the agent whose accepted changes have cost least so far; without this, agents "
+            "are preferred in the order given"
+        ),
     ] = False
     reviewer: Annotated[
         str | None,
         opt(
-            "an agent that reviews every passing candidate; default: a known client among the "
-            "agents",
+            "an agent that reviews every change that passes the tests; default: one of the "
+            "worker's agents, if it is one that waggle knows, such as claude or codex",
             "CMD",
         ),
     ] = None
     no_reviewer: Annotated[bool, opt("disable reviews by agents")] = False
     budget: Annotated[
         float | None,
-        opt("spending limit in dollars since noon, across all devices", "USD", minimum=0),
+        opt(
+            "start no more paid agents once all devices together have spent this many dollars in "
+            "a day, counted from noon to noon",
+            "USD",
+            minimum=0,
+        ),
     ] = None
     label: Annotated[tuple[str, ...], opt("work only on tasks with this label", "LABEL")] = ()
     listen: Annotated[
         str | None,
-        opt("serve /healthz and /metrics on this port of loopback, or at HOST:PORT", "ADDRESS"),
+        opt(
+            "serve /healthz and /metrics over HTTP for monitoring; give a port for localhost "
+            "only, or HOST:PORT",
+            "ADDRESS",
+        ),
     ] = None
     health_timeout: Annotated[
         float,
-        opt("fail /healthz once a refresh of the queue is this overdue", "SECONDS", minimum=1),
+        opt(
+            "make /healthz report a failure once the worker is this many seconds late in checking "
+            "the queue",
+            "SECONDS",
+            minimum=1,
+        ),
     ] = HEALTH_TIMEOUT_S
     notify: Annotated[
         str | None,
-        opt("a command to run when something needs you, and at the end; it reads JSON", "CMD"),
+        opt(
+            "a command to run whenever something needs you, and when the worker ends; it gets the "
+            "details as JSON on standard input",
+            "CMD",
+        ),
     ] = None
     timeout: TimeoutOpt = None
     silence_timeout: SilenceTimeoutOpt = SILENCE_TIMEOUT_S
@@ -140,7 +176,9 @@ def _may_offer_effects(context: Context, request: WorkRequest) -> bool:
         if request.until != "stopped":
             raise
         # A service would not be restarted, and a running worker goes on too.
-        context.emit("warning", f"no effect starts: {error.message}. {error.next_step}")
+        context.emit(
+            "warning", f"This worker cannot start any effect: {error.message}. {error.next_step}"
+        )
         return True
 
 
@@ -174,9 +212,9 @@ def resolve_policy(
     if not (effective_policy.agents or offers_effects or may_get_agents):
         raise WaggleError(
             "usage",
-            "no agent was specified",
-            "For example, run `waggle work --agent claude`. `waggle race --list-agents` lists "
-            "others.",
+            "no worker was started, because no agent was specified",
+            "Name one with --agent, as in `waggle work --agent claude`. To list other agents, run "
+            "`waggle race --list-agents`.",
         )
     available = effective_policy.agents
     if not request.agent:

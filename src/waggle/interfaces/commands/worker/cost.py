@@ -61,11 +61,14 @@ def _format_costs(result: Costs) -> Iterator[str]:
     if result.total.runs or result.total.answers:
         yield from _format_cost_table(result)
     elif not result.tables:
-        yield "no agent has run yet"
+        yield "No agent has run yet, so there are no costs."
     for table in result.tables:
         usage = format_usage(table.tokens, table.cost_microusd) or "no cost was reported"
         details = f"waggle cost --space {table.name}"
-        yield f"table {sanitize_line(table.source, 24)}, counted apart: {usage}: `{details}`"
+        yield (
+            f"The table {sanitize_line(table.source, 24)} is counted separately: {usage}. For "
+            f"details, run `{details}`."
+        )
 
 
 def _format_cost_table(result: Costs) -> Iterator[str]:
@@ -115,12 +118,15 @@ def _format_unknown_costs(result: Costs) -> Iterator[str]:
     if not total.unpriced:
         return
     if total.cost_microusd is None:
-        yield "the cost is not known, because no agent reported one"
+        yield "The cost is not known, because no agent reported one."
         return
     silent = [row.name for row in result.agents if row.cost.unpriced]
     runs = f"{total.unpriced} of {total.runs + total.answers} runs"
     names = format_truncated_list(silent, _AGENTS_NAMED_MAX, 40)
-    yield f"the cost of {runs} is not known ({_UNKNOWN}) and is missing from sums (+): {names}"
+    yield (
+        f"The cost of {runs} is not known, because these agents did not report it: {names}. A sum "
+        f"marked with + leaves those runs out, and {_UNKNOWN} means that nothing was reported."
+    )
 
 
 @operation("cost", example="waggle cost --since 12h", show=_format_costs, reads=True)
@@ -130,15 +136,21 @@ def cost(
     *,
     since: Annotated[
         str | None,
-        opt("only runs that ended since: 12h, 7d, 22:00, 2026-01-31 or '2026-01-31 22:00'", "TIME"),
+        opt(
+            "count only runs that ended after this time, such as 12h or 7d (ago), 22:00, "
+            "2026-01-31 or '2026-01-31 22:00'",
+            "TIME",
+        ),
     ] = None,
     limit: LimitOpt = 10,
 ) -> Costs:
     """Show tokens and money spent by agents.
 
-    Costs are grouped by task, agent and day (noon to noon), as the agents' clients report them.
-    Besides attempts at a task, it counts reviews, judgments, plans, drafts of settings and an
-    endpoint's samples in `decide`. Plans and drafts belong to no task.
+    The figures are those that the agents report. They are grouped by task, by agent and by day,
+    where a day runs from noon to noon.
+
+    Besides attempts at tasks, they include reviews, judges' votes, plans, drafts of settings, and
+    the calls to models that `decide` makes in Python. Plans and drafts belong to no task.
     """
     view = context.space.read_snapshot()
     db = view.db
@@ -199,6 +211,6 @@ def _parse_since(text: str, now_ms: int) -> int:
     except (ValueError, OverflowError) as error:
         raise WaggleError(
             "invalid",
-            f"{text!r} is not a valid time",
+            f"{text!r} is not a valid time for --since",
             "Use a form such as 12h, 7d, 22:00 or 2026-01-31.",
         ) from error

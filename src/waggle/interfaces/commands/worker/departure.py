@@ -13,6 +13,7 @@ from waggle.base.errors import WaggleError
 from waggle.core.state.retirement import retire_own_device
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
+from waggle.workqueue.scheduling.checkpoint_sync import describe_push_error
 from waggle.workqueue.workers.background_sync import TIMEOUT_S
 from waggle.workqueue.workers.shutdown import Shutdown
 from waggle.workqueue.workers.worker import Worker
@@ -20,7 +21,9 @@ from waggle.workqueue.workers.worker_setup import WorkerSummary
 
 EARLY_SEND_TIMEOUT_S = 7.0
 """How long a worker that ends before its main loop waits for each request to the remote."""
-_KEEP_CLONE_HINT = "Keep this clone. Run the same command in it to resume and push what is missing."
+_KEEP_CLONE_HINT = (
+    "Do not delete this clone. To resume, and to push what is missing, run the same command in it."
+)
 
 
 class Departure:
@@ -41,7 +44,7 @@ class Departure:
             return summary
         # The end time can interrupt an agent. This does nothing if its checkpoint was pushed.
         if error := await asyncio.to_thread(worker.push_all_checkpoints):
-            message = f"this worker has ended; checkpoints were not pushed ({error})"
+            message = f"this worker has ended. {describe_push_error(error)}".removesuffix(".")
             raise WaggleError("not_pushed", message, _KEEP_CLONE_HINT)
         return replace(summary, is_pushed=self._is_log_sent)
 
@@ -86,7 +89,7 @@ def _build_not_pushed_error(cause: BaseException) -> WaggleError:
     if isinstance(cause, WaggleError):
         message = cause.message
     elif isinstance(cause, Exception):
-        message = f"this worker failed with {cause!r}"
+        message = f"this worker failed before it had pushed all of its work: {cause!r}"
     else:
-        message = "this worker was stopped"
+        message = "this worker was stopped before it had pushed all of its work"
     return WaggleError("not_pushed", message, _KEEP_CLONE_HINT)

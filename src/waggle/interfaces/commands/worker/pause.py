@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from waggle.base.actions import UserAction
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_epoch_ms, sanitize_line
+from waggle.base.utils.text import format_epoch_ms, join_sentences, sanitize_line
 from waggle.core.log.format import statements
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state import pauses
 from waggle.core.state.pauses import WorkPause
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import ReasonOpt, operation
+from waggle.interfaces.commands.output.local_time import localize_time
 
 
 class Paused(Model, frozen=True, kw_only=True):
@@ -25,19 +27,23 @@ class Paused(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
 
 
-def _format_pause_state(result: Paused) -> Iterator[str]:
+def _format_pause_state(result: Paused) -> Iterator[str | UserAction]:
+    send = UserAction(label="Send this to the other devices now", command="sync")
     if not result.paused:
-        yield (
-            "Work resumed. Other devices resume when they next sync; run `waggle sync` to send "
-            "this now."
-        )
+        yield "Work resumed. Other devices resume when they next sync."
+        yield send
         return
-    reason_suffix = f": {sanitize_line(result.reason, 200)}" if result.reason else ""
-    yield f"Paused since {result.since} by {label_writer(result.by or '')}{reason_suffix}"
+    yield "Work is paused, so waggle starts no agents and no effects."
+    origin = f"{label_writer(result.by or '')} paused it at {localize_time(result.since)}."
+    if result.reason:
+        origin = join_sentences(origin, f"The reason given was: {sanitize_line(result.reason)}")
+    yield origin
     yield (
-        "Other devices stop when they next sync, if they trust this one with --operator (send "
-        "this with `waggle sync`). Undo with `waggle resume`."
+        "Other devices pause when they next sync, if they trust this one as an operator (`waggle "
+        "members trust --operator`)."
     )
+    yield send
+    yield UserAction(label="Resume", command="resume", outcome="end the pause")
 
 
 @operation(
@@ -45,12 +51,13 @@ def _format_pause_state(result: Paused) -> Iterator[str]:
     example='waggle pause --reason "the main branch is red"',
     show=_format_pause_state,
     writes=True,
-    race_refusal="only the operator can pause work",
+    race_refusal="only a person can pause work",
 )
 def pause(context: Context, *, reason: ReasonOpt = "") -> Paused:
     """Pause `waggle work` on all devices.
 
-    Only the operator can do this. Running attempts are checkpointed so that they can be resumed.
+    Only a person can do this, not an agent. The progress of running agents is saved, so that they
+    can continue after `waggle resume`.
     """
     return _record_pause_decision(context, reason, over=False)
 
@@ -60,12 +67,12 @@ def pause(context: Context, *, reason: ReasonOpt = "") -> Paused:
     example="waggle resume",
     show=_format_pause_state,
     writes=True,
-    race_refusal="only the operator can resume work",
+    race_refusal="only a person can resume work",
 )
 def resume(context: Context) -> Paused:
     """Resume `waggle work` on all devices.
 
-    Only the operator can do this.
+    This ends `waggle pause`. Only a person can do this, not an agent.
     """
     return _record_pause_decision(context, "", over=True)
 

@@ -22,7 +22,13 @@ from waggle.base.utils import local_files
 from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, format_dollars, sanitize_line, shorten_id
+from waggle.base.utils.text import (
+    format_count,
+    format_dollars,
+    join_sentences,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.core.state.task_entries import TITLE_CHARS_MAX
 from waggle.interfaces.commands import sandbox_options
 from waggle.interfaces.commands.context import Context, Durable
@@ -113,27 +119,37 @@ def _format_planned(result: Planned) -> Iterator[str]:
             name = names.get(proposed.number, str(proposed.number))
             yield from _format_task(name, proposed, dependencies)
     for invalid in result.not_read:
-        yield f"skipped: {sanitize_line(invalid.text, 100)}: {sanitize_line(invalid.reason)}"
+        yield join_sentences(
+            f"waggle skipped this line of the plan: {sanitize_line(invalid.text, 100)}",
+            sanitize_line(invalid.reason, len(invalid.reason)),
+        )
     if result.left_out:
-        yield f"{result.left_out} more were left out: a plan has at most {PROPOSED_TASKS_MAX} tasks"
+        yield (
+            f"waggle left out {format_count(result.left_out, 'more task')} that the agent "
+            f"proposed, because a plan can have at most {PROPOSED_TASKS_MAX} tasks."
+        )
     if result.denied_hosts:
         yield describe_denied_hosts(result.denied_hosts)
     if result.cost_microusd:
-        yield f"planning with {result.agent} cost {format_dollars(result.cost_microusd)}"
+        yield f"Planning with {result.agent} cost {format_dollars(result.cost_microusd)}."
     if result.next:
-        yield f"nothing was added; edit {result.file} if needed, then add its tasks with:"
+        yield (
+            f"No task was added. The plan is saved in {result.file}, where you can edit it. To "
+            "add its tasks, run:"
+        )
         yield f"  {result.next}"
     else:
-        yield f"{result.added} added"
+        yield f"Added {format_count(result.added, 'task')}."
     if result.goal and result.goal_test and result.goal_test.problem:
         yield (
-            "no agent works on them until the goal's test can start; `waggle task edit "
-            f"{shorten_id(result.goal)} --goal-test CMD` corrects it"
+            "No agent will work on these tasks until the goal's test can start. To correct the "
+            f"test, run `waggle task edit {shorten_id(result.goal)} --goal-test CMD`."
         )
     elif result.goal:
         yield (
-            f"task {shorten_id(result.goal)} then checks the goal, which can take "
-            f"{format_count(result.rounds or 1, 'round')}; `waggle work` runs them"
+            f"Once they are done, task {shorten_id(result.goal)} checks whether the goal is met. "
+            f"The goal may take up to {format_count(result.rounds or 1, 'round')} of tasks in all "
+            "(`--rounds`). To start, run `waggle work`."
         )
 
 
@@ -158,13 +174,17 @@ def _format_task(
     progress_style="progress",
     writes=True,
     status=lambda result: EXIT_PARTIAL if result.not_read else 0,
-    race_refusal="planning is up to the user; add a single task with `waggle task add`",
+    race_refusal=(
+        "an agent in a race cannot make a plan, but it can add a single task with `waggle task add`"
+    ),
 )
 def plan(  # noqa: PLR0913 - the command's options
     context: Context,
     goal: Annotated[str, arg("GOAL", "what you want to achieve; @FILE reads it from a file")],
     *,
-    agent: Annotated[str, opt("the planning agent: a client or a command line", "CMD")],
+    agent: Annotated[
+        str, opt("the agent that makes the plan: a name such as claude, or a command line", "CMD")
+    ],
     test: Annotated[
         tuple[str, ...], opt("a command that tests each task's candidates", "CMD")
     ] = (),
@@ -183,10 +203,12 @@ def plan(  # noqa: PLR0913 - the command's options
     The agent inspects the repository in a sandbox, and its changes are discarded. You then choose
     which of the tasks to add.
 
-    With --rounds or --goal-test, the plan ends in the question whether the goal is met. If it is
-    not, workers add the answer's follow-ups as the next round, without asking you. --goal-test
-    alone allows 3 rounds. That test runs once before the agent starts, and agents' changes to its
-    files never count.
+    With --rounds or --goal-test, a last task asks an agent whether the goal is met. If it is not,
+    workers add the tasks that this agent proposes as another round, without asking you.
+    --goal-test without --rounds allows 3 rounds.
+
+    waggle runs the goal's test once before the planning starts. Later runs ignore the agents'
+    changes to the test's own files, so that agents cannot weaken it.
     """
     command_lines.refuse_endpoints([agent], "inspect the repository")
     tests = tuple(map(context.make_cwd_command_portable, test))

@@ -20,7 +20,8 @@ from waggle.workqueue.settings.suite_config import TestOptions
 RoundsOpt = Annotated[
     int | None,
     opt(
-        "check the goal, and add what it lacks, for at most N rounds",
+        "after the tasks are done, check whether the goal is met and add tasks for what is "
+        "missing, for at most N rounds in all",
         "N",
         minimum=1,
         maximum=GOAL_ROUNDS_MAX,
@@ -28,10 +29,16 @@ RoundsOpt = Annotated[
 ]
 GoalTestOpt = Annotated[str | None, opt("a command that must pass for the goal to be met", "CMD")]
 GoalWorkOpt = Annotated[
-    tuple[str, ...], opt("let agents' changes to these files count for that test", "GLOB")
+    tuple[str, ...],
+    opt(
+        "files whose changes by agents the goal's test should use, although it would normally "
+        "ignore them",
+        "GLOB",
+    ),
 ]
 GoalProtectOpt = Annotated[
-    tuple[str, ...], opt("ignore agents' changes to these files in that test", "GLOB")
+    tuple[str, ...],
+    opt("further files whose changes by agents the goal's test should ignore", "GLOB"),
 ]
 
 
@@ -56,7 +63,8 @@ def build_terms(
     if request.test is None and (request.work or request.protect):
         raise WaggleError(
             "usage",
-            "--work and --protect apply to a goal's test, and there is none; nothing was started",
+            "nothing was started, because --work and --protect apply to a goal's test, and you "
+            "gave no --goal-test",
             "Add --goal-test CMD, or omit them.",
         )
     if request.rounds is None and request.test is None:

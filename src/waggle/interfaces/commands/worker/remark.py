@@ -20,11 +20,13 @@ from waggle.agents.races.single_attempt import end_abandoned_runs
 from waggle.agents.records.remarks import Remark, list_comments_for_run
 from waggle.agents.records.runs import RunPlan, list_race_tasks, list_runs
 from waggle.agents.records.steering import AgentMessage, MessageReceipt
+from waggle.base.actions import UserAction
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
+from waggle.base.utils.text import format_truncated_list, quote_title, sanitize_line, shorten_id
 from waggle.core.events import RunStatus
+from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.space import Draft
 from waggle.core.state.effects import list_reports
 from waggle.core.state.tasks import Task
@@ -32,10 +34,10 @@ from waggle.core.votes import candidates
 from waggle.core.votes.ballot import BallotCandidate, find_candidate_by_agent
 from waggle.core.votes.candidates import CandidateOrigin
 from waggle.core.votes.evidence import has_failed
-from waggle.core.votes.verdicts import REASON_CHARS_MAX, format_verdict
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
+from waggle.interfaces.commands.output.verdict_text import format_verdict_sentences
 from waggle.interfaces.commands.race import message
 from waggle.interfaces.commands.race.launch import run_race_slots, try_run_in_active_race
 from waggle.interfaces.commands.race.message import SentMessage
@@ -44,6 +46,7 @@ from waggle.interfaces.commands.results import lookup, output
 from waggle.interfaces.commands.results.leading_candidate import find_leading_candidate
 from waggle.interfaces.commands.results.output import CandidateShape
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.worker.run_text import format_failed_run
 from waggle.interfaces.commands.worker.single_run import run_single_attempt
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import build_patch, format_change_size
@@ -79,40 +82,64 @@ class RevisionResult(Model, frozen=True, kw_only=True):
     worked: bool
     """Whether `waggle work` made the old candidate. If so, the new one needs approval."""
     durable: Durable = Durable()
+    title: str = ""
+    """The task's title."""
 
 
 SentBack = RevisionResult  # the released name
 
 
-def _format_revision_result(result: RevisionResult | SentMessage) -> Iterator[str]:
+def _format_revision_result(result: RevisionResult | SentMessage) -> Iterator[str | UserAction]:
     if isinstance(result, SentMessage):
         yield from message.format_sent_message(result)
-        return
+    elif result.result is None:
+        yield from _format_failed_revision(result)
+    else:
+        yield from _format_new_candidate(result, result.result)
+
+
+def _format_failed_revision(result: RevisionResult) -> Iterator[str | UserAction]:
     task = shorten_id(result.task)
-    if result.result is None:
-        note = f": {sanitize_line(result.note, 400)}" if result.note else ""
-        yield f"no new candidate from {sanitize_line(result.agent, 40)} ({result.status}){note}"
-        if result.status == "paused" and not result.worked:
-            yield f"resume it with `waggle race --resume --task {task}`"
-        else:
-            yield f"see its output with `waggle show {task}`"
-        return
-    new, old = result.result, result.before
+    agent = sanitize_line(label_agent(result.agent), 80)
+    summary = (
+        f"{agent} made no new candidate for {quote_title(result.title)}, and the old one is "
+        "unchanged."
+    )
+    yield from format_failed_run(summary, result.status, result.note)
+    if result.status == "paused" and not result.worked:
+        options = (("resume", ""), ("task", task))
+        yield UserAction(label="Let the agent continue", command="race", options=options)
+    else:
+        yield UserAction(
+            label="See the agent's output", command="show", operands=(task,), is_reading=True
+        )
+
+
+def _format_new_candidate(
+    result: RevisionResult, new: CandidateShape
+) -> Iterator[str | UserAction]:
+    old = result.before
     names = output.build_display_names((new, old))
     files = format_truncated_list(result.files, 3)
-    yield f"{names[new.id]} changed {files} compared with {names[old.id]} ({result.changed})"
+    yield f"{names[new.id]} revised the change for {quote_title(result.title)}."
+    yield f"Compared with {names[old.id]}, it changed {files or 'no files'} ({result.changed})."
     yield from (f"  {sanitize_line(row)}" for row in result.lines)
     width = max(map(len, names.values()))
     for candidate in (new, old):
         yield f"  {names[candidate.id]:<{width}}  {candidate.tested}"
     if new.verdict is not None:
-        yield f"  {sanitize_line(format_verdict(new.verdict), REASON_CHARS_MAX)}"
-    yield from (f"  warning: {sanitize_line(flag)}" for flag in new.flags[:2])
-    yield f"next: `waggle diff {shorten_id(new.id)}` shows the full change,"
+        yield format_verdict_sentences(new.verdict)
+    yield from (f"Warning: {sanitize_line(flag, len(flag))}" for flag in new.flags)
     if result.worked:
-        yield f"      `waggle approve {shorten_id(new.id)}` accepts it in place of the old one"
+        yield "The new candidate replaces the old one only if you approve it."
+    operands = (shorten_id(new.id),)
+    yield UserAction(
+        label="See the full change", command="diff", operands=operands, is_reading=True
+    )
+    if result.worked:
+        yield UserAction(label="Approve it", command="approve", operands=operands)
     else:
-        yield f"      `waggle apply {shorten_id(new.id)}` copies it into your working tree"
+        yield UserAction(label="Copy it into your working tree", command="apply", operands=operands)
 
 
 @operation(
@@ -132,23 +159,33 @@ def remark(
     context: Context,
     result: Annotated[str, arg("RESULT", "a task id, a candidate id or an agent's name")],
     text: Annotated[
-        tuple[str, ...], arg("TEXT...", "what to change; each TEXT is one review comment")
+        tuple[str, ...], arg("TEXT...", "what the agent should change; each TEXT is one comment")
     ],
     *,
     at: Annotated[
         tuple[str, ...],
-        opt("the file or line that the first, second, ... TEXT refers to", "PATH[:LINE]"),
+        opt(
+            "the file or line that a comment is about; the first --at belongs to the first TEXT, "
+            "and so on",
+            "PATH[:LINE]",
+        ),
     ] = (),
     agent: Annotated[
         str | None,
-        opt("for a task, the one agent to tell; for a candidate, another client or command", "CMD"),
+        opt(
+            "for a task, send the message only to this agent; for a candidate, have this agent "
+            "revise it instead of its author",
+            "CMD",
+        ),
     ] = None,
 ) -> RevisionResult | SentMessage:
     """Send a message to a task's or candidate's agent.
 
-    An agent that is running is interrupted, and continues with the message. For a candidate, the
-    agent continues from its files and, if its client supports it, from its conversation. The
-    revision is a new candidate, and the old one is kept.
+    If the agent is running, it is interrupted, and then continues with your message.
+
+    If you name a candidate, its agent revises it. The agent starts from the candidate's files, and
+    keeps its earlier conversation if it supports that. The revision is a new candidate, and the
+    old one is kept.
     """
     _require_comments(text, at)
     # Trying an id as an agent's name would search the other tasks for the default one.
@@ -200,7 +237,7 @@ def _remark_on_task(
         return working <= recipients.list_receivers(space, task.id, sent)
 
     if not context.run_async(recipients.wait_until(is_delivered)):
-        waiting = "its race or worker, which is not responding"
+        waiting = "The race or worker that runs the agent has not responded yet."
     receivers = recipients.list_receivers(space, task.id, sent)
     local_runs = race_status.select_runs(space, task, ())
     others = [run for run in local_runs if run.slot not in receivers and agent in {None, run.name}]
@@ -209,9 +246,14 @@ def _remark_on_task(
             return _revise_best_candidate(context, task, text, at, agent, sent)
         # Its candidate is out of date now, or its stop is lifted.
         refresh_snapshot(context, task.id)
-        waiting = "the task's next agent" + ("" if is_race else ", which `waggle work` starts")
+        waiting = "The next agent that works on this task will get it."
+        if not is_race:
+            waiting += " If no worker is running, start one with `waggle work`."
         if list_reports(space.refresh_view(), [task.id]):
-            waiting = "the device that offers the task's effect, which may then run it"
+            waiting = (
+                "It waits for the device that offers this task's effect, which may then run the "
+                "effect."
+            )
     return SentMessage(
         task=task.id,
         message=sent,
@@ -298,8 +340,9 @@ def _require_comments(text: Sequence[str], at: Sequence[str]) -> None:
         )
         raise WaggleError(
             "usage",
-            f"{problem}; nothing was started",
-            'Describe what to change: `waggle remark claude "rename this" --at ferry/fares.py:12`.',
+            f"nothing was started, because {problem}",
+            'Say what the agent should change, as in `waggle remark claude "rename this" --at '
+            "ferry/fares.py:12`.",
         )
 
 
@@ -363,6 +406,7 @@ def _build_revision_result(
     is_from_queue = candidates.get_origin(space.refresh_view(), candidate_id).is_from_worker
     return RevisionResult(
         task=task.id,
+        title=task.body.title,
         remarks=[item.id for item in comments],
         agent=run.name,
         status=run.status or "unfinished",

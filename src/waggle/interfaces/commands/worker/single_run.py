@@ -50,7 +50,8 @@ def run_single_attempt(context: Context, task: Task, previous_candidate: str, sl
     except (KeyboardInterrupt, asyncio.CancelledError) as error:
         raise WaggleError(
             "interrupted",
-            "the agent was stopped; the previous candidate is unchanged",
+            "the agent was stopped before it had finished its revision. The previous candidate is "
+            "unchanged",
             "Run the command again to restart the agent.",
         ) from error
     finally:

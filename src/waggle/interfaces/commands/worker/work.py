@@ -12,6 +12,7 @@ import msgspec
 
 from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.agents.records.charges import read_budget_day
+from waggle.base.actions import UserAction
 from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL, InvalidError, WaggleError
 from waggle.base.utils.local_time import find_next_time, list_instants
 from waggle.base.utils.model import Model
@@ -135,8 +136,8 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
 Worked = QueueRunResult  # the released name
 
 
-def _format_queue_run_result(result: QueueRunResult) -> Iterator[str]:
-    yield f"started {format_count(result.started, 'agent run')}"
+def _format_queue_run_result(result: QueueRunResult) -> Iterator[str | UserAction]:
+    yield f"This worker started {format_count(result.started, 'agent run')}."
     for answers in result.answers:
         yield from format_answered_task(answers, SUMMARY if len(result.answers) == 1 else BRIEF)
     yield from format_risky_changes(result.high_risk)
@@ -147,24 +148,33 @@ def _format_queue_run_result(result: QueueRunResult) -> Iterator[str]:
     yield from format_linked_tasks(result.forge)
     yield from (f"not synced: {format_problem(problem)}" for problem in result.forge_problems)
     if result.forge_problems:
-        yield "next: `waggle forge sync` tries again; nothing was lost"
+        yield (
+            "Nothing was lost. To try syncing the issues and pull requests again, run `waggle "
+            "forge sync`."
+        )
     elif any(task.pull_request and task.pull_request.state == "open" for task in result.forge):
-        yield "next: review and merge the pull requests; `waggle work` acts on their CI and reviews"
+        yield (
+            "Review and merge the open pull requests. If their CI fails or a reviewer asks for "
+            "changes, `waggle work` has an agent revise them."
+        )
     for notice in result.host_notices:
         yield from format_host_notice(notice)
     if result.not_started:
-        yield f"not started: {sanitize_line(result.not_started, 2000)}"
+        yield f"not started: {sanitize_line(result.not_started, len(result.not_started))}"
     if result.not_reviewed and result.not_reviewed != result.not_landed:
         yield f"not reviewed: {result.not_reviewed}"
     if not result.pushed:
-        yield "not pushed: a remote lacks the results; keep this clone and run `waggle sync`"
+        yield (
+            "not pushed: This worker's results have not reached every remote. Do not delete this "
+            "clone. To push them, run `waggle sync`."
+        )
     if result.not_landed:
-        yield f"not landed: {sanitize_line(result.not_landed, 2000)}"
+        yield f"not landed: {sanitize_line(result.not_landed, len(result.not_landed))}"
     elif any(not task.forge for task in result.branch.results) and not result.branch.stuck:
         onto = format_onto_option(result.branch.selector)
         yield (
-            f"next: `waggle next{onto}` shows what would land, `waggle land{onto}` updates "
-            f"{result.branch.onto}"
+            f"To see what would land, run `waggle next{onto}`. To land it on "
+            f"{result.branch.onto}, run `waggle land{onto}`."
         )
 
 
@@ -193,13 +203,19 @@ def _get_exit_status(result: QueueRunResult) -> int:
 def work(context: Context, request: WorkRequest) -> QueueRunResult:
     """Run agents on the task queue and merge passing changes.
 
-    Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land`
-    updates your branch to it. An agent with no task left joins another agent's task, and the first
-    passing candidate is accepted; --no-join turns that off. If the repository has a remote, the
-    worker builds on the remote's branch and syncs waggle's log with it. With [forge] in
-    .waggle.toml, labelled issues become tasks and their candidates become pull requests. A task
-    that is assigned to an effect in this clone's effects.toml runs it, which needs no agent. Goals
-    get their next rounds, and routines their periods.
+    This starts a worker. The workers on all devices share the tasks, and merge the changes that
+    pass into one tested branch, `waggle/next` (the merge queue). To update your own branch to it,
+    run `waggle land`. If the repository has a remote, the worker builds on the remote's branch,
+    and syncs waggle's log with that remote.
+
+    When no other task is left, an idle agent also attempts a task that another agent is working
+    on, and the first change that passes is accepted. --no-join turns that off.
+
+    If .waggle.toml has a [forge] section, the worker turns labelled issues into tasks, and their
+    changes into pull requests. If a task is assigned to an effect, which is a command in this
+    clone's effects.toml such as a deployment, the worker runs that command instead of an agent.
+    The worker also adds tasks for goals that are not met yet, and starts routines when they are
+    due.
     """
     metrics = WorkerMetrics(context.runtime.now_ms, request.health_timeout)
     notifier = None
@@ -285,7 +301,7 @@ def _process_queue(
             raise WaggleError(
                 "interrupted",
                 "this worker was stopped before it could push its agents' progress",
-                "Run the same command in this clone to resume.",
+                "To resume, run the same command in this clone.",
             ) from error
         finally:
             context.space.commit_journal()
@@ -355,7 +371,10 @@ def _announce_next_budget(context: Context, options: WorkerOptions) -> None:
     renewal_ms = day.window.end_ms
     if options.budget_microusd and renewal_ms < (options.until_ms or 0) < NO_END_MS:
         amount, renewal = format_dollars(options.budget_microusd), format_local_time(renewal_ms)
-        message = f"the budget starts again at {renewal}, so this worker can spend {amount} again"
+        message = (
+            f"This worker may spend more than {amount} in all. The daily budget starts again at "
+            f"{renewal}, before the worker ends, so it can then spend another {amount}."
+        )
         context.emit("warning", message)
 
 
@@ -383,7 +402,7 @@ def _parse_until(text: str, now_ms: int) -> int | None:
     except (ValueError, OverflowError) as error:
         raise WaggleError(
             "usage",
-            f"{text!r} is not a valid end time",
+            f"{text!r} is not a valid end time for --until",
             "Use `--until empty`, `--until stopped` or a time such as 07:00. Nothing was started.",
         ) from error
     return next((instant for instant in instants if instant > now_ms), instants[-1])

@@ -1,0 +1,109 @@
+"""What `tasks`, `task edit`, `task done` and `task remove` print."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from waggle.base.actions import TextInput, UserAction
+from waggle.base.utils.text import quote_title, sanitize_line, shorten_id
+from waggle.interfaces.commands.tasks import output
+
+if TYPE_CHECKING:
+    from waggle.interfaces.commands.tasks.edit import TaskList, TaskWritten
+
+_FIELD_OPTIONS = {"labels": "label", "review": "", "terms": ""}
+"""The option that sets a field, unless it has the field's name. "" if there are several."""
+
+
+def format_task_summaries(result: TaskList) -> Iterator[str]:
+    if not result.tasks:
+        yield "There are no tasks yet. To add one, run `waggle task add TITLE`."
+    stage_width = output.measure_stage_column(result.tasks)
+    for task in result.tasks:
+        stage = (task.stage or "").ljust(stage_width)
+        count = f"{task.candidates:3} candidate{' ' if task.candidates == 1 else 's'}"
+        yield f"{shorten_id(task.id)}  {task.at}  {count}  {stage}  {sanitize_line(task.title, 70)}"
+
+
+def format_edited_task(result: TaskWritten) -> Iterator[str | UserAction]:
+    task = result.task
+    name = _name_task(result)
+    if task.removed:
+        yield f"Saved the edit, but {name} is removed."
+    elif task.state == "dropped":
+        yield f"Gave up {name}. Its state is “dropped”, so no worker will attempt it."
+    else:
+        yield f"Saved {name}. {_describe_state(result)}"
+        yield f"Details: {', '.join([f'priority {task.priority}', *output.list_annotations(task)])}"
+    if result.effect:
+        yield result.effect
+    yield from _format_warnings(result)
+
+
+def format_done_task(result: TaskWritten) -> Iterator[str | UserAction]:
+    if result.effect:  # only the caller's attempt has ended
+        yield result.effect
+    elif result.task.stage == "done":
+        yield f"Marked {_name_task(result)} as done."
+    else:
+        yield f"Marked {_name_task(result)} as done. {_describe_state(result)}"
+    yield from _format_warnings(result)
+
+
+def format_removed_task(result: TaskWritten) -> Iterator[str | UserAction]:
+    task = result.task
+    if task.removed:
+        yield f"{_name_task(result)} is removed."
+        return
+    yield (
+        f"{_name_task(result)} was not removed, because it has an edit that you may not have seen."
+    )
+    yield from task.notes
+    operands = (shorten_id(task.id),)
+    yield UserAction(
+        label="Read the task as it is now", command="task show", operands=operands, is_reading=True
+    )
+    yield UserAction(
+        label="Remove it anyway",
+        command="task remove",
+        operands=operands,
+        options=(("supersedes", task.seen),),
+    )
+
+
+def _name_task(result: TaskWritten) -> str:
+    title = quote_title(result.goal_title or result.task.title)
+    return f"{title} ({shorten_id(result.task.id)})"
+
+
+def _describe_state(result: TaskWritten) -> str:
+    task = result.task
+    if task.goal_state:
+        return f"It is a goal, and its state is “{task.goal_state}”."
+    if result.has_worker is None:
+        return f"Its state is “{task.stage or task.state}”."
+    if result.has_worker:
+        return "The task is ready for an agent, and a worker is running."
+    return "The task is ready for an agent, but no worker is running on this device."
+
+
+def _format_warnings(result: TaskWritten) -> Iterator[str | UserAction]:
+    yield from result.task.notes
+    for conflict in result.conflicts:
+        yield from output.format_conflicts([conflict])
+        yield _build_resolve_action(result.task, conflict.field)
+    if result.cycle:
+        yield output.describe_cycle(result.cycle)
+
+
+def _build_resolve_action(task: output.TaskRow, field: str) -> UserAction:
+    option = _FIELD_OPTIONS.get(field, field)
+    placeholder = "VALUE" if option else "OPTIONS"
+    return UserAction(
+        label="Replace them with the right value",
+        command="task edit",
+        operands=(shorten_id(task.id),),
+        options=(("supersedes", task.seen),),
+        text=TextInput(caption="The right value", option=option, placeholder=placeholder),
+    )
