@@ -248,8 +248,7 @@ def test_failing_setup_is_reported_and_no_agent_runs(workspace: Workspace) -> No
     assert (outcome.status, error["code"]) == (10, "failed")
     assert error["message"].startswith("no agent was started")
     assert error["message"].endswith("exited with status 7"), "the output is shown apart"
-    (started,) = [event for event in outcome.events if event["event"] == "set_up"]
-    assert started["command"] == args[-1]
+    assert {item["command"] for item in outcome.events if item["event"] == "set_up"} == {args[-1]}
     (output,) = [event for event in outcome.events if event["event"] == "output"]
     assert output["message"] == "no network"
     assert Path(output["log"]).read_text() == "no network\n"

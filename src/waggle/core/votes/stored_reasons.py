@@ -45,6 +45,7 @@ _VERDICT_REASONS = {
     "no test fails without this change; the test command reported no tests from {}": (
         f"{_NO_PROOF} The test command reported no tests from {{0}}, so check that it runs them."
     ),
+    "the reviewer {} rejected it: {}": "The reviewer {0} rejected the change, and said: {1}",
     "hidden tests fail": "The change fails the hidden tests, which agents cannot see.",
     "was not run against the task's hidden tests, which this device lacks": (
         "The change has not been run against the task's hidden tests, because this device does "
@@ -172,6 +173,7 @@ _RUN_NOTES = {
     "its answer is malformed: {}": (
         "The agent's answer cannot be chosen, because it does not have the required form: {0}"
     ),
+    "its worker stopped": "The attempt ended early, because the worker that ran it stopped.",
     "stopped by the user": "A person stopped the agent.",
     "asks (reply with `{}`): {}": "The agent has a question. To reply, run `{0}`. It asks: {1}",
     "answered (accept with `{}`, or insist on a change with `{}`): {}": (
@@ -188,6 +190,9 @@ _CAVEATS = {
         "The test command {0} was not run, because the change touches none of the `paths` that "
         "are set for it."
     ),
+    (
+        "it makes the same change as a candidate that was rejected"
+    ): "A person has already rejected another candidate that made the same change.",
     "no test loaded {}": "No test loaded {0}, so the tests did not check the change there.",
     "waggle could not observe which files the tests read (the checkout does not record access "
     "times)": (
