@@ -25,6 +25,7 @@ GENERATORS = {
     "docs/reference/cli.md": "cli_reference:generate_cli_reference",
     "docs/reference/entry-kinds.md": "kinds_reference:generate_kinds_reference",
     "docs/reference/errors.md": "error_reference:generate_error_reference",
+    "docs/reference/inbox-items.md": "inbox_reference:generate_inbox_reference",
     "docs/reference/limits.md": "limits_reference:generate_limits_reference",
     "docs/reference/mcp.md": "mcp_reference:generate_mcp_reference",
     "docs/reference/refs-and-files.md": "files_reference:generate_files_reference",

@@ -9,6 +9,8 @@ cli_guides       the pages to which docs/reference/cli.md links from each comman
 cli_reference    docs/reference/cli.md
 error_reference  docs/reference/errors.md
 files_reference  the list of local files in docs/reference/refs-and-files.md
+inbox_reference  docs/reference/inbox-items.md
+inbox_examples   the made-up situations on that page
 kinds_reference  docs/reference/entry-kinds.md
 limits_reference docs/reference/limits.md
 mcp_reference    docs/reference/mcp.md

@@ -118,10 +118,11 @@ def _group_by_operator(
     wanted = [item for item in decisions if not is_distrusted(space, item.replica)]
     newest_first = sorted(wanted, key=lambda item: (item.made, item.summary), reverse=True)
     groups = group_by(newest_first, lambda item: item.operator).values()
-    return [_describe_operator(space, group) for group in groups]
+    return [describe_operator(group, _build_trust_action(space, group[0])) for group in groups]
 
 
-def _describe_operator(space: LocalSpace, decisions: Sequence[IgnoredDecision]) -> IgnoredOperator:
+def describe_operator(decisions: Sequence[IgnoredDecision], remedy: UserAction) -> IgnoredOperator:
+    """Return the operator who has made the ignored `decisions`, of which the newest is first."""
     latest = decisions[0]
     summaries = ", ".join(item.summary for item in decisions[:DECISIONS_SHOWN_MAX])
     if omitted := len(decisions[DECISIONS_SHOWN_MAX:]):
@@ -131,7 +132,7 @@ def _describe_operator(space: LocalSpace, decisions: Sequence[IgnoredDecision]) 
         "because it does not trust that person as an operator (someone who may approve and reject "
         f"work). That person {summaries}."
     )
-    reason = Reason(cause, (_build_trust_action(space, latest),))
+    reason = Reason(cause, (remedy,))
     return IgnoredOperator(latest.replica, reason, latest.made)
 
 
@@ -140,9 +141,14 @@ def _build_trust_action(space: LocalSpace, decision: IgnoredDecision) -> UserAct
     if trust.get_device_operator_key(space.view.db, decision.replica) != decision.operator:
         step = f'add "{decision.operator}" to `operators` in .git/waggle/config.toml'
         return UserAction(label=f"If that is you, {step}")
+    return build_operator_trust_action(decision, space.name)
+
+
+def build_operator_trust_action(decision: IgnoredDecision, space_name: str) -> UserAction:
+    """Return the action that trusts the device of `decision`, together with its operator."""
     options = [("operator", "")]
-    if space.name != DEFAULT_SPACE:  # trust holds only within a space
-        options.append(("space", space.name))
+    if space_name != DEFAULT_SPACE:  # trust holds only within a space
+        options.append(("space", space_name))
     return UserAction(
         label=f"If that is you, trust {decision.replica[:12]}, {_OPERATOR_CONSEQUENCE}",
         command="members trust",

@@ -49,11 +49,16 @@ def find_start_block(space: LocalSpace) -> StartBlock | None:
     pause = find_active_pause(space.refresh_view())
     if pause is None:
         return None
+    return build_pause_block(pause.reason, pause.made, pause.by)
+
+
+def build_pause_block(reason: str, since_ms: int, by: str) -> StartBlock:
+    """Return the block for a pause that the writer `by` has begun, giving `reason`."""
     cause = "Work is paused, so waggle starts no agents and no effects."
-    if given := sanitize_line(pause.reason):
+    if given := sanitize_line(reason):
         cause += end_sentence(f" The reason given was: {given}")
     resume = UserAction(label="Resume", command="resume", outcome="end the pause")
-    return StartBlock(cause, (resume,), is_pause=True, since_ms=pause.made, by=pause.by)
+    return StartBlock(cause, (resume,), is_pause=True, since_ms=since_ms, by=by)
 
 
 def _find_held_entries(space: LocalSpace) -> StartBlock | None:
@@ -73,13 +78,18 @@ def _find_unknown_entries(space: LocalSpace) -> StartBlock | None:
     """Return which entry of a trusted device must be understood and is not, if there is one."""
     for replica, kind in read_critical_kinds(space.refresh_view()).items():
         if has_authority(space, replica):
-            cause = (
-                "Nothing starts or lands on this device, because its version of waggle is too "
-                f"old. Device {format_device(replica)} has recorded something that this version "
-                f"cannot read and must not ignore (a log entry of the kind {kind})."
-            )
-            return StartBlock(cause, (UserAction(label="Upgrade waggle on this device"),))
+            return build_unknown_kind_block(replica, kind)
     return None
+
+
+def build_unknown_kind_block(replica: str, kind: str) -> StartBlock:
+    """Return the block for an entry of `replica` whose `kind` this version must not ignore."""
+    cause = (
+        "Nothing starts or lands on this device, because its version of waggle is too "
+        f"old. Device {format_device(replica)} has recorded something that this version "
+        f"cannot read and must not ignore (a log entry of the kind {kind})."
+    )
+    return StartBlock(cause, (UserAction(label="Upgrade waggle on this device"),))
 
 
 def require_usable_log(space: LocalSpace, refusal: str, code: ErrorCode = "not_allowed") -> None:

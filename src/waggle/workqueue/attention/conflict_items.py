@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from waggle.base.actions import Reason, TextChoice, TextInput, UserAction
 from waggle.base.utils.clock import timestamp_to_millis
-from waggle.base.utils.text import format_truncated_list, shorten_id
+from waggle.base.utils.text import format_truncated_list, quote_title, shorten_id
 from waggle.core.files import doubts
 from waggle.core.log.format.device_labels import label_writer
 from waggle.workqueue.attention.facts import AttentionFacts, TaskConflict
@@ -49,7 +49,9 @@ def _iter_file_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             command="files restore",
             operands=(facts.file_arguments.get(removal.path, removal.path),),
             options=(("removed-by", shorten_id(removal.save)),),
-            outcome="put the lines back, if they were removed by mistake",
+            outcome=(
+                f"put the lines back, if edit {shorten_id(removal.save)} removed them by mistake"
+            ),
         )
         reason = Reason(doubts.describe_removal(removal), (restore,))
         item = build_item("file conflict", removal.path, removal.path, reason)
@@ -172,8 +174,8 @@ def _build_fact_conflict_item(register: Register[Fact], replica: str) -> Attenti
     seen = ",".join(head.id[:12] for head in register.heads)
     actions = _list_fact_actions(current, options, seen)
     cause = (
-        "Different values were recorded for this fact, and the conflict stays until you say which "
-        "one is correct."
+        f"Different values were recorded for the fact {quote_title(current.attribute)} of "
+        f"{quote_title(current.entity)}. The conflict stays until you say which one is correct."
     )
     item = build_item("fact conflict", current.entity, current.attribute, Reason(cause, actions))
     return replace(
@@ -209,4 +211,10 @@ def _list_fact_actions(
             keep, label="Retract it", command="fact retract", text=None, outcome=outcome
         )
         actions.append(retract)
-    return tuple(actions)
+    show = UserAction(
+        label="See the values",
+        command="fact conflicts",
+        outcome="see the values and who recorded them",
+        is_reading=True,
+    )
+    return (*actions, show)

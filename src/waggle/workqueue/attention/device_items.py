@@ -27,6 +27,7 @@ from waggle.workqueue.attention.queue_notices import UPGRADE_STEP, describe_olde
 if TYPE_CHECKING:
     from waggle.agents.runs.paused_agents import ClientBackoff
     from waggle.core.log.journal.quarantine import QuarantinedEntry
+    from waggle.core.membership.agent_status import AgentShape
     from waggle.core.sync.replication_status import RemoteStatus
 
 UNREACHABLE_MS_MAX = 24 * 3600 * 1000
@@ -181,16 +182,13 @@ def _explain_failed_sync(name: str, remote: RemoteStatus, replica: str) -> Reaso
         retry = replace(retry, operands=(name,))
     consequence = "Until a sync succeeds, your devices may not see each other's work."
     if remote.trouble not in TRANSIENT_KINDS:
-        return Reason(
-            f"The last sync with {name} failed, because {meaning}. {consequence}", (retry,)
-        )
+        cause = join_sentences(f"The last sync with {name} failed.", meaning, consequence)
+        return Reason(cause, (retry,))
     # Working offline is normal. Only failed attempts count, since a device may also have been off.
     if not remote.failing_ms or remote.tried_ms - remote.failing_ms < UNREACHABLE_MS_MAX:
         return None
-    cause = (
-        f"Every sync with {name} since {format_item_time(remote.failing_ms)} has failed, most "
-        f"recently because {meaning}. {consequence}"
-    )
+    failure = f"Every sync with {name} since {format_item_time(remote.failing_ms)} has failed."
+    cause = join_sentences(failure, meaning, consequence)
     check = UserAction(label=f"Check that device {format_device(replica)} can reach {name}")
     return Reason(cause, (retry, check))
 
@@ -199,14 +197,15 @@ def _build_secret_item(entry: QuarantinedEntry) -> AttentionItem:
     places = [f"{hit.rule} in {hit.place}:{hit.line}" for hit in entry.draft.findings]
     name = shorten_id(entry.id)
     cause = (
-        "waggle has not recorded or synced this log entry, because it may contain a secret "
+        "waggle has not added this entry to its log, which is permanent and is synced to other "
+        "devices, because the entry may contain a secret "
         f"({format_truncated_list(places, 3)}). It stays on this device unless you release it."
     )
     release = UserAction(
         label="It is harmless: record it",
         command="release",
         operands=(name,),
-        outcome="add it to the permanent log, if it has no secret",
+        outcome="release it into the log, if it has no secret",
     )
     reason = Reason(cause, (release, _build_held_action("see what was found")))
     return build_item("secret", entry.id, f"Quarantined entry {name}", reason)
@@ -223,8 +222,9 @@ def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     """Yield what is wrong with the logs of other devices."""
     for device, last in facts.forks.items():
         cause = (
-            "This device has written two conflicting versions of its log, because a copy of its "
-            "waggle data was used, such as a restored backup. waggle applies neither version "
+            f"Device {format_device(device)} has written two conflicting versions of its log, "
+            "which records its work. That happens when a copy of its "
+            "waggle data is used, such as a restored backup. waggle applies neither version "
             "until you choose one."
         )
         reason = Reason(cause, list_fork_actions(device, last))
@@ -232,7 +232,8 @@ def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for device, log in sorted(facts.invalid_logs.items()):
         actions = _list_invalid_log_actions(device, log, facts.replica)
         cause = (
-            "A part of this device's log failed verification, so waggle ignores that part. It may "
+            f"A part of the log of device {format_device(device)} failed verification, so waggle "
+            "ignores the work that is recorded there. That part may "
             "be damaged or forged."
         )
         reason = Reason(cause, actions)
@@ -280,15 +281,27 @@ def _name_device(device: str) -> str:
     return f"Device {format_device(device)}"
 
 
+def _format_silence(agent: AgentShape) -> str:
+    """Return " since" and the local time at which `agent` was last seen, or "" if unknown."""
+    from datetime import datetime  # imported lazily: few commands need it
+
+    last_seen = agent.seen or agent.since
+    if last_seen is None:
+        return ""
+    seen_ms = round(datetime.fromisoformat(last_seen).timestamp() * 1000)
+    return f" since {format_item_time(seen_ms)}"
+
+
 def _iter_unresponsive_agents(facts: AttentionFacts) -> Iterator[AttentionItem]:
     """Yield the silent agents that still hold a task. Once the claim ends, others can take it."""
     for agent in facts.agents:
         writer, task = f"{agent.replica}/{agent.name}", agent.doing or ""
         if agent.state not in {"suspect", "lapsed"} or facts.holders.get(task) != writer:
             continue
-        last_seen, name = agent.seen or agent.since, shorten_id(task)
+        name = shorten_id(task)
         cause = (
-            f"This agent took task {name}, but has given no sign of life since {last_seen}. It may "
+            f"This agent took task {name}, but has given no sign of life{_format_silence(agent)}. "
+            "It may "
             "have crashed or gone offline. Others leave the task alone until its claim expires."
         )
         take = UserAction(

@@ -11,7 +11,6 @@ from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
-    format_count,
     format_truncated_list,
     shorten_id,
 )
@@ -168,7 +167,8 @@ def list_older_devices(space: LocalSpace) -> tuple[str, ...]:
 def describe_older_devices(devices: Sequence[str]) -> str:
     """Return the warning about `devices`, which `list_older_devices` has listed."""
     names = format_truncated_list([*map(format_device, devices)], 5)
+    subject = f"Device {names}" if len(devices) == 1 else f"{len(devices)} devices ({names})"
     return (
-        f"{format_count(len(devices), 'device')} ({names}) last ran the queue with an older "
+        f"{subject} last ran the queue with an older "
         "version of waggle. That version can land a change twice, or on the wrong branch."
     )

@@ -240,7 +240,7 @@ def _build_skipped_routine_item(
         f"{unfinished.time} has not finished."
     )
     actions: tuple[UserAction, ...] = (
-        replace(build_drop_action(task), outcome="give up that run's unfinished task"),
+        replace(build_drop_action(task), outcome=f"give up that run's task {shorten_id(task)}"),
         _build_task_show_action(task, "see what that run is waiting for"),
     )
     if causes:

@@ -69,8 +69,8 @@ _KINDS_BY_EFFECT_STATE: dict[str, AttentionKind] = {
 _SENTENCES_BY_EFFECT_STATE = {
     "needs approval": "The effect “{}” needs approval before waggle runs its command.",
     "refused": "",  # its cause starts with the denial
-    "on hold": "The effect “{}” is on hold, and does not run for now.",
-    "failed": "The effect “{}” has failed.",
+    "on hold": "The effect “{}” is on hold.",
+    "failed": "waggle's last try to run the effect “{}” has failed.",
     "in doubt": "The effect “{}” is in doubt.",
 }
 _FATES_BY_DEPENDENCY_STATE = {
@@ -210,7 +210,8 @@ def _build_question_item(task: WaitingTask) -> AttentionItem:
 
 
 def _build_review_item(task: WaitingTask, candidate: str) -> AttentionItem:
-    approvals: tuple[UserAction, ...] = (build_approve_action(candidate),)
+    approve = build_approve_action(candidate, outcome="approve the change, so that it can land")
+    approvals: tuple[UserAction, ...] = (approve,)
     if list_choices(task.finding):
         approvals = list_choice_actions(task.finding, queued=True)
     actions = (
@@ -297,7 +298,7 @@ def _iter_goal_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
 
 def _build_goal_item(goal: GoalStatus) -> AttentionItem:
     stage = (
-        f"This goal is not met, and work on it is {goal.state} in round {goal.round} of "
+        f"This goal is not met. Work on it was {goal.state} in round {goal.round} of "
         f"{goal.rounds_max}."
     )
     cause = join_sentences(stage, goal.reason)
@@ -428,7 +429,7 @@ def _build_lost_race_item(race: OpenRace) -> AttentionItem | None:
     remedies = [build_drop_action(outcome.task), show]
     if race.is_raced and best.rejected is None:
         caption = "What should the agent do differently?"
-        purpose = "let the agent try again with a hint from you"
+        purpose = f"let the agent revise candidate {shorten_id(best.id)} with a hint from you"
         remedies.append(build_remark_action(best.id, "Retry with a note", caption, purpose))
     return build_item("failed", outcome.task, race.title, Reason(outcome.said, tuple(remedies)))
 
@@ -459,7 +460,9 @@ def _build_winner_item(race: OpenRace) -> AttentionItem:
     if (outcome.equals or outcome.finding.needs_person) and not race.has_ruling:
         return _build_tie_item(race, leader.id)
     kind: AttentionKind = "winner"
-    cause = outcome.said
+    cause = join_sentences(
+        "This task stays open until you take its winning candidate.", outcome.said
+    )
     if race.objections:
         kind = "objection"
         reasons = [f"{voter}: {reason}" for voter, reason in race.objections if reason]
@@ -489,7 +492,7 @@ def _build_tie_item(race: OpenRace, leader: str) -> AttentionItem:
     actions = list_choice_actions(race.finding, queued=not race.is_local, label=label)
     if not actions:
         actions = (
-            *_list_take_actions(race, leader, "the first"),
+            *_list_take_actions(race, leader, f"the first candidate ({shorten_id(leader)})"),
             UserAction(
                 label="Break the tie",
                 command="question",
@@ -515,6 +518,14 @@ def _list_tie_breaks(race: OpenRace) -> tuple[UserAction, ...]:
     )
     caption = "The correct value, in the same format"
     value = TextInput(caption=caption, option="value", placeholder="VALUE")
-    return pick, replace(
+    other = replace(
         pick, label="Another value", text=value, outcome="give a different result as the right one"
     )
+    show = UserAction(
+        label="See the results",
+        command="question",
+        operands=pick.operands,
+        outcome="see the input and the numbered results",
+        is_reading=True,
+    )
+    return pick, other, show

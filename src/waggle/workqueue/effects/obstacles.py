@@ -140,7 +140,7 @@ def _map_dependency_remedies(effect: HeldEffect) -> dict[str, list[UserAction]]:
             reject(
                 f"Have {name} made again",
                 "outdated",
-                "have that change made again with the current answer",
+                f"have the change of task {name} made again with the current answer",
             ),
             rewire,
         ],

@@ -379,17 +379,22 @@ def _compute_unblocked_task_state(
     )
 
 
-def _fail_after_attempts(
-    queue_state: QueueState, task: str, count: int, last_reason: str, last_clause: str
-) -> ScheduledTask:
-    """Return `task` as failed after `count` attempts, of which the last had that outcome."""
+def describe_failed_attempts(count: int, last_reason: str) -> str:
+    """Return that a task has failed after `count` attempts, and the reason of the last one."""
     summary = f"waggle has stopped retrying this task after {format_count(count, 'attempt')}."
     if not count:
         summary = (
             "waggle has stopped retrying this task, because its attempts kept being interrupted "
             "or becoming out of date."
         )
-    reason = join_sentences(summary, last_reason)
+    return join_sentences(summary, last_reason)
+
+
+def _fail_after_attempts(
+    queue_state: QueueState, task: str, count: int, last_reason: str, last_clause: str
+) -> ScheduledTask:
+    """Return `task` as failed after `count` attempts, of which the last had that outcome."""
+    reason = describe_failed_attempts(count, last_reason)
     clause = format_count(count, "attempt")
     if last_clause:
         clause += f", last: {last_clause}"

@@ -43,6 +43,7 @@ _LABELS = {
     "unresponsive": "silent",
 }
 """The word that starts an item's line, where that is not its kind."""
+_OPERAND_NOUNS = {"effects approve": "request", "approve": "candidate"}
 _COMMAND_PATTERN = r"`[^`]*`"
 _SHORT_ID_PATTERN = r"\b[0-9a-f]{8}\b"
 _READ_IN_FULL = UserAction(
@@ -99,7 +100,8 @@ def _select_shown_items(
     items: Sequence[AttentionItem],
 ) -> tuple[list[AttentionItem], list[AttentionItem]]:
     """Return the first items of each kind, and the others."""
-    shown, omitted = [], []
+    shown: list[AttentionItem] = []
+    omitted: list[AttentionItem] = []
     counts: Counter[str] = Counter()
     for item in sort_for_inbox(items):
         counts[item.kind] += 1
@@ -239,12 +241,11 @@ def _name_id(item: AttentionItem, name: str) -> str:
     if name == shorten_id(item.device or ""):
         return "device"
     for action in item.actions:
-        if action.command == "effects approve" and name in action.operands:
-            return "request"
+        if action.command in _OPERAND_NOUNS and name in action.operands:
+            return _OPERAND_NOUNS[action.command]
         if action.command.startswith("task ") and name in action.operands:
             return "task"
-        if action.command == "approve" and name in action.operands:
-            return "candidate"
+
         for option, value in action.options:
             if name in value:
                 return option
