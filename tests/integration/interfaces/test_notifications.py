@@ -9,7 +9,10 @@ from tests.support.attention import open_context, send_notifications
 from tests.support.queue.project_life import ProjectLife
 
 from waggle.base.actions import Reason
+from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal.web_url import save_public_url
+from waggle.core.log.space import Draft
+from waggle.core.state.effects import EffectRequest
 from waggle.core.state.pauses import WorkPause
 from waggle.interfaces.commands.attention import outbox, reader
 from waggle.interfaces.commands.attention.outbox import Outbox
@@ -71,9 +74,22 @@ def test_an_item_that_blocks_work_is_sent_again_each_day_until_it_is_gone(life):
     worker = NotifyingWorker(life)
     assert [item.is_reminder for item in worker.run_for(REMINDER_MS)] == [False]
     (reminder,) = NotifyingWorker(life).run_for(REMINDER_MS // 2)
-    assert reminder.message.startswith("still waiting: No work starts: work is paused: a freeze")
+    assert (reminder.kind, reminder.is_reminder) == ("paused", True)
+    assert reminder.message.startswith("This still waits for you.")
+    assert "a freeze" in reminder.message
     life.decide(WorkPause, over=True)
     assert worker.run_for(2 * REMINDER_MS) == []
+
+
+def test_an_item_with_a_time_in_its_cause_is_not_sent_again_on_the_next_day(life):
+    request = EffectRequest(offer="deploy", effect="deploy-1", within_s=3 * REMINDER_MS // 1000)
+    life.space.append(Draft(body=request), Agent(name="ant"))
+    (sent,) = send_notifications(life.space)
+    life.world.clock.advance_ms(REMINDER_MS + SETTLE_MS)
+    assert send_notifications(life.space) == []
+    (item,) = reader.read_attention(open_context(life.space)).items
+    assert (item.id, item.cause) == (sent.item, sent.cause)
+    assert "Jan 2026" in item.cause
 
 
 def test_a_failed_notification_is_tried_again_until_it_succeeds(life):

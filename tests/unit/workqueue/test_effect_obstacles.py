@@ -9,7 +9,12 @@ from msgspec.structs import replace
 
 from waggle.base.actions import Reason, format_actions
 from waggle.interfaces.web.item_forms import build_form
-from waggle.workqueue.effects.obstacles import HeldEffect, Obstacle, list_remedies
+from waggle.workqueue.effects.obstacles import (
+    HeldEffect,
+    Obstacle,
+    list_generic_remedies,
+    list_remedies,
+)
 from waggle.workqueue.effects.rule import CommitRequest, explain_missing_approval
 
 EFFECT = HeldEffect(task="a" * 64, offer="deploy", key="k", other="b" * 64, depends=("c" * 64,))
@@ -30,10 +35,16 @@ def test_unknown_dependencies_are_not_confirmed_as_none():
     assert confirm.label == "Confirm that bbbbbbbb needs nothing"
 
 
+def test_a_failure_is_to_be_fixed_on_the_device_that_has_reported_it():
+    fix, drop = list_generic_remedies("failed", EFFECT.task, EFFECT.key, "server")
+    assert fix.label.startswith("Fix this problem on device server. The worker there will then try")
+    assert (fix.command, drop.command) == ("", "task edit")
+
+
 def test_a_doubt_is_only_resolved_after_a_check():
     remedies = list_remedies("doubt", EFFECT)
     assert [action.label for action in remedies] == ["It happened", "It did not happen"]
-    assert format_actions(remedies).count("if you have checked") == 2
+    assert format_actions(remedies).count("once you have checked") == 2
 
 
 def test_the_cause_of_a_request_has_what_to_know_before_approving():

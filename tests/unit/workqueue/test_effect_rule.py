@@ -52,6 +52,24 @@ def test_each_obstacle_prevents_a_start_and_a_repeat(ready, obstacle):
     assert decide_effect(replace(ready, **obstacle), NOW_MS).action != "start"
 
 
+@pytest.mark.parametrize(
+    "obstacle",
+    [item for item in OBSTACLES if item.keys().isdisjoint({"order_problem", "request", "record"})],
+)
+def test_a_denial_comes_before_the_obstacles_of_a_start(obstacle):
+    denied = replace(READY, request=replace(APPROVED, is_approved=False, denier="You"))
+    decision = decide_effect(replace(denied, **obstacle), NOW_MS)
+    assert decision.state == "refused"
+    assert decision.reason.startswith("You denied")
+
+
+def test_a_change_for_a_former_answer_is_named_by_its_title():
+    outdated = replace(READY, dependencies=(Dependency("b", "outdated"),), titles={"b": "Prices"})
+    decision = decide_effect(outdated, NOW_MS)
+    assert (decision.state, decision.obstacle) == ("on hold", "outdated")
+    assert "“Prices” (b)" in decision.reason
+
+
 def test_only_an_effect_without_approval_follows_the_target():
     assert READY.commit == "approved"
     assert replace(READY, needs_approval=False).commit == "newest"

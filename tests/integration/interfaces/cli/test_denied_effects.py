@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from tests.support.item_causes import list_items, offer_effect
+from tests.support.attention import open_context
+from tests.support.item_causes import add_remote, list_items, offer_effect
 from tests.support.race.fixtures import workspace
 
 from waggle.core.log.format.entry import Agent
@@ -11,6 +12,8 @@ from waggle.core.log.space import Draft
 from waggle.core.state.effects import iter_unexpired_requests
 from waggle.core.state.task_lists import list_tasks
 from waggle.core.state.tasks import TaskAdd
+from waggle.interfaces.commands.attention.reader import read_attention
+from waggle.workqueue.attention.notifications import build_notification
 
 __all__ = ["workspace"]
 
@@ -54,7 +57,26 @@ def test_the_request_after_a_lapsed_denial_mentions_it(workspace):
     workspace.git("commit", "-q", "--amend", "-m", "Another commit")
     workspace.waggle("work")
     (item,) = list_items(workspace, "effect")
-    assert "refused an earlier request" in item["cause"]
+    assert "An earlier request to run this effect was denied" in item["cause"]
+
+
+def test_a_denial_is_still_the_cause_during_an_outage(workspace):
+    workspace.json("init")
+    add_remote(workspace)
+    workspace.json("ledger", "init")
+    offer_effect(workspace)
+    workspace.json("task", "add", "Go live", "--assignee", "deploy")
+    workspace.waggle("work")
+    (request,) = list_items(workspace)
+    workspace.json("effects", "approve", request["subject"], "--refuse")
+    (workspace.directory / "hub.git").rename(workspace.directory / "away.git")
+    workspace.waggle("work")
+    with workspace.space() as space:
+        items = read_attention(open_context(space)).items
+    (item,) = (item for item in items if item.task)
+    assert (item.kind, item.effect.state, item.is_own_decision) == ("on hold", "refused", True)
+    message = build_notification(item, None, is_reminder=True).message
+    assert message.endswith("“Go live”. You denied this effect, so it will not run.")
 
 
 def test_reading_some_requests_does_not_keep_the_view_from_advancing(workspace):

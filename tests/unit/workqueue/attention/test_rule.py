@@ -10,11 +10,12 @@ from msgspec.structs import replace
 from waggle.agents.runs.paused_agents import ClientBackoff
 from waggle.base.actions import Reason, UserAction
 from waggle.core.state.effect_shapes import EffectTask
+from waggle.core.state.effects import EffectRequest, RecordedRequest
 from waggle.core.state.start_gate import StartBlock
 from waggle.core.sync.replication_status import RemoteStatus
 from waggle.core.task_actions import build_drop_action
 from waggle.workqueue.attention import notifications
-from waggle.workqueue.attention.facts import Activity, AttentionFacts
+from waggle.workqueue.attention.facts import Activity, AttentionFacts, TaskStop
 from waggle.workqueue.attention.items import add_onset_to_id, build_item, build_item_id
 from waggle.workqueue.attention.next_actors import list_next_actors
 from waggle.workqueue.attention.notifications import NoticeHistory
@@ -22,8 +23,10 @@ from waggle.workqueue.attention.queue_notices import QueueNotice
 from waggle.workqueue.attention.rule import list_attention_items
 from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
 from waggle.workqueue.attention.task_items import LANDING_OUTCOME_MS, WORKER_REACTION_MS
+from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.integration.worker_notes import WorkerNote, WorkerPlans
 from waggle.workqueue.monitoring.notifier import MESSAGE_CHARS_MAX
+from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
 
 HERE, THERE = "1" * 64, "2" * 64
 A, B, C = "a" * 64, "b" * 64, "c" * 64
@@ -36,7 +39,7 @@ QUEUE = QueueSummary(
 )  # fmt: skip
 PAUSE = StartBlock("work is paused", is_pause=True, since_ms=5)
 VOTE = QueueNotice(task=A, title="Which?", why="a tie; `waggle approve 1` accepts one", answer=B)
-ITEM = build_item("failed", A, "A task", Reason("it broke", (build_drop_action(A),)))
+ITEM = build_item("failed", A, "A task", Reason("It broke.", (build_drop_action(A),)))
 
 
 def with_worker(facts, **plans):
@@ -104,27 +107,93 @@ def test_a_failed_sync_needs_a_person_unless_it_is_transient(trouble, kinds):
     assert list_kinds(replace(FACTS, remotes=remotes)) == kinds
 
 
+DEPLOYMENT = EffectTask(
+    task=B, title="Deploy", offer="deploy", key="k", state="waiting", why="", request=None,
+    device=HERE, since="", needs=(A,),
+)  # fmt: skip
+CHANGE = WaitingTask(task=A, title="", why="", result=C)
+READY_TO_LAND = replace(
+    FACTS,
+    unfinished={B: ()},
+    queue=replace(QUEUE, to_land=1, results=[CHANGE], landing_results=(C,)),
+)
+READY_TO_REVERT = replace(READY_TO_LAND, queue=replace(QUEUE, to_land=1))
+
+
 @pytest.mark.parametrize(("lands", "kinds"), [(False, ["landing"]), (True, [])])
 def test_a_change_that_an_effect_waits_for_needs_landing(lands, kinds):
-    effect = EffectTask(
-        task=B, title="Deploy", offer="deploy", key="k", state="waiting", why="", request=None,
-        device=HERE, since="", needs=(A,),
-    )  # fmt: skip
-    change = WaitingTask(task=A, title="", why="", result=C)
-    queue = replace(QUEUE, to_land=1, results=[change], landing_results=(C,))
-    facts = with_worker(replace(FACTS, queue=queue), lands=lands)
+    facts = with_worker(READY_TO_LAND, lands=lands)
     assert list_kinds(facts) == []
-    assert list_kinds(replace(facts, effects=(effect,))) == kinds
+    assert list_kinds(replace(facts, effects=(DEPLOYMENT,))) == kinds
 
 
 def test_a_revert_needs_landing_while_any_effect_waits():
-    effect = EffectTask(
-        task=B, title="Pay", offer="pay", key="k", state="waiting", why="", request=None,
-        device=HERE, since="",
-    )  # fmt: skip
-    facts = replace(FACTS, queue=replace(QUEUE, to_land=1))
-    assert list_kinds(facts) == []
-    assert list_kinds(replace(facts, effects=(effect,))) == ["landing"]
+    effect = replace(DEPLOYMENT, needs=())
+    assert list_kinds(READY_TO_REVERT) == []
+    assert list_kinds(replace(READY_TO_REVERT, effects=(effect,))) == ["landing"]
+
+
+@pytest.mark.parametrize("ready", [READY_TO_LAND, READY_TO_REVERT])
+@pytest.mark.parametrize(
+    "obstacle",
+    [
+        {"unfinished": {B: (C,), C: ()}},
+        {"block": PAUSE},
+        {"stops": {B: TaskStop(5, is_by_user=True)}},
+    ],
+)
+def test_a_landing_is_asked_for_only_if_it_is_the_last_obstacle(ready, obstacle):
+    facts = replace(ready, effects=(DEPLOYMENT,))
+    assert "landing" in list_kinds(facts)
+    assert "landing" not in list_kinds(replace(facts, **obstacle))
+
+
+def test_the_request_for_a_landing_names_the_effect_and_the_branch():
+    (item,) = list_attention_items(replace(READY_TO_LAND, effects=(DEPLOYMENT,)))
+    message = notifications.build_notification(item, None).message
+    assert "“Deploy” needs changes that are not on main yet" in message
+    assert "`--land`" in message
+    assert [action.command for action in item.actions] == ["land"]
+
+
+def test_a_skipped_routine_names_the_run_that_has_not_finished():
+    periods = (
+        PeriodStatus(start_ms=2, time="Wed 07:00", state="skipped"),
+        PeriodStatus(start_ms=1, time="Tue 07:00", state="unfinished", open_tasks=(A,)),
+    )
+    routine = RoutineStatus(name="brief", periods=periods)
+    (item,) = list_attention_items(replace(FACTS, routines=(routine,)))
+    assert "did not run on Wed 07:00, because its run of Tue 07:00 has not finished" in item.cause
+    assert "`waggle task show aaaaaaaa`" in item.action
+
+
+def test_a_time_in_a_cause_has_its_day_and_stays_the_same_when_the_day_changes():
+    body = EffectRequest(offer="deploy", effect="k", within_s=1)
+    request = RecordedRequest(
+        id=C, by=f"{HERE}/ann", body=body, requested_ms=NOW_MS, until_ms=NOW_MS + 1
+    )
+    today, tomorrow = (
+        list_attention_items(replace(FACTS, requests=[request], now_ms=now_ms))
+        for now_ms in (NOW_MS, NOW_MS + 24 * HOUR_MS)
+    )
+    assert today == tomorrow
+    assert "Sep 2001" in today[0].cause
+
+
+def test_the_time_of_the_next_attempt_gains_its_day_when_that_is_not_today():
+    def name_actor(now_ms):
+        facts = with_worker(replace(FACTS, now_ms=now_ms, start_times_ms={A: NOW_MS + 1}))
+        (actor,) = list_next_actors(facts, ())
+        return actor.text
+
+    assert "Sep" not in name_actor(NOW_MS)
+    assert "Sep" in name_actor(NOW_MS - 24 * HOUR_MS)
+
+
+def test_the_text_of_a_notification_about_a_goal_is_its_whole_cause():
+    goal = GoalStatus(task=A, title="", state="stopped", round=1, rounds_max=1, tasks=1, done=1)
+    item = replace(ITEM, cause="goal posts have moved.", goal=goal)
+    assert notifications.build_notification(item, None).text == item.cause
 
 
 def test_what_only_a_worker_knows_is_listed_also_while_it_exits():
@@ -245,12 +314,12 @@ def test_devices_take_turns_and_the_origin_of_an_item_goes_first(senders, origin
 
 def test_a_message_has_no_command_and_a_long_cause_gives_way_to_an_instruction():
     notification = notifications.build_notification(replace(ITEM, task=A), None)
-    assert notification.message == "Failed: A task: it broke"
+    assert notification.message == "Failed: “A task”. It broke."
     assert "`waggle task edit" in notification.action
     item = build_item("agent", A, "t" * 5000, Reason("c\n" * 5000, (UserAction(label="Log in"),)))
     message = notifications.build_notification(item, None).message
     assert len(message) <= MESSAGE_CHARS_MAX
-    assert message.endswith(". Log in")
+    assert message.endswith("… Log in.")
 
 
 @pytest.mark.parametrize(

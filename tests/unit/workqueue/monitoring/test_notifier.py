@@ -41,7 +41,10 @@ def test_a_failure_is_a_warning_and_later_notifications_are_sent(tmp_path: Path)
     notifier.send(FINISHED)
     notifier.send(FINISHED)
     notifier.close(WAIT_TIMEOUT_S)
-    assert warnings == ["the --notify command exited with 7: no route (event: finished)"] * 2
+    first, second = warnings
+    assert first == second
+    assert "(event: finished)" in first
+    assert first.endswith("the --notify command exited with 7: no route")
 
 
 def test_a_hanging_command_is_stopped_at_its_time_limit(tmp_path: Path) -> None:
@@ -49,7 +52,9 @@ def test_a_hanging_command_is_stopped_at_its_time_limit(tmp_path: Path) -> None:
     notifier = Notifier("sleep 999", str(tmp_path), os.environ, warnings.append, timeout_s=0.1)
     notifier.send(FINISHED)
     notifier.close(WAIT_TIMEOUT_S)
-    assert warnings == ["the --notify command was stopped after 0.1 s (event: finished)"]
+    (warning,) = warnings
+    assert "(event: finished)" in warning
+    assert warning.endswith("the --notify command was stopped after 0.1 s")
 
 
 def test_closing_stops_a_hanging_command_and_counts_what_was_lost(tmp_path: Path) -> None:
@@ -61,4 +66,5 @@ def test_closing_stops_a_hanging_command_and_counts_what_was_lost(tmp_path: Path
     wait_until((tmp_path / "pid").exists, "the command has started")
     notifier.close(0)
     wait_until(lambda: not is_alive(int((tmp_path / "pid").read_text())), "the signal has ended it")
-    assert warnings == ["the --notify command was stopped with 2 notifications not delivered"]
+    (warning,) = warnings
+    assert "2 notifications not delivered" in warning

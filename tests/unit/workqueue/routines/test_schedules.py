@@ -17,7 +17,7 @@ GOOD = {"cron": "0 7 * * mon-fri", "tasks": "[answer] Write the brief"}
         ({"cron": "61 7 * * *"}, "'61 7 * * *'"),
         ({"cron": "0 0 30 2 *"}, "'0 0 30 2 *'"),
         ({"cron": "* * * * * *"}, "five fields"),
-        ({"cron": "@reboot"}, "'@reboot' is none of @hourly"),
+        ({"cron": "@reboot"}, "'@reboot' is not one of the known names @hourly"),
         ({"cron": "0 7 * * fri-mon"}, "'0 7 * * fri-mon'"),
         ({"overlap": "queue"}, "neither 'skip' nor 'replace'"),
         ({"max_delay": "soon"}, "max_delay = 'soon'"),
@@ -108,7 +108,7 @@ def test_max_delay_includes_its_last_moment():
         ({"schedules": GOOD}, "in [schedules]"),
         ({"schedules": {"brief ": GOOD}}, "in [schedules.brief"),
         ({"routines": [GOOD]}, "in [routines]"),
-        (GOOD, "in no table"),
+        (GOOD, "outside any table"),
     ],
 )
 def test_the_settings_of_a_schedule_under_another_heading_are_a_typo(document, place):

@@ -30,4 +30,6 @@ def test_a_long_line_continues_behind_a_margin():
 
 def test_a_brief_view_says_how_much_it_omits():
     assert len(format_rows("line\n" * 3, is_brief=True)) == 3
-    assert format_rows("line\n" * 10, is_brief=True)[3].startswith("  … 7 more lines; read all")
+    assert format_rows("line\n" * 10, is_brief=True)[3].startswith(
+        "  … and 7 more lines. To read all"
+    )
