@@ -154,12 +154,27 @@ def test_a_candidate_that_shadows_a_test_of_the_target_is_not_pushed(project: Pr
     project.change({"tests/test_app.py": write_test(CHECK) + methods[0]})
     (done,) = project.run_queue()["results"]
     project.commit({"tests/test_app.py": write_test(CHECK) + methods[1]})
-    assert "Left out until an agent rebases them: 1" in project.waggle("land").out
+    assert "Left out 1 change that would cause" in project.waggle("land").out
     elsewhere = write_test(CHECK).replace("    def ", f"{methods[1]}    def ", 1)
     project.commit({"tests/test_app.py": elsewhere})
     for arguments in ((), (done["result"], "--as", "pr")):
         assert "tests" in project.expect_error("land", *arguments)[1]["message"]
     assert not project.git("branch", "--list", "pr")
+
+
+def test_land_does_not_count_the_attempts_of_a_failed_task_as_waiting(project: Project) -> None:
+    project.change({"notes.md": "the agent's\n"}, then="raise SystemExit(os.path.exists('stop'))")
+    project.run_queue()
+    project.commit({"notes.md": "the user's\n", "stop": ""})
+    landed = project.json("land")
+    assert (landed["awaiting_rebase"], landed["failed_tasks"]) == (1, 0)
+    (waiting,) = project.json("next")["tasks"]
+    assert waiting["explains_conflict"]
+    (task,) = project.run_queue(status=EXIT_FAILED)["tasks"]
+    assert task["state"] == "failed"
+    landed = project.json("land")
+    assert (landed["awaiting_rebase"], landed["awaiting_review"]) == (0, 0)
+    assert landed["failed_tasks"] == 1
 
 
 def test_an_edited_expected_values_file_needs_review(project: Project) -> None:

@@ -93,7 +93,7 @@ def test_only_ignored_settings_count(
     file: str, server: socket.socket, tmp_path: Path, *, is_warned: bool
 ) -> None:
     lines = warn(tmp_path, server.getsockname()[1], file, "DB_PORT = {port}")
-    assert [line.split()[0] for line in lines[:1]] == ([file] if is_warned else [])
+    assert [f" {file} names port" in line for line in lines[:1]] == ([True] if is_warned else [])
 
 
 def test_only_reachable_ports_count(server: socket.socket, tmp_path: Path) -> None:

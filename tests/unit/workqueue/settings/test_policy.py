@@ -145,11 +145,9 @@ def test_error_reports_its_line(world: World, text: str | bytes, line: int, expe
 
 def test_listed_paths_and_the_policy_file_need_review() -> None:
     assert not POLICY.explain_required_review(["src/a.py", "docs/deploy"])
-    assert (
-        POLICY.explain_required_review(["src/a.py", "deploy/eu/x.yml"])
-        == "it changes deploy/eu/x.yml"
-    )
-    assert WorkPolicy().explain_required_review([POLICY_FILE]) == f"it changes {POLICY_FILE}"
+    reason = POLICY.explain_required_review(["src/a.py", "deploy/eu/x.yml"])
+    assert "edits deploy/eu/x.yml, which" in reason
+    assert f"edits {POLICY_FILE}, which" in WorkPolicy().explain_required_review([POLICY_FILE])
 
 
 def test_options_tighten_and_never_loosen() -> None:

@@ -208,7 +208,7 @@ def test_any_value_gives_valid_tables(value: object, tmp_path: Path) -> None:
         ".env": f"A=$A$A\nDB_USER={value}\nDB_URL=postgres://{value}@localhost:{value}/{value}",
     }
     settings, notes = propose(tmp_path, files)
-    assert "no services are proposed" not in notes
+    assert "proposes no [services]" not in notes
     assert all(line.isprintable() for line in notes.split("\n"))
     assert settings.services or len(str(value)) > 1000  # YAML limits the length of a key
 

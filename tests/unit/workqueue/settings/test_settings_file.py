@@ -50,7 +50,7 @@ def test_proposal_is_added_once(current: str) -> None:
     ['services = { cache = { kind = "redis" } }', 'services.cache.kind = "redis"\nsignoff = true'],
 )
 def test_unusual_layout_is_refused_rather_than_damaged(current: str) -> None:
-    with pytest.raises(WaggleError, match="layout"):
+    with pytest.raises(WaggleError, match="is laid out"):
         add_settings(current.encode(), PROPOSAL)
 
 

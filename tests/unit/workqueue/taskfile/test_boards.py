@@ -6,6 +6,7 @@ import pytest
 from tests.support.queue.importing_device import Device
 
 from waggle.core.state.task_lists import list_ready_tasks
+from waggle.workqueue.taskfile.formats.checklist import PLACEHOLDER_REASON
 
 
 @pytest.fixture
@@ -46,7 +47,7 @@ def test_moving_an_item_below_blocked_takes_it_out_of_the_queue(device, rewrite)
 @pytest.mark.parametrize("item", ["[ ] *(none)*", "_Nothing yet._", "N/A", "(Add tasks here)", "—"])
 def test_a_placeholder_is_reported_and_never_becomes_a_task(device, item, rewrite):
     result = device.import_text(f"## Ready\n- (a) or (b)\n## Doing\n- {item}\n", rewrite=rewrite)
-    assert "it is a placeholder" in [part.reason for part in result.skipped]
+    assert PLACEHOLDER_REASON in [part.reason for part in result.skipped]
     assert device.count_changes((device.root / "TODO.md").read_text()) == (0, 0, 0)
     assert [item for item in list_ready(device) if item != "(a) or (b)"] == []
 
@@ -77,7 +78,8 @@ def test_every_unread_block_is_reported(device, item):
     text = f"| Day | Cost |\n|-|-|\n\n> - quoted\n\n```\n- code\n```\n\n---\n\nprose\n\n{item}\n"
     result = device.import_text(text)
     assert [part.line for part in result.skipped] == [1, 4, 6]
-    assert result.notes == ["ignored 1 line of text without bullets"]
+    (note,) = result.notes
+    assert note.startswith("Ignored 1 line of plain text")
 
 
 @pytest.mark.parametrize("rewrite", [False, True])

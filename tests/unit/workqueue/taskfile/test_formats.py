@@ -483,7 +483,7 @@ def test_each_task_is_a_unit_of_work(tmp_path: Path, text: str, expected: list[s
 
 
 def test_fields_that_belong_to_no_clear_task_are_refused(tmp_path: Path) -> None:
-    with pytest.raises(WaggleError, match="line 2 are fields"):
+    with pytest.raises(WaggleError, match=r"look like fields .* on line 2\)"):
         plan_file(tmp_path / "a.md", "- a\n- Status: done\n- b\n- Status: open\n")
 
 

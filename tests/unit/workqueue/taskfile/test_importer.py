@@ -103,7 +103,7 @@ def test_a_done_task_whose_line_was_deleted_is_named_once(device: Device) -> Non
     device.import_text("- [ ] feed the bees\n- [ ] buy jars\n")
     device.import_text("- [ ] feed the bees\n- [x] buy jars\n")
     [note] = device.import_text("- [ ] feed the bees\n").notes
-    assert "kept 1 done task" in note
+    assert "Kept 1 done task" in note
     assert "buy jars" in note
     assert not device.import_text("- [ ] feed the bees\n").notes
 

@@ -45,10 +45,10 @@ def test_explain_stays_in_the_title_of_a_change():
 @pytest.mark.parametrize(
     ("tags", "reason"),
     [
-        ("[answer] [vote-on:a]", "needs [schema:...]"),
+        ("[answer] [vote-on:a]", "needs a [schema:...]"),
         ("[answer] [schema:{}] [vote-on:a] [vote-on:]", "is empty"),
         ("[answer] [explain:no]", "takes no value"),
-        ("[schema:{}] [vote-on:a]", "add [answer]"),
+        ("[schema:{}] [vote-on:a]", "Add [answer]"),
     ],
 )
 def test_invalid_tags_are_refused(tags, reason):
@@ -72,5 +72,5 @@ def test_an_unknown_field_refuses_only_its_line(device, name):
     start = render_queue(device) if name == "QUEUE.md" else ""
     result = device.import_text(start + LINE.replace(":due", ":date") + "- fix the parser\n", name)
     (refusal,) = result.not_read
-    assert "it has 'team', 'due', 'why'" in refusal.reason
+    assert "has 'team', 'due', 'why'" in refusal.reason
     assert len(result.added) == 1

@@ -86,7 +86,7 @@ def test_nothing_is_imported_ahead_of_a_reported_line(device: Device, *, is_rend
 )
 def test_a_format_without_tags_reports_a_dependency_tag(device: Device, text: str) -> None:
     (refusal,) = device.import_text(text).not_read
-    assert "is not read in this format" in refusal.reason
+    assert "as a dependency in this file's format" in refusal.reason
     assert device.list_tasks() == ["build: open"]
 
 
@@ -144,9 +144,9 @@ def test_an_agents_task_does_not_start_before_an_invalid_one() -> None:
         ("Migrate (on hold)", "on hold"),
         ("Migrate - blocked by legal", "blocked"),
         ("~~Migrate~~ not needed", "struck out"),
-        ("This file lists our open work", "prose"),
-        ("Tasks are ordered by priority", "prose"),
-        ("Last updated: May", "prose"),
+        ("This file lists our open work", "remark about the file"),
+        ("Tasks are ordered by priority", "remark about the file"),
+        ("Last updated: May", "remark about the file"),
         ("List the blocked users", ""),
         ("Blocked users cannot log in", ""),
         ("Add the state `BLOCKED`", ""),

@@ -14,7 +14,13 @@ from waggle.workqueue.taskfile.document import (
     render_new_document,
     rewrite_document,
 )
-from waggle.workqueue.taskfile.line import LineError, QueueLine, format_line, parse_line
+from waggle.workqueue.taskfile.line import (
+    LOOKS_DONE_REASON,
+    LineError,
+    QueueLine,
+    format_line,
+    parse_line,
+)
 from waggle.workqueue.taskfile.snapshot import QueueSnapshot, RenderedLine
 
 TEXT = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=30)
@@ -216,7 +222,7 @@ def test_task_that_looks_done_is_refused(title: str) -> None:
     old = [RenderedLine(task="t", line=QueueLine(seq="1", title="old"))]
     for line in (f"[seq:1] {title}", f"[seq:1] old\n- {title}"):
         changes = diff_text(build_snapshot(old), f"{HEAD}- {line}")
-        assert [item.reason[:13] for item in changes.refused] == ["it looks done"]
+        assert [item.reason for item in changes.refused] == [LOOKS_DONE_REASON]
         assert (changes.adds, changes.edits, changes.removals) == ((), (), ())
     explicit = diff_text(build_snapshot(old), f"{HEAD}- [seq:1] old\n- [ ] {title}")
     assert [new.line.title for new in explicit.adds] == [title]

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from tests.support.queue.importing_device import Device
 
 from waggle.core.state import tasks
-from waggle.core.state.question_terms import is_counted
+from waggle.core.state.question_terms import TermsError, is_counted
 from waggle.interfaces.commands.taskfile.render import render
 from waggle.interfaces.commands.tasks.add import TaskAddRequest, task_add
 from waggle.workqueue.taskfile.line import (
@@ -21,6 +21,7 @@ from waggle.workqueue.taskfile.line import (
     parse_line,
     starts_with_attribute,
 )
+from waggle.workqueue.taskfile.term_tags import HIDDEN_CHECK_REASON, describe_refused_terms
 
 if TYPE_CHECKING:
     from tests.conftest import World
@@ -70,7 +71,7 @@ def test_terms_are_parsed(tags: str, terms: tuple[int, int, str, str]) -> None:
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        ("[lead:2] q", "add [answer]"),
+        ("[lead:2] q", "Add [answer]"),
         ("[answer] [lead:0] q", "from 1 to 100"),
         ("[answer] [lead:2] [attempts:1] q", "a lead of 2 is out of reach with [attempts:1]"),
         ("[answer] [lead:2] [attempts:101] q", "from 1 to 100"),
@@ -83,6 +84,13 @@ def test_terms_are_parsed(tags: str, terms: tuple[int, int, str, str]) -> None:
 def test_invalid_terms_are_refused(text: str, reason: str) -> None:
     with pytest.raises(LineError, match=re.escape(reason)):
         parse_line(text)
+
+
+def test_refused_terms_are_worded_from_the_problem_and_not_from_the_message() -> None:
+    error = TermsError("usage", "any other words", "Add --answer, or omit --explain.")
+    error.problem = "--lead 2 needs --attempts"
+    described = describe_refused_terms(error)
+    assert described == "[lead:2] needs [attempts:...]. Add [answer], or omit [explain]"
 
 
 @pytest.mark.parametrize("title", ["write docs [lead: Ann]", "[schema: v2](a.md) is out of date"])
@@ -140,7 +148,7 @@ def test_another_devices_check_is_not_rendered(world: World, device: Device) -> 
     for text in (render_queue(other), ""):
         copy = f"{text}- [answer] [check:...] something else\n"
         (refusal,) = other.import_text(copy, "QUEUE.md" if text else "TODO.md").not_read
-        assert "another device's command" in refusal.reason
+        assert refusal.reason == HIDDEN_CHECK_REASON
     edited = own.replace("[seq:1]", "[x] [seq:1]")
     assert other.count_changes(edited, "THEIRS.md") == (0, 1, 0)
 
@@ -170,4 +178,4 @@ def test_check_is_made_portable(device: Device) -> None:
 
 def test_term_after_the_title_is_noted(device: Device) -> None:
     (note,) = device.import_text("- [answer] which? [lead:2]\n").notes
-    assert note.startswith("line 1: [lead:...] is part of the title")
+    assert note.startswith("On line 1, [lead:...] is part of the title")

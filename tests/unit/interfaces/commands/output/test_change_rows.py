@@ -6,13 +6,14 @@ import random
 import re
 
 import pytest
+from msgspec.structs import replace
 
 from waggle.base.utils.text import shorten_test_name, truncate_at_word
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.briefings import Briefing, ChangeReview
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.verdicts import Verdict
-from waggle.interfaces.commands.output.queue_summary import format_landing
+from waggle.interfaces.commands.output.queue_summary import format_landing, format_queue_summary
 from waggle.interfaces.commands.output.verdict_text import count_labels, format_label
 from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
 
@@ -56,7 +57,11 @@ def test_seven_changes_fit_and_each_keeps_its_check(seed):
     summary = build_summary(changes, tested=True, already_failing=tests, flaky_tests=tests)
     lines = list(format_landing(summary, 21))
     assert len(lines) <= 21
-    assert all(len(line) <= 100 and line.isprintable() for line in lines)
+    assert all(line.isprintable() for line in lines)
+    # The table is followed by the tally and the two lists of tests, which are waggle's sentences.
+    assert max(map(len, lines[1:-3])) <= 100
+    assert lines[-3].startswith("  In total:")
+    assert max(len(line.partition(": ")[2]) for line in lines[-2:]) <= 100
     assert sum("| Check:" in line for line in lines) == 7
     assert set(re.findall(r"([a-z-]+)…", "\n".join(lines))) <= set(WORDS)
 
@@ -79,6 +84,38 @@ def test_order_is_decision_then_grade_then_agreement_then_size():
 def test_only_a_branch_that_passed_is_ready(tests_fail, state):
     summary = build_summary([build_change(0)], tested=False, tests_fail=tests_fail)
     assert next(format_landing(summary, 24)).startswith(f"1 change is {state} to land")
+
+
+@pytest.mark.parametrize(
+    "verdict", [Verdict(kind="verified"), Verdict(kind="needs_review", approved_by="codex")]
+)
+def test_a_persons_approval_is_named_first(verdict):
+    change = replace(build_change(0, "high", text="Prices."), verdict=verdict, is_approved=True)
+    text = "\n".join(format_landing(build_summary([change], tested=True), 24))
+    assert "[approved by a person, 1 follow-up]" in text
+    assert "by an agent" not in text
+    unapproved = build_summary([replace(change, is_approved=False)], tested=True)
+    assert "by a person" not in "\n".join(format_landing(unapproved, 24))
+
+
+def test_the_totals_count_every_state_that_status_shows():
+    stages = {"failed": 1, "needs input": 1, "in review": 2, "accepted": 3, "dropped": 4}
+    (line,) = format_queue_summary(build_summary([], tested=False, stages=stages))
+    assert "7 tasks" in line
+    assert line.endswith("1 failed, 1 needs input, 2 in review, 3 accepted.")
+
+
+def test_the_summary_cuts_no_explanation_and_keeps_its_tally():
+    why = "One attempt has ended. " * 100 + "THE END."
+    summary = build_summary(
+        [build_change(number) for number in range(3)],
+        tested=True,
+        attempting=[WaitingTask(task="t", title="Tax", why=why)],
+    )
+    assert f"  {why}" in format_queue_summary(summary)
+    tally = list(format_landing(summary, 0))[-1]
+    assert "2 more" in tally
+    assert "3 verified" in tally
 
 
 def test_a_label_says_who_approved_and_json_keeps_its_key():
@@ -109,7 +146,7 @@ def test_wide_characters_take_two_columns():
     changes = [build_change(0, "high", text="請" * 150), build_change(1, "low", text="a " * 80)]
     lines = format_landing(build_summary(changes, tested=True), 24)
     widened = [line.replace("請", "WW") for line in lines]
-    assert max(map(len, widened)) <= 100
+    assert max(map(len, widened[1:])) <= 100
     wide, narrow = (line for line in widened if "Task" in line)
     assert len(wide) == len(narrow)
     assert "W" * 40 in wide
