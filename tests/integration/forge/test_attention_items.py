@@ -149,7 +149,8 @@ def test_a_pull_request_that_needs_a_person_is_listed_until_its_label_goes(works
     remove_label = causes.fail_revision_of_pull_request(workspace)
     (item,) = list_items(workspace)
     assert (item["kind"], item["title"]) == ("pull request", "Fix the sum")
-    assert item["cause"].startswith("pull request #2: CI fails (lint)")
+    assert item["cause"].startswith("Pull request #2: ")
+    assert "CI fails (lint)" in item["cause"]
     assert item["forge_url"].endswith("/2")
     assert "device" not in item
     workspace.json("forge", "sync")

@@ -89,7 +89,7 @@ def test_each_kind_of_blocker(forge: MemoryForge, device: Device) -> None:
     assert device.get_scheduled(blocked).state == "waiting"
     assert device.read_links()[blocked].hold == "waits for #3, other/repo#2 to be closed"
     (post,) = list_posts(forge, blocked)
-    assert "waits for the work on #2 and waits for #3, other/repo#2 to be closed" in post
+    assert "the work on #2. It waits for #3, other/repo#2 to be closed" in post
 
     forge.state.links[blocked][-1] = replace(forge.state.links[blocked][-1], is_open=False)
     forge.close_issue(unlabelled)
@@ -106,7 +106,9 @@ def test_cycle_holds_its_tasks_until_it_is_broken(forge: MemoryForge, device: De
     first, second = forge.create_issue("first"), forge.create_issue("second")
     forge.add_blocker(first, second)
     forge.add_blocker(second, first)
-    assert "issue #1: its blockers form a cycle; remove one: #1 -> #2 -> #1" in settle(device).notes
+    (note,) = (note for note in settle(device).notes if note.startswith("issue #1: "))
+    assert "form a cycle" in note
+    assert "#1 -> #2 -> #1" in note
     assert [device.get_scheduled(number).state for number in (1, 2)] == ["waiting", "waiting"]
     assert ["form a cycle" in post for post in list_posts(forge, first)] == [True]
     forge.remove_links(first)
@@ -171,7 +173,7 @@ def test_changes_by_hand_are_kept(forge: MemoryForge, device: Device) -> None:
         TaskEdit(task=first_task, over=(first_task,), state="dropped"),
         TaskEdit(task=second_task, over=(second_task,), depends=(local,)),
     )
-    assert "dropped or removed by hand" in settle(device).notes[0]
+    assert "a person dropped or removed" in settle(device).notes[0]
     assert device.get_task(first).state == "dropped"
     assert ["--state open" in post for post in list_posts(forge, first)] == [True]
     assert f"the work on task {local[:8]}" in list_posts(forge, second)[0]
@@ -236,7 +238,7 @@ def test_outsiders_edit_needs_approval(
         prompts = [device.get_task(linked).prompt for linked in device.read_links()]
         assert prompts == (["x\n\napproved"] if is_frozen else [])
     (post,) = list_posts(forge, number)
-    assert 'remove the label "waggle" and apply it again' in post
+    assert 'removing the label "waggle" and applying it again' in post
     relabel(forge, number)
     assert not settle(device).notes
     assert device.get_task(number).prompt == "x\n\nedited again"
@@ -376,7 +378,9 @@ def test_failure_is_reported_once_for_each_text(forge: MemoryForge, device: Devi
         settle(device)
         assert len(list_posts(forge, number)) == count
         forge.edit_issue(number, body=f"Try {count}")
-    assert "> 3 attempts, last: @&#8203;owner broke it" in list_posts(forge, number)[0]
+    (quote,) = (line for line in list_posts(forge, number)[0].splitlines() if line.startswith("> "))
+    assert "3 attempts" in quote
+    assert "@&#8203;owner broke it" in quote
 
 
 # --- what maintainers write later ----------------------------------------------------------------
@@ -419,7 +423,7 @@ def test_command_does_not_approve_an_edit(forge: MemoryForge, device: Device) ->
     forge.comment_on_issue(number, "/waggle hurry")
     settle(device)
     assert device.get_task(number).prompt == "x\n\napproved"
-    assert ["apply it again" in post for post in list_posts(forge, number)] == [True, True]
+    assert ["applying it again" in post for post in list_posts(forge, number)] == [True, True]
 
 
 def test_failed_task_starts_again(forge: MemoryForge, device: Device) -> None:
@@ -501,11 +505,11 @@ def test_landed_issue_answers_edits_and_commands(
         settle(device)
     forge.comment_on_issue(number, "/waggle wave too")
     settle(device)
-    assert ["Reopen the" in post for post in list_posts(forge, number)] == [True, True]
+    assert ["reopen the issue" in post for post in list_posts(forge, number)] == [True, True]
     forge.reopen_issue(number)
     settle(device)
     assert device.get_task(number).id == task
-    assert "apply it again" in list_posts(forge, number)[-1]
+    assert "applying it again" in list_posts(forge, number)[-1]
 
 
 @pytest.mark.parametrize("is_closed_by_forge", [True, False])
@@ -523,4 +527,6 @@ def test_merge_of_an_outdated_change_does_not_end_the_issue_silently(
     forge.merge_pull_request(pull.number)
     device.reconcile_cleanly()
     assert device.get_scheduled(number).state == ("done" if is_closed_by_forge else "ready")
-    assert any("Reopen the" in post for post in list_posts(forge, number)) == is_closed_by_forge
+    assert (
+        any("reopen the issue" in post for post in list_posts(forge, number)) == is_closed_by_forge
+    )

@@ -78,7 +78,7 @@ def test_ci_gets_two_rounds_and_then_a_person(device: Device, forge: MemoryForge
     assert [entry.log for entry in read_feedback(device)] == [expected] * 2
     assert get_only_pull(forge).labels == ("needs-human",)
     *replies, comment = list_comments(forge, pull.number)
-    assert ["Revised in" in text for text in replies] == [True, True]
+    assert ["has revised" in text for text in replies] == [True, True]
     assert "CI fails (unit), and the limit of 2 revisions is reached" in comment
 
 
@@ -198,7 +198,7 @@ def test_push_after_the_plan_is_not_overwritten(device: Device, forge: MemoryFor
     round_ = device.open_round()
     push = plan_pull_requests(round_).actions[0]
     theirs = forge.push_commit(f"waggle/issue-{issue}", "mine", "mine\n")
-    with pytest.raises(WaggleError, match="someone has just changed"):
+    with pytest.raises(WaggleError, match="someone else has just changed"):
         push.apply(round_)
     assert forge.repository.resolve(f"waggle/issue-{issue}") == theirs
 

@@ -52,11 +52,10 @@ def test_dry_and_idle_rounds_write_nothing(forge: MemoryForge, devices: list[Dev
     before = describe_state(forge, device)
     planned = device.reconcile(dry_run=True).planned
     assert planned == (
-        ReportedAction(subject="issue #1", action="add the task 'Add a total'"),
+        ReportedAction(subject="issue #1", action="add the task “Add a total”"),
         ReportedAction(
             subject="issue #2",
-            action="comment that its current text was not taken, because it was edited "
-            "after it was labelled",
+            action="comment that its text was edited after it was labelled",
         ),
     )
     assert describe_state(forge, device) == before
@@ -77,7 +76,7 @@ def test_lease_holds_others_off_until_it_expires(
         assert (report.done, len(report.planned), report.failed) == ((), 1, ())
         assert report.busy
     world.clock.advance_ms(EXPIRY_MS)
-    assert devices[1].reconcile_cleanly() == ["issue #1: add the task 'x'"]
+    assert devices[1].reconcile_cleanly() == ["issue #1: add the task “x”"]
     lease.release()
 
 
@@ -174,7 +173,7 @@ def test_nothing_is_applied_without_the_forge_or_the_remote(
     assert len(devices[0].reconcile(forge.open_driver("wrong")).failed) == 1
     forge.repository.path.rename(world.directory / "gone")
     report = devices[0].reconcile()
-    assert "the log was not synced with origin" in report.failed[0].message
+    assert "could not sync its log with the remote origin" in report.failed[0].message
     assert devices[0].read_links() == {}
 
 

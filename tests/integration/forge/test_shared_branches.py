@@ -69,13 +69,13 @@ def test_revision_keeps_what_was_pushed_meanwhile(
     forge.repository.merge(pull.branch, "main", "Update branch")
     theirs = forge.push_commit(pull.branch, "theirs", "theirs\n")
     pass_branch_tests(device)
-    statuses = [step for step in settle(device) if "set the status" in step]
+    statuses = [step for step in settle(device) if "set the commit status" in step]
     assert [WAITING_STATUS.description in step for step in statuses] == [True]
     head = get_only_pull(forge).head
     assert run_git(device, "log", "-1", "--format=%P", head) == theirs
     assert run_git(device, "diff", "--name-only", theirs, head) == "greeting.txt"
     (reply,) = list_comments(forge, pull.number)
-    assert f"Revised in {head[:10]}, which changes greeting" in reply
+    assert f"commit {head[:10]}, and changes greeting" in reply
     assert forge.list_requested_reviewers(pull.number) == [REVIEWER]
     messages = run_git(device, "log", "--reverse", "--format=%B", f"origin/main..{head}")
     commit = forge.repository.merge("main", head, messages, squash=squash)
@@ -169,7 +169,7 @@ def test_comments_wait_for_a_request(device: Device, forge: MemoryForge) -> None
         forge.comment_on_pull_request(pull.number, "/waggle delete it all", author=OUTSIDER)
         settle(device)
     assert read_feedback(device) == []
-    assert str(list_comments(forge, pull.number)).count("Comments alone") == 1
+    assert str(list_comments(forge, pull.number)).count("do not start a revision") == 1
     forge.submit_review(pull.number, "approved")
     forge.submit_review(pull.number, "approved", "/waggle round up", author="owner")
     settle(device)

@@ -166,7 +166,7 @@ class PullScenarios:
         second = get_only_pull(forge)
         assert read_branch_file(device, second.branch, "greeting.txt") == "second"
         assert "rejected" in second.body
-        assert ["is rejected" in text for text in list_comments(forge, first.number)] == [True]
+        assert ["as rejected" in text for text in list_comments(forge, first.number)] == [True]
         forge.delete_branch(second.branch)
         settle(device)
         third = get_only_pull(forge)

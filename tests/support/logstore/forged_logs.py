@@ -120,11 +120,11 @@ INVALID_LOGS: dict[str, tuple[Callable[[Forger], str], str]] = {
     ),
     "wrong hash": (
         lambda f: f.write_segment(f.make_lines(2), overrides={"hash": "ab" * 32}),
-        "chain hash",
+        "the hash that it states",
     ),
     "first too high": (
         lambda f: f.write_segment(f.make_lines(2), overrides={"first": 2}),
-        "follows seq 0",
+        "ends at entry 0",
     ),
     "last too high": (
         lambda f: f.write_segment(f.make_lines(2), overrides={"last": 3}),
@@ -144,9 +144,9 @@ INVALID_LOGS: dict[str, tuple[Callable[[Forger], str], str]] = {
     ),
     "reordered": (lambda f: f.write_segment(f.make_lines(3)[::-1]), "timestamp"),
     "repeated": (lambda f: f.write_segment(f.make_lines(1) * 2), "timestamp"),
-    "a gap": (forge_with_gap, "out of order|follows seq 2"),
-    "the same segment twice": (forge_replayed, "chain hash|timestamp"),
-    "without its beginning": (forge_without_start, "follows seq 0"),
+    "a gap": (forge_with_gap, "out of order|ends at entry 2"),
+    "the same segment twice": (forge_replayed, "the hash that it states|timestamp"),
+    "without its beginning": (forge_without_start, "ends at entry 0"),
     "missing parent segment": (forge_with_missing_parent, "missing"),
     "no final newline": (forge_truncated, "truncated"),
     "no lines at all": (lambda f: f.write_segment(f.make_lines(1), blob=b""), "truncated"),

@@ -246,10 +246,10 @@ ATTACKS: dict[str, Attack] = {
     "another replica's segment, signed again": Attack(
         forge_resigned_segment, "another log or by another device"
     ),
-    "another's lines, signed again": Attack(forge_copied_lines, "chain hash"),
+    "another's lines, signed again": Attack(forge_copied_lines, "the hash that it states"),
     "replayed from another space": Attack(forge_other_space_segment, "another log"),
-    "two segments swapped": Attack(forge_swapped_segments, "follows seq 2", 2),
-    "hash of other lines": Attack(forge_wrong_hash, "chain hash"),
+    "two segments swapped": Attack(forge_swapped_segments, "ends at entry 2", 2),
+    "hash of other lines": Attack(forge_wrong_hash, "the hash that it states"),
     "clock does not advance": Attack(forge_stalled_clock, "timestamp"),
     "clock goes back in the second segment": Attack(
         forge_backward_clock_in_second_segment, "timestamp", 2

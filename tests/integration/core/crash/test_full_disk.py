@@ -75,7 +75,7 @@ def test_nearly_full_disk_reports_whether_entry_was_appended(
             was_appended = after > before
             before = after
             assert was_appended == (completed.returncode in {0, 8}), completed
-            assert was_appended == ("nothing was appended" not in completed.stderr), completed
+            assert was_appended == ("nothing was recorded" not in completed.stderr), completed
             assert ("the change was recorded as" in completed.stderr) == (
                 completed.returncode == 8
             ), completed

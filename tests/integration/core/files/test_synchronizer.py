@@ -86,12 +86,10 @@ def test_stale_copy_deletes_nothing(device_a: SharingDevice) -> None:
     device_a.write("- a\n")
     device_a.advance()
     assert device_a.read() == "- a\n- b\n- c\n"
-    assert device_a.list_notices() == [
-        (
-            "2 lines restored after an outdated copy was written. If you meant to delete them, "
-            "delete them again."
-        )
-    ]
+    (notice,) = device_a.list_notices()
+    assert "an outdated copy" in notice
+    assert "restored 2 lines" in notice
+    assert "delete them again" in notice
 
 
 def test_both_of_two_quick_writes_are_saved(device_a: SharingDevice) -> None:

@@ -88,7 +88,8 @@ def test_missing_candidate_file_is_an_error(world: World, space: LocalSpace) -> 
     delete_object(space, world.git(space.repository, "rev-parse", f"{segment.oid}:content/2/a/b"))
     report = verify_logs(space)
     assert not report.sound
-    assert list_reasons(report) == ["its file 'a/b' is missing"]
+    (reason,) = list_reasons(report)
+    assert "its file 'a/b' is missing" in reason
     assert [item.seq for item in report.problems] == [2]
 
 
@@ -99,10 +100,8 @@ def test_missing_candidate_commit_is_an_error(world: World, space: LocalSpace) -
     add_candidate(space, world, commit=commit)
     add_candidate(space, world, commit="de" * 20)
     space.commit_journal()
-    errors = list_reasons(verify_logs(space))
-    assert [reason.split(":")[0] for reason in errors] == [
-        f"its commit {'de' * 6} is missing",
-    ]
+    (reason,) = list_reasons(verify_logs(space))
+    assert f"its commit {'de' * 6} is missing" in reason
 
 
 @pytest.mark.parametrize("object_suffix", ["", "^{tree}", ":entries.jsonl"])
@@ -136,18 +135,19 @@ def test_journal_that_disagrees_with_segment_is_an_error(world: World, space: Lo
     world.add_task(space)
     space.journal.db.execute("UPDATE entry SET line = line || ' ' WHERE seq = 1")
     report = verify_logs(space)
-    assert list_reasons(report) == ["the journal and git have different entries at this position"]
+    (reason,) = list_reasons(report)
+    assert "this entry in git differs" in reason
     space.journal.db.execute("UPDATE entry SET id = ? WHERE seq = 2", ("ab" * 32,))
-    assert "the journal's id does not match the running hash" in list_reasons(verify_logs(space))
+    assert any("its id does not match" in reason for reason in list_reasons(verify_logs(space)))
 
 
 def test_gap_in_journal_is_an_error(world: World, space: LocalSpace) -> None:
     for _ in range(3):
         world.add_task(space)
     space.journal.db.execute("DELETE FROM entry WHERE seq = 2")
-    assert list_reasons(verify_logs(space)) == [
-        "the journal continues at 3, but the log in git ends at 1"
-    ]
+    (reason,) = list_reasons(verify_logs(space))
+    assert "in git ends at entry 1" in reason
+    assert "continues at entry 3" in reason
 
 
 def test_missing_ref_is_an_error_and_newer_ref_is_a_note(world: World, space: LocalSpace) -> None:
@@ -157,14 +157,15 @@ def test_missing_ref_is_an_error_and_newer_ref_is_a_note(world: World, space: Lo
     world.fetch_logs(space, other)
     name = format_log_ref("main", other.replica)
     space.objects.refs.delete_refs([name])
-    assert "ref is missing" in list_reasons(verify_logs(space))[0]
+    assert "ref of this log is missing" in list_reasons(verify_logs(space))[0]
     world.add_task(other)
     (second,) = other.commit_journal()
     world.fetch_objects(space, other)
     space.objects.refs.set_ref(name, second.oid)
     report = verify_logs(space)
     assert report.sound
-    assert list_reasons(report, "note") == ["its ref does not point to the verified tip"]
+    (note,) = list_reasons(report, "note")
+    assert "does not point to the latest entries" in note
     assert report.entries == 1
     assert first.oid != second.oid
 

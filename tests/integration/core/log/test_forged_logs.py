@@ -101,7 +101,7 @@ def test_ref_not_named_after_replica_is_reported(world: World, space: LocalSpace
     space.objects.refs.set_ref("refs/waggle/main/0", oid)
     assert [item.replica for item in space.discover_logs()] == ["0"]
     assert len(list_visible_tasks(space.refresh_view())) == 1, "the log itself is accepted"
-    assert "does not name a device" in verify_logs(space).problems[0].reason
+    assert "not the log of any device" in verify_logs(space).problems[0].reason
 
 
 def test_segments_before_invalid_one_are_accepted_regardless_of_timing(
@@ -271,7 +271,7 @@ def test_invalid_body_skips_only_its_entry(world: World, space: LocalSpace) -> N
     report = verify_logs(space)
     assert report.sound
     assert [item.seq for item in report.problems] == [1, 2, 3, 4, 5, 6]
-    assert all(item.reason.startswith("skipped") for item in report.problems)
+    assert all("is skipped" in item.reason for item in report.problems)
 
 
 def test_duplicate_json_keys_are_read_consistently_and_reported(

@@ -102,7 +102,9 @@ def test_token_from_a_different_history_is_never_satisfied(world: World) -> None
     first.commit_journal()
     world.fetch_logs(second, first)
     for seq in (1, 3):
-        with pytest.raises(WaggleError, match="differs from the one in the token") as caught:
+        with pytest.raises(
+            WaggleError, match="differs from the one that the token names"
+        ) as caught:
             FakeSleepClock().wait(second, encode_token({first.replica: (seq, "00000000")}), 60)
         assert caught.value.code == "behind"
 

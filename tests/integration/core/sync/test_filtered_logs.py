@@ -136,7 +136,7 @@ def test_a_remotes_copy_of_a_lost_log_is_signed_only_if_it_is_intact(
         assert get_only_remote(sync(space, make_remote(hub))).own == 2
         return
     refs = git(hub, "for-each-ref")
-    with pytest.raises(WaggleError, match="none of the remotes that were contacted"):
+    with pytest.raises(WaggleError, match="None of the remotes that waggle contacted"):
         sync(space, make_remote(hub))
     assert git(hub, "for-each-ref") == refs
 

@@ -364,7 +364,7 @@ def test_one_of_several_remotes_is_not_guessed(world: World) -> None:
     space_a = world.open_space("one")
     for name in ("team", "upstream"):
         world.git(space_a.repository, "remote", "add", name, f"https://{name}.invalid/x.git")
-    with pytest.raises(WaggleError, match="which of the remotes team, upstream") as caught:
+    with pytest.raises(WaggleError, match="named origin: team, upstream") as caught:
         factory.open_ledger(space_a)
     assert "waggle init --remote team" in caught.value.next_step
 

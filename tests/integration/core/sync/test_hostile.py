@@ -117,7 +117,7 @@ def test_logs_rejected_by_git_are_reported_and_the_rest_syncs(scene: Scene) -> N
         findings = {finding["replica"]: finding for finding in remote_report["findings"]}
         for name, forger in forgers.items():
             assert findings[forger.replica]["kind"] == "refused", name
-            assert "git rejected the log" in findings[forger.replica]["what"], name
+            assert "git rejected the copy of this log" in findings[forger.replica]["what"], name
         assert remote_report["received"] == {scene.honest.replica: 1}
     assert user.list_titles() == ["honest 1", "honest 2"]
     assert user.json("verify")["verified"]
@@ -385,7 +385,7 @@ def test_task_with_an_unknown_rule_is_ranked_by_the_default_rule(scene: Scene) -
     scene.user.sync()
     chosen = scene.user.json("choose", task)
     assert chosen["winner"]["author"].startswith("eve")
-    assert "does not support the task's rule" in chosen["said"]
+    assert "does not support the task's ranking rule" in chosen["said"]
 
 
 # --- Names and terminal output -------------------------------------------------------------------

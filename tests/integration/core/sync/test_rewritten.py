@@ -155,7 +155,7 @@ def test_lost_segments_are_fetched_from_any_remote_that_has_them(world: World, h
     git(world.directory / "one", "gc", "-q", "--prune=now")
     space_a = world.open_space(space_a.repository)
     world.add_task(space_a)
-    with pytest.raises(WaggleError, match="none of the remotes that were contacted") as caught:
+    with pytest.raises(WaggleError, match="None of the remotes that waggle contacted") as caught:
         sync(space_a, make_remote(empty))
     assert "waggle sync PATH" in caught.value.next_step
     assert sync(space_a, make_remote(empty), make_remote(hub)).remotes[1].own == 3
