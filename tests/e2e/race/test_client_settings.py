@@ -7,6 +7,7 @@ from pathlib import Path
 
 from tests.support.race.workspace import FIX, Workspace
 
+from waggle.agents.client_config.discovery import SCRIPT_BYTES_MAX
 from waggle.interfaces.diagnostics.client_logins import compare_login_statuses
 
 _CLAUDE = f"""#!/bin/sh -e
@@ -66,7 +67,7 @@ def test_client_gets_its_configuration_and_tests_do_not(workspace: Workspace) ->
         "--agent", "claude", "--no-reviewer", "--test", f"{test} && grep -q + calc.py"
     )
     assert outcome.status == 0, outcome
-    assert "uncommitted changes: pkg/" in outcome.out
+    assert "uncommitted changes to pkg/" in outcome.out
     assert outcome.get_run()["status"] == "done"
     assert "--env BOT_TOKEN" in outcome.out
     assert "--readable ~/diary" in outcome.out
@@ -86,6 +87,18 @@ def test_doctor_explains_a_login_that_works_only_outside(workspace: Workspace) -
     findings = [item["what"] for item in workspace.json("doctor")["diagnoses"]]
     assert any("claude is logged in outside the sandbox, but" in text for text in findings)
     assert any("claude does not get the variable BOT_TOKEN" in text for text in findings)
+
+
+def test_doctor_keeps_a_warning_of_two_sentences_apart_from_its_next_step(
+    workspace: Workspace,
+) -> None:
+    home = Path(workspace.env["HOME"])
+    configure_claude(workspace, home)
+    (home / "dotfiles/bin/guard.sh").write_text("# x\n" * SCRIPT_BYTES_MAX)
+    diagnoses = workspace.json("doctor")["diagnoses"]
+    (warning,) = (item for item in diagnoses if "guard.sh is larger than" in item["what"])
+    assert warning["what"].startswith("claude may lack variables or files in the sandbox. ")
+    assert warning["next_step"].startswith("If it needs other variables or files")
 
 
 def test_doctor_says_how_to_log_in() -> None:

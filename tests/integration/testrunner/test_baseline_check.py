@@ -45,7 +45,7 @@ def test_tests_that_ignore_the_sources_start_no_agent(
     warnings = project.check(
         project.open_runner({}, replace(settings, allows_placeholder_tests=True))
     )
-    assert ("could not observe" in warnings) != records_reads
+    assert ("cannot see which files the tests read" in warnings) != records_reads
 
 
 @pytest.mark.parametrize("kind", ["copied", "mounted", "noatime"])
@@ -102,7 +102,8 @@ def test_a_checker_of_other_files_is_accepted_once_it_is_declared(project: Proje
     settings = replace(settings, non_source_commands=tuple(declared))
     warnings = project.check(project.open_runner({}, settings))
     assert "does not test" not in warnings
-    assert '`cksum "Dockerfile"` has `reads_source = false`' in warnings
+    assert 'does not check that `cksum "Dockerfile"` tests' in warnings
+    assert "`reads_source = false`" in warnings
 
 
 def test_a_race_says_which_known_failures_it_excuses(project: Project) -> None:
@@ -111,10 +112,10 @@ def test_a_race_says_which_known_failures_it_excuses(project: Project) -> None:
     settings = replace(UNITTEST, excuses=Excuses(known_failures=("*.test_old",)))
     suite_runner = project.open_runner(files, settings)
     warnings = project.check(suite_runner, in_queue=False)
-    assert "without fixing what `known_failures` lists: test_old.Old.test_old" in warnings
+    assert "without fixing test_old.Old.test_old, because `known_failures`" in warnings
     suite_runner.settings = replace(settings, project_commands=("make test",))
     warnings = project.check(suite_runner, in_queue=False)
-    assert "no candidate passes unless it fixes test_old.Old.test_old" in warnings
+    assert "unless it fixes test_old.Old.test_old, although `known_failures`" in warnings
 
 
 def test_tests_may_read_only_what_the_setup_builds(project: Project) -> None:
@@ -197,8 +198,9 @@ def test_a_red_target_starts_agents_although_other_tests_try_connections(project
     )
     settings = replace(UNITTEST, excuses=Excuses(is_automatic=False))
     warnings = project.check(project.open_runner({"test_cart.py": tests}, settings))
-    assert "skipped 1 test, and 2 connections failed" in warnings
-    assert "unless it fixes 3 tests" in warnings
+    assert "skipped 1 test" in warnings
+    assert "2 network connections failed" in warnings
+    assert "only if it also fixes 3 tests" in warnings
 
 
 @pytest.mark.parametrize(
@@ -215,7 +217,7 @@ def test_a_broken_build_stops_a_worker_unless_the_code_is_to_blame(
     suite_runner = project.open_runner({"test_cart.py": write_tests(), "cart.py": source})
     checked = asyncio.run(check_baseline(suite_runner, project.commit, excuses_failures=True))
     assert bool(checked.start_error) != starts
-    assert ("The agents are expected to fix this" in "".join(checked.warnings)) == starts
+    assert ("the agents are expected to fix it" in "".join(checked.warnings)) == starts
 
 
 def test_suite_that_exits_early_with_0_starts_no_agent_unless_it_is_listed(
@@ -226,9 +228,9 @@ def test_suite_that_exits_early_with_0_starts_no_agent_unless_it_is_listed(
         WaggleError, match="exited with 0 after 1 test, but did not finish"
     ) as error:
         project.check(project.open_runner(files))
-    listed = tomllib.loads(error.value.next_step.rpartition("the target: ")[2])["known_failures"]
+    listed = tomllib.loads(error.value.next_step.rpartition("changes land: ")[2])["known_failures"]
     settings = replace(UNITTEST, excuses=Excuses(known_failures=tuple(listed)))
-    assert "changes land although later tests do not run" in project.check(
+    assert "tests that it does not reach check nothing" in project.check(
         project.open_runner({}, settings)
     )
 
@@ -256,6 +258,4 @@ def test_crash_on_the_target_is_announced_and_agents_still_start(
     project: Project, status: int
 ) -> None:
     files = {"test_cart.py": write_tests(zero=f"__import__('os')._exit({status})")}
-    assert "No candidate is accepted unless it finishes" in project.check(
-        project.open_runner(files)
-    )
+    assert "accepted only if that command finishes" in project.check(project.open_runner(files))

@@ -82,7 +82,7 @@ def test_candidate_is_not_failed_if_an_agent_keeps_the_port(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(shared_ports, "PORT_WAIT_S", 0.01)
-    with pytest.raises(WaggleError, match=r"not judged.*process \d+ on port"):
+    with pytest.raises(WaggleError, match=r"no test result.*process \d+ on port"):
         run_tests(host, f"{SERVE} /dev/null")
 
 

@@ -96,7 +96,7 @@ def test_env_table_counts_in_both_directions(tmp_path: Path) -> None:
     files = {WORKFLOW: make_workflow("pytest", {"run": "pytest", "env": {"A": "1"}})}
     plain, same = propose(tmp_path, files, "pytest", env={"A": "1"}).checks
     assert (plain.state, same.state) == ("not run", "run")
-    assert "[env] sets A" in plain.reason
+    assert "[env] in .waggle.toml sets A" in plain.reason
     assert not list_unrun(propose(tmp_path, files, "pytest", "env -u A pytest", env={"A": "1"}))
 
 
@@ -411,10 +411,15 @@ def test_replaced_step_shows_the_lines_that_no_command_has(
     [
         ("export A=1\npytest", {"A": "1"}, "run", ""),
         ("export A=1\npytest", {"A": "2"}, "not run", ""),
-        ("pytest\nexport A=1", {"A": "1"}, "not run", "its script sets"),
-        ("(export A=1)\npytest", {"A": "1"}, "not run", "its script sets"),
-        ("export A=1\npytest", {"A": "1", "B": "1"}, "not run", "[env] sets B, which"),
-        ("export A=$PWD\npytest", {"A": "1"}, "not run", "its script sets"),
+        ("pytest\nexport A=1", {"A": "1"}, "not run", "this step's script sets"),
+        ("(export A=1)\npytest", {"A": "1"}, "not run", "this step's script sets"),
+        (
+            "export A=1\npytest",
+            {"A": "1", "B": "1"},
+            "not run",
+            "[env] in .waggle.toml sets B, but",
+        ),
+        ("export A=$PWD\npytest", {"A": "1"}, "not run", "this step's script sets"),
     ],
 )
 def test_step_has_the_variables_that_it_exports(

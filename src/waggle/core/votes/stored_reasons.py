@@ -26,6 +26,11 @@ _INVALID = "waggle does not accept the change's test run, because"
 _NO_PROOF = "No test fails without this change, so no test shows that it works."
 _NO_CHANGES = "The agent made no changes."
 _LAST_MESSAGE = "; last message: "
+_SETUP_FAILURES = {
+    "the setup": "The setup command fails, so no test ran.",
+    "the setup or a service": "The setup command or a service fails, so there is no test result.",
+}
+"""What the check of a merged tree stores in place of failing tests, and what that means."""
 _ERROR_HINT = "to see its error, run `{}` where it ran"
 _RIGGING = "waggle would not notice if a change rigged the test runner to report success"
 
@@ -301,6 +306,9 @@ def explain_caveat(stored: str) -> str:
 
 def describe_failing_tests(names: Collection[str]) -> str:
     """Return sentences that count the failing tests among `names`, and then name the first ones."""
+    for stored, sentence in _SETUP_FAILURES.items():
+        if stored in names:
+            return sentence
     # A command that names no test is listed in backticks.
     commands = sorted(name for name in names if name.startswith("`"))
     tests = sorted(name for name in names if not name.startswith("`"))

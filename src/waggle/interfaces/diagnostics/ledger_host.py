@@ -92,7 +92,8 @@ def _diagnose_probe(name: str, outcome: ProbeResult) -> Diagnoses:
         )
     elif outcome.late_ms:
         message = (
-            f"{name}: after a push, the remote still returned older data for up to "
+            f"{name}: reads were stale. After a push, the remote still returned older data for up "
+            "to "
             f"{outcome.late_ms / 1000:.1f} s ({statistics})"
         )
         hint = (

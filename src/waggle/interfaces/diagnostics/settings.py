@@ -69,7 +69,8 @@ def verify_settings(
     try:
         loaded = policy.parse_policy(content)
         findings += [
-            make_warning("settings", item, "Check its spelling.") for item in loaded.warnings
+            make_warning("settings", item, "Check its spelling.")
+            for item in loaded.unknown_settings
         ]
         findings += _check_schedules(loaded.policy)
         settings = _apply_options(checkout, loaded.policy, options)

@@ -28,8 +28,7 @@ def test_devices_cut_off_by_an_earlier_version_sync_again(
         replica_ids[user.directory] = user.json("init")["replica"]
         assert len(user.list_titles()) == 3
         assert (
-            "something other than this device's log"
-            in user.waggle("doctor", "--remote", "origin").out
+            "this device's log has been replaced" in user.waggle("doctor", "--remote", "origin").out
         )
     for user in (user_a, user_b, user_a):
         user.waggle("sync")

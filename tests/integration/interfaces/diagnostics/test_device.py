@@ -199,6 +199,12 @@ def test_missing_exposed_or_corrupt_key_is_reported(world: World) -> None:
     assert get_diagnosis(run_doctor(world, space), "key").severity == "ok"
 
 
+def test_valid_config_is_named_because_another_file_may_be_invalid(world: World) -> None:
+    diagnosis = get_diagnosis(run_doctor(world, create_healthy_space(world)), "config")
+    assert diagnosis.severity == "ok"
+    assert ".git/waggle/config.toml" in diagnosis.what
+
+
 def test_invalid_config_is_an_error(world: World) -> None:
     space = create_healthy_space(world)
     (Path(space.store_dir) / "config.toml").write_bytes(b"operators = [")
@@ -301,7 +307,8 @@ def test_stale_locks_are_reported_but_not_removed(world: World) -> None:
         create_old_file(world, path)
     create_old_file(world, common / "refs/waggle/main/young.lock", 5000)
     findings = [item for item in run_doctor(world, space) if item.code == "lock"]
-    assert {item.what.split(" is ")[0] for item in findings} == {str(path) for path in stale_locks}
+    named = {item.what.split(" is ")[0].removeprefix("git's lock file ") for item in findings}
+    assert named == {str(path) for path in stale_locks}
     assert all("60 minutes" in item.what for item in findings)
     assert all(path.exists() for path in stale_locks)
 
@@ -331,7 +338,7 @@ def test_clock_skew_is_reported(world: World) -> None:
     assert get_diagnosis(run_doctor(world, space), "clock").severity == "note"
     world.clock.advance_ms(-DRIFT_MS_MAX)
     findings = get_diagnosis(run_doctor(world, space), "clock")
-    assert (findings.severity, "ahead of its clock" in findings.what) == ("warning", True)
+    assert (findings.severity, "in the future" in findings.what) == ("warning", True)
     world.clock.now = world.START_MS
     forger = world.create_forger(space)
     forger.set_ref(forger.write_segment([forger.make_line(at=make_timestamp(world.START_MS * 2))]))

@@ -107,8 +107,8 @@ def test_rate_limit_is_honored_and_reported_as_inconclusive(tmpfs_path: Path) ->
     hub_path = create_hub(tmpfs_path / "hub.git", pre_receive=RATE_LIMIT_HOOK)
     report = run_probe(Device(tmpfs_path / "one", str(hub_path)))
     assert re.search(r"\b1 requests? (was|were) rate-limited", format_diagnoses(report))
-    assert "too few samples" in format_diagnoses(report)
-    assert "could not be deleted from the remote" in format_diagnoses(report)
+    assert "too short to be sure" in format_diagnoses(report)
+    assert "waggle could not delete refs/" in format_diagnoses(report)
 
 
 def test_doctor_deletes_the_refs_of_a_killed_probe_even_if_its_push_arrives_late(

@@ -152,7 +152,9 @@ def test_owner_stops_the_service_if_its_keeper_is_killed(workspace: Workspace) -
 def test_failed_stop_is_reported_and_retried_on_the_same_engine(workspace: Workspace) -> None:
     stop = f"echo $DOCKER_CONTEXT >> {workspace.marks}/engines; cat {workspace.marks}/fixed"
     service = start_service(workspace.directory, "ci/up", stop, DOCKER_CONTEXT="first")
-    assert "may still be running: `stop` exited with status 1" in service.stop()
+    leftover = service.stop()
+    assert "may still be running" in leftover
+    assert "`stop` exited with status 1" in leftover
     workspace.json("init")
     for command in (("clean", "--yes"), ("services",)):
         assert "service db (waggle_1) may still be running" in workspace.waggle(*command).out

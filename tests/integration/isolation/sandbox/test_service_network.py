@@ -196,4 +196,4 @@ def test_runs_with_their_own_ports_take_turns_only_for_a_granted_port(
         sandbox = subject.sandbox.with_policy(policy)
         asyncio.run(run_twice(sandbox))
         assert events == expected
-        assert ("take turns" in backend.describe_isolation(sandbox)) == bool(ports)
+        assert ("only one runs at a time" in backend.describe_isolation(sandbox)) == bool(ports)

@@ -165,7 +165,8 @@ def test_sandbox_without_a_view_says_so_and_hides_listed_sockets(
         outcome = host.run(client, readable=(data, f"{data}/granted"))
     assert (outcome.backend, outcome.out) == ("bubblewrap", "granted\nend\n"), outcome
     place = "the system's" if cause == "no namespace" else data
-    assert f"cannot mount an overlay over {place}" in outcome.isolation_message
+    assert f"through a Unix socket in {place}" in outcome.isolation_message
+    assert "cannot mount an overlay" in outcome.isolation_message
 
 
 def test_var_shows_only_tools_and_advice_names_the_rest(

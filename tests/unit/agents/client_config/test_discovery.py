@@ -143,8 +143,8 @@ def test_shared_dotenv_is_filtered(tmp_path: Path) -> None:
     write_files(tmp_path, {".env": 'GEMINI_API_KEY="a b"\nBANK_PASSWORD=hunter2\n'})
     config = discover(tmp_path, "gemini")
     assert config.dotenv == {"GEMINI_API_KEY": "a b"}
-    assert "BANK_PASSWORD" in config.problems[0]
-    assert "hunter2" not in config.problems[0]
+    assert "BANK_PASSWORD" in config.problems[0].message
+    assert "hunter2" not in config.problems[0].text
 
 
 def test_tracked_settings_cannot_claim_secrets(tmp_path: Path) -> None:

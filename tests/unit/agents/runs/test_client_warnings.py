@@ -13,8 +13,10 @@ import pytest
 from waggle.agents.client_config import discovery
 from waggle.agents.records.runs import Run
 from waggle.agents.runs import session_files
+from waggle.agents.runs.availability import OUTAGE_MS_MAX, advise_on_pause
 from waggle.agents.runs.denied_hosts import DeniedHosts
 from waggle.isolation.clients import get_client
+from waggle.isolation.clients.output.client_errors import describe_outage
 from waggle.isolation.clients.output.transcript_parser import TranscriptReader
 
 AIDER_BANNER = b"""Aider v0.86.2
@@ -56,14 +58,16 @@ def test_oversized_hook_script_is_named(tmp_path: Path, content: bytes, *, is_na
     script.write_bytes(content * discovery.SCRIPT_BYTES_MAX)
     (script.parent / "settings.json").write_text(json.dumps({"hooks": {"command": str(script)}}))
     config = discovery.discover_client_config("claude", (), str(tmp_path), {}, None)
-    assert any(f"{script} is larger than" in problem for problem in config.problems) == is_named
+    messages = [problem.message for problem in config.problems]
+    assert any(f"{script} is larger than" in message for message in messages) == is_named
 
 
 def test_oversized_settings_are_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(discovery, "DOCUMENT_BYTES_MAX", 10)
     (tmp_path / ".claude.json").write_text('{"mcpServers": {}}')
     (problem,) = discovery.discover_client_config("claude", (), str(tmp_path), {}, None).problems
-    assert ".claude.json is larger than" in problem
+    assert ".claude.json is larger than" in problem.message
+    assert "--readable" in problem.next_step
 
 
 def test_oversized_session_file_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -75,4 +79,25 @@ def test_oversized_session_file_is_named(tmp_path: Path, monkeypatch: pytest.Mon
     assert session_files.read_session_files(reader, "codex", str(tmp_path)) == []
     monkeypatch.setattr(session_files, "SESSION_FILE_BYTES_MAX", 10)
     (warning,) = session_files.read_session_files(reader, "codex", str(tmp_path))
-    assert "s.jsonl were read, so its usage may be higher" in warning
+    assert "cost more than waggle shows" in warning
+    assert "s.jsonl" in warning
+
+
+@pytest.mark.parametrize(
+    ("kind", "lasted_ms", "has_named_end", "advice"),
+    [
+        ("limit", 0, False, None),
+        ("limit", OUTAGE_MS_MAX, True, None),
+        ("limit", OUTAGE_MS_MAX, False, "Run ann yourself in a terminal to find out why it fails."),
+        ("login", 0, False, "Log in to ann again, or correct its API key."),
+    ],
+)
+def test_advice_on_a_pause_names_the_agent_and_guesses_no_cause(
+    kind: str, lasted_ms: int, advice: str | None, *, has_named_end: bool
+) -> None:
+    assert advise_on_pause("ann", kind, lasted_ms, has_named_end=has_named_end) == advice
+
+
+def test_usage_limit_is_described_as_a_report_of_the_agent() -> None:
+    assert describe_outage("limit") == "it reported a usage limit"
+    assert "limit" not in describe_outage("a kind of a later version")

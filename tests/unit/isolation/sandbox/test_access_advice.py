@@ -25,11 +25,15 @@ NOT_ADVICE = {
     "isolation/sandbox/network/gateway.py": ("The allow-list comes from",),
     "isolation/sandbox/services/checks.py": ("Remove --port",),
     "workqueue/settings/local_servers.py": ("from --port and",),
-    "workqueue/settings/precedence.py": ("they had --env",),
+    "workqueue/settings/precedence.py": ("passed it to the tests with --env",),
+    "workqueue/settings/untrusted_tasks.py": ("If you passed --no-sandbox",),
     "workqueue/settings/sandbox_access.py": (
-        "contradicts", "take a variable's name", "Export the variable", "--env number",
+        "contradicts", "take only a variable's name", "Export the variable", "--env number",
     ),
     "workqueue/settings/policy.py": ("--network: ", "Pass one host for each option"),
+    # These are in the help, which shows how an option is written.
+    "interfaces/cli/help_topics.py": ("--env PGHOST --port 5432",),
+    "interfaces/commands/sandbox_options.py": ("`--network defaults` allows no further host",),
     # These are the name of an option, or belong to another program.
     "interfaces/commands/parameters.py": ("--no-sandbox",),
     "isolation/sandbox/services/redis_relay.py": ("--port",),

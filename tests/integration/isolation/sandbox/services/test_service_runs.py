@@ -322,4 +322,4 @@ def test_changes_whose_init_conflicts_do_not_land_together(workspace: Workspace)
     workspace.waggle("work", "--agent", agent, "--jobs", "2", "--max-tasks", "2", "--no-reviewer")
     landed = workspace.waggle("land")
     assert workspace.git("ls-tree", "--name-only", "main").count(".sql") < 3
-    assert landed.status == 0 or "the setup or a service fails on the branch" in landed.err
+    assert landed.status == 0 or "The setup command or a service fails" in landed.err

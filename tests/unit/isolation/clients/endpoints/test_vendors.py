@@ -110,7 +110,7 @@ def test_custom_headers_are_secret():
     assert LocalSecrets(None, environ).get_variable_names_by_secret() == {"gw-5f1c9a27": variable}
     assert not filter_variables(environ, lambda _: False, network=True)
     assert list_secret_values(environ)
-    with pytest.raises(WaggleError, match=f"{variable} has a line that is no HTTP header"):
+    with pytest.raises(WaggleError, match=f"{variable} is not a valid HTTP header"):
         find_server(parse("anthropic:m"), KEYS | {variable: "X-Gateway: a\rb"})
 
 
@@ -126,7 +126,7 @@ def test_second_key_variable_is_used_only_by_default():
     [
         ("openai:m --base-url https://API.groq.com/v1", "OPENAI_API_KEY to api.groq.com"),
         ("openai:m --api-key-env GEMINI_API_KEY", "GEMINI_API_KEY to api.openai.com"),
-        ("google:m --seed 1", "--seed has no effect"),
+        ("google:m --seed 1", "--seed option has no effect"),
     ],
 )
 def test_warning_names_what_the_user_may_not_intend(spec, expected):

@@ -62,9 +62,10 @@ def test_refusal_is_shown_once_and_its_arguments_stay_out_of_the_log(client: str
     reader = TranscriptReader(FORMATS[client], lambda: datetime(2026, 1, 1, tzinfo=UTC))
     reader.feed("".join(f"{json.dumps(event)}\n" for event in EVENTS[client]).encode())
     (warning,) = reader.refusals.take_warnings("a")
-    assert warning.startswith(f"a was refused `{COMMAND}`.")
+    assert warning.startswith(f"a was not permitted to use `{COMMAND}`,")
     assert reader.refusals.take_warnings("a") == []
-    assert reader.refusals.build_flags() == ["the agent was refused 1 tool call: git push"]
+    flag = "The agent was refused 1 tool call (git push), so its work may be incomplete."
+    assert reader.refusals.build_flags() == [flag]
 
 
 def test_flood_of_refusals_is_bounded() -> None:

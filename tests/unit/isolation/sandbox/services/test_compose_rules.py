@@ -90,15 +90,21 @@ def test_dangerous_or_unreadable_file_is_refused(text: str, expected: str) -> No
     assert expected in list_problems(text)[0]
 
 
+def test_refusal_of_a_container_name_explains_the_risk_and_the_remedy() -> None:
+    (problem,) = list_problems("services: {db: {container_name: shop}}")
+    assert "could be the name of a container that you already use" in problem
+    assert problem.endswith("Remove `container_name`")
+
+
 @pytest.mark.parametrize(
     ("start", "expected"),
     [
-        ("docker-compose -f ci/stack up", "add `-p {id}`"),
-        ("sh up.sh", "add `-p {id}`"),
+        ("docker-compose -f ci/stack up", "Add `-p {id}`"),
+        ("sh up.sh", "Add `-p {id}`"),
         ("echo {id}; podman compose --ansi never --project-name=shop up", "fixed project name"),
         ("docker compose -p {id} \\\n  -f ~/shop/compose.yaml up", "not listed"),
         ("docker compose -p {id} --project-directory /shop up", "not listed"),
-        ("cd ~/shop && docker compose -p {id} up", "leaves its directory"),
+        ("cd ~/shop && docker compose -p {id} up", "changes to another directory"),
         ("COMPOSE_FILE=/shop/compose.yaml docker compose -p {id} up", "COMPOSE_ variable"),
     ],
 )
