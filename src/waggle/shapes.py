@@ -128,7 +128,7 @@ from waggle.interfaces.commands.facts.import_export import FactsExported, FactsI
 from waggle.interfaces.commands.forge.init import ForgeInitialized
 from waggle.interfaces.commands.forge.rounds import ForgeProblem, ForgeStep, ForgeSynced
 from waggle.interfaces.commands.landing.combine import Combined
-from waggle.interfaces.commands.landing.land import Landed
+from waggle.interfaces.commands.landing.landed import Landed
 from waggle.interfaces.commands.landing.output import (
     BranchShape,
     ExcludedCandidate,

@@ -34,7 +34,7 @@ from waggle.interfaces.commands.facts.import_export import FactsExported, FactsI
 from waggle.interfaces.commands.forge.init import ForgeInitialized
 from waggle.interfaces.commands.forge.rounds import ForgeSynced
 from waggle.interfaces.commands.landing.combine import Combined
-from waggle.interfaces.commands.landing.land import Landed
+from waggle.interfaces.commands.landing.landed import Landed
 from waggle.interfaces.commands.landing.output import BranchShape
 from waggle.interfaces.commands.log.log import (
     Digest,
@@ -188,7 +188,7 @@ class _Fact:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> FactWritten:
-        """Record a fact. It replaces your own previous value. Other agents' values are replaced only if you name them with --supersedes."""
+        """Record a fact. A fact is a note that all agents and devices can look up, such as the host of a database. This command replaces your own previous value. Other agents' values are replaced only if you name them with --supersedes."""
     def get(
         self,
         entity: str,
@@ -337,7 +337,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> MemberList:
-        """List known devices and their trust status. Shows how much of each device's log is accepted, and why, and the pools of invited workers."""
+        """List known devices and their trust status. Each device records its work in a log. This shows how many entries of each log this device accepts, and why it ignores any others. It also lists the pools of invited workers."""
     def trust(
         self,
         replica: str,
@@ -348,7 +348,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TrustDecisionRecorded:
-        """Trust devices and accept their logs. This applies here and on every device that has you as its operator. `waggle init` prints a device's full id, which works before anything has been synced."""
+        """Trust devices and accept their logs. waggle then uses the work that those devices record. This applies here, and on every device that accepts your decisions, for example because it trusts this one with --operator. `waggle init` prints a device's full id, which works before anything has been synced."""
     def distrust(
         self,
         replica: str,
@@ -358,7 +358,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TrustDecisionRecorded:
-        """Stop accepting a device's log. Entries up to --after stay accepted, and trusted if they were and have all arrived. The result lists the decisions that this reopens. Nothing is deleted. `waggle members trust` undoes this."""
+        """Stop accepting a device's log. waggle then ignores the work that the device has recorded, except for the first entries that --after keeps. Those also stay trusted, if they were trusted before and all of them have arrived on this device. The command lists the tasks whose result changes because of this. Nothing is deleted, and `waggle members trust` undoes this."""
     def admit(
         self,
         replica: str,
@@ -368,7 +368,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TrustDecisionRecorded:
-        """Accept a log up to a given entry. Use this for entries dated in the future, or to choose one history of a forked log."""
+        """Accept a log up to a given entry. Use this if waggle ignores a device's entries because they are dated in the future. It also resolves a fork, in which a log has two conflicting histories: name an entry of the one to keep."""
     def invite(
         self,
         *,
@@ -377,7 +377,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Invited:
-        """Print a secret that lets workers join. `waggle work` in any clone with the secret in WAGGLE_INVITE, or in the file that WAGGLE_INVITE_FILE names, is trusted to claim, publish, vote and test. It cannot add tasks, approve, trust or invite. The secret is shown only once. This command also syncs."""
+        """Print a secret that lets workers join. On another machine, put the secret in WAGGLE_INVITE, or in the file that WAGGLE_INVITE_FILE names, and run `waggle work` in a clone. waggle then trusts that worker to claim tasks, publish candidates, vote and run tests. The worker cannot add tasks, approve, trust or invite. The secret is shown only once. This command also syncs."""
     def revoke(
         self,
         pool: str,
@@ -386,7 +386,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Revoked:
-        """Revoke a pool's invitations and stop its workers. This syncs first, and keeps what the workers have written until then. Nothing later is accepted. A new invitation to the same pool works again."""
+        """Revoke a pool's invitations and stop its workers. A pool is the group of workers that joined with `waggle members invite --pool NAME`. This command syncs first, and keeps the work that they have sent until then. Nothing later is accepted. You can create a new invitation to the same pool afterwards."""
     def archive(
         self,
         remotes: str | Sequence[str] = ...,
@@ -394,7 +394,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Archived:
-        """Archive the logs of retired devices. Syncs, and then replaces their refs on each remote with one archive ref. Nothing is lost, and it is safe to interrupt. Syncing also does this by itself, in batches."""
+        """Archive the logs of retired devices. Each device's log has a git ref of its own on the remote, so many short-lived workers leave many refs. This command syncs, and then replaces the refs of retired devices with one archive ref. Nothing is lost, and it is safe to interrupt. Syncing also does this by itself, in batches."""
     def retire(
         self,
         devices: str | Sequence[str] = ...,
@@ -403,7 +403,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Retired:
-        """Retire devices that will not return. An invited worker retires itself when it finishes; use this for those that were killed. A retired device is hidden and its log can be archived. Its entries count, and so do new ones."""
+        """Retire devices that will not return. An invited worker retires itself when it finishes; use this for those that were killed. A retired device is hidden from `waggle members`, and its log can be archived. This does not end your trust in it: its work stays accepted, and so is anything that it records later."""
 
 class _Task:
     def add(
@@ -435,7 +435,7 @@ class _Task:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskAdded:
-        """Add a task for agents to work on. With --attempts, also sends the log to the remote if you trust other devices."""
+        """Add a task for agents to work on. With --attempts, this also pushes waggle's log to the remote if you trust other devices, so that their workers can attempt the task too."""
     def list(
         self,
         *,
@@ -457,7 +457,7 @@ class _Task:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskRows:
-        """List tasks that are ready to be claimed. A task is ready if it is open, unclaimed, not waiting for another task, and not assigned to another agent. A question is ready while it has a place for you."""
+        """List tasks that are ready to be claimed. A task is ready if it is open, unclaimed, not waiting for another task, and not assigned to another agent. A task that needs answers from several agents is ready as long as it needs one from you, even if others have claimed it."""
     def show(
         self,
         task: TaskLike | None = ...,
@@ -465,7 +465,7 @@ class _Task:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskDetail:
-        """Show a task's details. Includes its fields, conflicts, claims, dependencies and dependents."""
+        """Show a task's details. Shows its prompt and state, any conflicting edits, who has claimed it, the tasks that it depends on, and those that depend on it."""
     def edit(
         self,
         task: TaskLike,
@@ -499,7 +499,7 @@ class _Task:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskWritten:
-        """Edit a task. Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`. A new prompt or note, or a new title if there is no prompt, redirects running agents. Candidates that have not landed are then out of date until an agent revises them, unless you pass `--keep`. `--answer`, `--no-answer`, `--attempts` and `--lead` apply only until the task has started. A person corrects a goal through its question: `--prompt` rewords it, and `--goal-test`, `--work`, `--protect` and `--rounds` change how it is checked."""
+        """Edit a task. Values that other agents wrote are kept as conflicts unless you name them with `--supersedes`. If you change the prompt or the note, or the title of a task without a prompt, running agents continue with the new text. Candidates that have not landed are then out of date until an agent revises them, unless you pass `--keep`. `--answer`, `--no-answer`, `--attempts` and `--lead` apply only until the task has started. To correct a goal, use the id that `waggle status` shows for it. `--prompt` rewords the goal, and `--goal-test`, `--work`, `--protect` and `--rounds` change how it is checked. Agents cannot use those four options on a goal."""
     def take(
         self,
         task: TaskLike | None = ...,
@@ -529,7 +529,7 @@ class _Task:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskWritten:
-        """Mark a task as done and release your claim. On a question that you have answered, this ends your attempt, and the question is decided once it has the answers that it needs."""
+        """Mark a task as done and release your claim. If the task asks for an answer and you have published one, this ends only your own attempt. waggle chooses an answer once the task has as many as it needs."""
     def remove(
         self,
         task: TaskLike,
@@ -538,7 +538,7 @@ class _Task:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskWritten:
-        """Remove a task. The task is kept if it has an edit that you have not seen."""
+        """Remove a task. If someone else has edited the task, it is kept unless you name that edit with `--supersedes`. This prevents you from removing a task whose latest edit you have not seen."""
 
 class MethodGroup:
     def __init__(self, open_context: ContextOpener, prefix: str = ...) -> None: ...
@@ -567,7 +567,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Initialised:
-        """Set up waggle in this repository. Creates waggle's store under .git. It is safe to run again. Also proposes test commands and services for .waggle.toml, from the CI workflow, compose files and package scripts, but runs none of them. --write adds them to the file and keeps what it already has. With --draft, an agent writes the settings in a sandbox. waggle runs them there, returns the result to the agent until three rounds made no progress, and writes the best draft that passed. If none did, it writes one with only a few failing tests, if any, and names them. Review and commit it yourself. The sandbox options apply only to --draft."""
+        """Set up waggle in this repository. Creates waggle's store under .git. It is safe to run again. Also proposes test commands and services for .waggle.toml, from the CI workflow, compose files and package scripts, but runs none of them. --write adds them to the file and keeps what it already has. With --draft, an agent writes the settings in a sandbox. waggle runs each draft there, and shows the agent the result so that it can improve the draft. waggle stops after three rounds without progress, and writes the best draft that passed. If none passed but one has only a few failing tests, waggle writes that one and names the tests. Review and commit the file yourself. The sandbox options apply only to --draft."""
     def plan(
         self,
         goal: str,
@@ -586,7 +586,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Planned:
-        """Have an agent propose tasks for a goal. The agent inspects the repository in a sandbox, and its changes are discarded. You then choose which of the tasks to add. With --rounds or --goal-test, the plan ends in the question whether the goal is met. If it is not, workers add the answer's follow-ups as the next round, without asking you. --goal-test alone allows 3 rounds. That test runs once before the agent starts, and agents' changes to its files never count."""
+        """Have an agent propose tasks for a goal. The agent inspects the repository in a sandbox, and its changes are discarded. You then choose which of the tasks to add. With --rounds or --goal-test, a last task asks an agent whether the goal is met. If it is not, workers add the tasks that this agent proposes as another round, without asking you. --goal-test without --rounds allows 3 rounds. waggle runs the goal's test once before the planning starts. Later runs ignore the agents' changes to the test's own files, so that agents cannot weaken it."""
     def tasks(
         self,
         *,
@@ -603,7 +603,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Shown:
-        """Show details of a task or candidate. For a task, lists its candidates, runs and checkpoints."""
+        """Show details of a task or candidate. For a task, lists its candidates, how each agent's run ended, and the work in progress that was saved (checkpoints)."""
     def publish(
         self,
         task: TaskLike | None = ...,
@@ -642,7 +642,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Checked:
-        """Test a candidate and record the result. The tests run in a clean worktree. Checking your own candidate does not affect its rank. For an answer, this runs the --check of its question."""
+        """Test a candidate and record the result. The tests run in a clean checkout, and the result counts for the ranking unless the candidate is your own. For an answer, this runs the command that its question was given with --check."""
     def try_(
         self,
         candidates: CandidateLike | Sequence[CandidateLike],
@@ -670,7 +670,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Choice:
-        """Show the ranking of a task's candidates. Explains why each candidate ranks where it does, and lists votes against the winner. For an open task with several attempts, it first fetches the logs if you trust other devices."""
+        """Show the ranking of a task's candidates. Explains why each candidate ranks where it does, and lists votes against the winner. If the task is open and allows several attempts, waggle first fetches the latest candidates from the devices that you trust."""
     def question(
         self,
         task: TaskLike | None = ...,
@@ -691,7 +691,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Ruled:
-        """Pick a task's winner as `approve` does, or pick none. Only the operator can do this. The ruling is signed with your key."""
+        """Pick a task's winner as `approve` does, or pick none. Your decision overrides the ranking, and is signed with your key. Only the operator, the person who has that key, can do this."""
     def diff(
         self,
         candidate: CandidateLike | TaskLike | None = ...,
@@ -750,7 +750,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> SealResult:
-        """Commit pending log entries to git. Entries that are only in the journal are written to git in signed commits."""
+        """Commit pending log entries to git. waggle first saves new entries in a local database. This command writes them to git in signed commits, and sends nothing. You rarely need it, because `waggle sync` does the same."""
     def verify(
         self,
         *,
@@ -764,14 +764,14 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Rebuilt:
-        """Rebuild the view from the logs. The view is a cache of the logs and the journal, so nothing is lost."""
+        """Rebuild the view from the logs. The view is the local database from which commands read tasks, candidates and facts. It is only a cache of the logs, so nothing is lost. Use this if the view is damaged."""
     def digest(
         self,
         *,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Digest:
-        """Print a digest of this device's state. Also prints the accepted position in each log. Devices with the same positions and trust have the same digest."""
+        """Print a digest of this device's state. Compare the digests of two devices to check that they agree. This also prints how many entries of each device's log are accepted. Devices that accept the same entries and trust the same devices have the same digest."""
     def sync(
         self,
         remotes: str | Sequence[str] = ...,
@@ -783,7 +783,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Synced:
-        """Exchange logs with git remotes. Sends this device's log, fetches the others, and forwards what the remotes lack. It is safe to repeat."""
+        """Exchange logs with git remotes. Each device records its tasks, candidates and decisions in a log. This command sends this device's log, fetches those of other devices, and forwards any that a remote lacks. It is safe to repeat."""
     def web(
         self,
         *,
@@ -810,7 +810,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> StatusShape:
-        """Show progress and what needs your attention."""
+        """Show progress and what needs your attention. With --verbose, the report has every item and every quotation in full. It goes to standard output, and the debug log goes to standard error. To see only the report, add `2>/dev/null`."""
     def join(
         self,
         *,
@@ -819,7 +819,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Joined:
-        """Join as a member that other agents can see. The membership lasts until its lease expires. `waggle beat` renews it."""
+        """Join as a member that other agents can see. Members appear in `waggle members`, which tells other agents who is still working. The membership lasts for --lease seconds, and each `waggle beat` starts that time again."""
     def beat(
         self,
         *,
@@ -828,7 +828,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> HeartbeatRecorded:
-        """Send a heartbeat to renew your membership. Heartbeats leave no history."""
+        """Send a heartbeat to renew your membership. This tells other agents that you are still working, and joins if you are not a member. Only the latest heartbeat is kept, so heartbeats do not make the log grow."""
     def leave(
         self,
         *,
@@ -844,7 +844,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Rendered:
-        """Write QUEUE.md, FACTS.md and MEMBERS.md. These files are for agents that work with files rather than commands. Files that waggle did not generate are left unchanged."""
+        """Write QUEUE.md, FACTS.md and MEMBERS.md. They list the tasks, the saved facts, and the agents that have joined. These files are for agents that work with files rather than commands. Files that waggle did not generate are left unchanged."""
     def import_(
         self,
         path: str | PathLike[str] = ...,
@@ -860,14 +860,14 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Imported:
-        """Import tasks from a list, plan or export. Reads Markdown lists, the tasks.md of spec-kit, Kiro and OpenSpec, Backlog.md tasks, Task Master's tasks.json, Ralph's prd.json, Beads' issues.jsonl, `gh issue list --json`, and CSV from Jira or Linear. Importing a file again applies its edits and adds no duplicates. A file that waggle did not generate is left unchanged unless you pass --rewrite. If you trust other devices, their logs are fetched first. With --routine, the operator adds the tasks of a routine in .waggle.toml outside its schedule."""
+        """Import tasks from a list, plan or export. Reads Markdown lists, the tasks.md of spec-kit, Kiro and OpenSpec, Backlog.md tasks, Task Master's tasks.json, Ralph's prd.json, Beads' issues.jsonl, `gh issue list --json`, and CSV from Jira or Linear. Importing a file again applies its edits and adds no duplicates. A file that waggle did not generate is left unchanged unless you pass --rewrite. If you trust other devices, waggle first fetches their tasks, in case they imported the file. With --routine, waggle reads no file. It adds the tasks of a routine in .waggle.toml now, without waiting for the routine's schedule. Only the operator, not an agent, may do that."""
     def held(
         self,
         *,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> HeldList:
-        """List entries quarantined as possible secrets."""
+        """List entries quarantined as possible secrets. If something that you or an agent records looks like it contains a secret, waggle keeps it out of the log, so that it is never synced. This shows where each suspected secret is, but not its value. If it is a false alarm, `waggle release` adds the entry to the log."""
     def release(
         self,
         id: str,
@@ -875,7 +875,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> ReleasedEntry:
-        """Add a quarantined entry to the log. Use this after checking that it contains no secret. Only the operator can do this. To release your claim on a task, use `waggle task release` instead."""
+        """Add a quarantined entry to the log. `waggle held` lists such entries. Check first that the entry contains no secret, because the log is permanent and is synced. This needs your operator key, so agents in a sandbox cannot do it. To release your claim on a task, use `waggle task release` instead."""
     def doctor(
         self,
         *,
@@ -893,7 +893,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> DoctorReport:
-        """Check for problems and suggest fixes. This verifies the .waggle.toml in your working tree: it runs each test command on your last commit as a worker would, lists the steps of CI, and fails if the settings cannot judge a change. With [forge], it checks the token. --remote and --minutes check the remote instead."""
+        """Check for problems and suggest fixes. This verifies the .waggle.toml in your working tree: it runs each test command on your last commit as a worker would, and lists which steps of your CI those commands cover. It fails if the settings cannot tell a good change from a bad one. If the file has a [forge] table, it also checks the token for GitHub, GitLab or Gitea. --remote and --minutes check the remote instead."""
     def bug(
         self,
         file: str | PathLike[str] = ...,
@@ -911,7 +911,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Costs:
-        """Show tokens and money spent by agents. Costs are grouped by task, agent and day (noon to noon), as the agents' clients report them. Besides attempts at a task, it counts reviews, judgments, plans, drafts of settings and an endpoint's samples in `decide`. Plans and drafts belong to no task."""
+        """Show tokens and money spent by agents. The figures are those that the agents report. They are grouped by task, by agent and by day, where a day runs from noon to noon. Besides attempts at tasks, they include reviews, judges' votes, plans, drafts of settings, and the calls to models that `decide` makes in Python. Plans and drafts belong to no task."""
     def work(
         self,
         *,
@@ -946,7 +946,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> QueueRunResult:
-        """Run agents on the task queue and merge passing changes. Workers on all devices share the queue and build one tested branch, `waggle/next`. `waggle land` updates your branch to it. An agent with no task left joins another agent's task, and the first passing candidate is accepted; --no-join turns that off. If the repository has a remote, the worker builds on the remote's branch and syncs waggle's log with it. With [forge] in .waggle.toml, labelled issues become tasks and their candidates become pull requests. A task that is assigned to an effect in this clone's effects.toml runs it, which needs no agent. Goals get their next rounds, and routines their periods."""
+        """Run agents on the task queue and merge passing changes. This starts a worker. The workers on all devices share the tasks, and merge the changes that pass into one tested branch, `waggle/next` (the merge queue). To update your own branch to it, run `waggle land`. If the repository has a remote, the worker builds on the remote's branch, and syncs waggle's log with that remote. When no other task is left, an idle agent also attempts a task that another agent is working on, and the first change that passes is accepted. --no-join turns that off. If .waggle.toml has a [forge] section, the worker turns labelled issues into tasks, and their changes into pull requests. If a task is assigned to an effect, which is a command in this clone's effects.toml such as a deployment, the worker runs that command instead of an agent. The worker also adds tasks for goals that are not met yet, and starts routines when they are due."""
     def next(
         self,
         onto: str | None = ...,
@@ -955,7 +955,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> BranchShape:
-        """Show what would land, what conflicts and what waits. The integration branch `waggle/next` is the target branch plus one commit for each accepted candidate. Each further target has its own, `waggle/onto/BRANCH/next`."""
+        """Show which changes would land, and what holds up the rest. waggle collects the accepted changes on the branch `waggle/next`, which is your branch plus one commit for each change. `waggle land` lands them. If some tasks are meant for a second branch, their changes are collected on `waggle/onto/BRANCH/next`."""
     def land(
         self,
         what: CandidateLike | None = ...,
@@ -967,7 +967,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Landed:
-        """Move your branch to the tested waggle/next, or push it. The branch moves to exactly what was tested, or not at all. The commits go through your commit hooks, and are signed and signed off if git is configured for that. With `--as NAME`, one candidate or all of them are pushed to a new branch, and the text for a pull request is printed. If the branch is on a remote, this pushes to it and leaves your local branch as it is."""
+        """Land the accepted changes on your branch, or push them. waggle collects these changes on the branch `waggle/next`; `waggle next` lists them. Your branch moves to exactly the code that was tested, or does not move at all. The commits go through your commit hooks, and are signed and signed off if git is configured for that. If your branch is on a remote, this pushes to the remote and leaves your local branch as it is. With `--as NAME`, your branch does not move. waggle pushes all accepted changes, or the one candidate that you name, to the branch NAME, and prints a text for a pull request."""
     def combine(
         self,
         first: CandidateLike,
@@ -987,7 +987,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Approvals:
-        """Pick a task's winner, or approve a change in review. Only the operator can approve, and an approval overrides the ranking. Either all of the candidates are approved or none, and tasks that waited for them are unblocked. No agents or tests are run. Approving also undoes a rejection, and offers a landed candidate again if its branch has lost it."""
+        """Pick a task's winner, or approve a change in review. An approval overrides the ranking, and unblocks the tasks that waited for it. This command runs no agents or tests, and lands nothing. If one of the candidates cannot be approved, none is. Only the operator, the person who has the key that signs decisions, can approve. Approving a rejected candidate undoes the rejection. If a candidate has landed and has since disappeared from its branch, approving it lets it land again."""
     def reject(
         self,
         results: CandidateLike | Sequence[CandidateLike],
@@ -996,7 +996,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Rejected:
-        """Reject candidates. Only the operator can reject. The next best candidate takes over, or the task is retried."""
+        """Reject candidates. A rejected candidate cannot win or land. The next best candidate takes over, or a worker tries the task again and gives your reason to the agent. If the candidate has already landed, the next `waggle land` reverts it. Only the operator, the person who has the key that signs decisions, can reject."""
     def pause(
         self,
         *,
@@ -1004,14 +1004,14 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Paused:
-        """Pause `waggle work` on all devices. Only the operator can do this. Running attempts are checkpointed so that they can be resumed."""
+        """Pause `waggle work` on all devices. Only a person can do this, not an agent. The progress of running agents is saved, so that they can continue after `waggle resume`."""
     def resume(
         self,
         *,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Paused:
-        """Resume `waggle work` on all devices. Only the operator can do this."""
+        """Resume `waggle work` on all devices. This ends `waggle pause`. Only a person can do this, not an agent."""
     def transcript(
         self,
         task: TaskLike | None = ...,
@@ -1024,7 +1024,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Transcript:
-        """Show an agent's transcript for a task. Includes the model's messages, its tool calls, the start of their results, and the run's duration and cost. For a plain command, shows its output. Transcripts are available only on the device where the agent ran. For a step of `decide`, any device shows the prompt and the replies of its functions and endpoints."""
+        """Show an agent's transcript for a task. Includes the model's messages, its tool calls, the start of their results, and the run's duration and cost. For a plain command, shows its output. Transcripts are available only on the device where the agent ran. The exception is a question asked with `decide` in Python: any device can show its prompt, and the replies of the Python functions and models that answered it."""
     def stop(
         self,
         task: TaskLike | None = ...,
@@ -1044,7 +1044,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> RevisionResult | SentMessage:
-        """Send a message to a task's or candidate's agent. An agent that is running is interrupted, and continues with the message. For a candidate, the agent continues from its files and, if its client supports it, from its conversation. The revision is a new candidate, and the old one is kept."""
+        """Send a message to a task's or candidate's agent. If the agent is running, it is interrupted, and then continues with your message. If you name a candidate, its agent revises it. The agent starts from the candidate's files, and keeps its earlier conversation if it supports that. The revision is a new candidate, and the old one is kept."""
     def share(
         self,
         paths: str | Sequence[str] = ...,
@@ -1063,7 +1063,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Stats:
-        """Show how often coordination failures occurred. Counts them in the log, and names the mechanism that handles each."""
+        """Show how often coordination failures occurred. These happen when agents or devices work at the same time, such as two agents claiming the same task. This command counts them in the log, and says how waggle handles each kind."""
     def answer(
         self,
         task: TaskLike,
@@ -1072,7 +1072,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Answered:
-        """Reply to an agent that needs input, and resume its task. A worker resumes a task from the queue. An agent that asked during a race is resumed immediately."""
+        """Reply to an agent that needs input, and resume its task. If the task is in the queue, it continues when a worker (`waggle work`) picks it up. If the agent asked during a race, this command resumes the agent immediately."""
     def services(
         self,
         *,
@@ -1081,4 +1081,4 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> ServiceList:
-        """List services, and allow those outside the sandbox. Shows every command and file that would run outside the sandbox. Consent ends when one of them changes. Also stops such services if an earlier run left them running."""
+        """List services, and allow those outside the sandbox. A service is a program that your tests need, such as a database, as declared in .waggle.toml. This shows every command and file that would run outside the sandbox. If one of them changes, you have to allow it again. Also stops such services if an earlier run left them running."""

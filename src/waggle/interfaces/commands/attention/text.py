@@ -241,15 +241,19 @@ def _name_id(item: AttentionItem, name: str) -> str:
     if name == shorten_id(item.device or ""):
         return "device"
     for action in item.actions:
-        if action.command in _OPERAND_NOUNS and name in action.operands:
-            return _OPERAND_NOUNS[action.command]
-        if action.command.startswith("task ") and name in action.operands:
-            return "task"
-
-        for option, value in action.options:
-            if name in value:
-                return option
+        if noun := _name_argument(action, name):
+            return noun
     return "id"
+
+
+def _name_argument(action: UserAction, name: str) -> str:
+    """Return the word for the id `name` if it is an argument of `action`, or else ""."""
+    if name in action.operands:
+        if action.command in _OPERAND_NOUNS:
+            return _OPERAND_NOUNS[action.command]
+        if action.command.startswith("task "):
+            return "task"
+    return next((option for option, value in action.options if name in value), "")
 
 
 # --- in full -------------------------------------------------------------------------------------
