@@ -181,12 +181,14 @@ def list_notices(facts: IssueFacts, wanted: WantedIssue, cycle: str) -> Iterator
     yield from (_describe_unusable(item) for item in wanted.conversation.omitted if item.is_command)
     scheduled = task.scheduled
     if scheduled.state == "failed":
+        # The whole reason quotes the output of the agent or the setup, and an issue can be public.
+        summary = scheduled.failure_clause or "no reason given"
         details = f"The hook's output:\n\n{task.hook_quote}\n\n" if task.hook_quote else ""
         yield Notice(
             f"failed:{task.link.task}:{task.edited_at}",
             "the task failed",
             "waggle has stopped working on this issue, because the task failed:\n\n"
-            f"{format_quote(scheduled.reason or 'no reason given', FAILURE_CHARS_MAX)}\n\n"
+            f"{format_quote(summary, FAILURE_CHARS_MAX)}\n\n"
             f"{details}A maintainer can start it again by editing the description, or by "
             "commenting `/waggle`.",
             cause=(

@@ -378,9 +378,7 @@ def test_failure_is_reported_once_for_each_text(forge: MemoryForge, device: Devi
         settle(device)
         assert len(list_posts(forge, number)) == count
         forge.edit_issue(number, body=f"Try {count}")
-    (quote,) = (line for line in list_posts(forge, number)[0].splitlines() if line.startswith("> "))
-    assert "3 attempts" in quote
-    assert "@&#8203;owner broke it" in quote
+    assert "> 3 attempts, last: @&#8203;owner broke it" in list_posts(forge, number)[0]
 
 
 # --- what maintainers write later ----------------------------------------------------------------

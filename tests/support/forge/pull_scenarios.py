@@ -175,4 +175,4 @@ class PullScenarios:
         device.publish(issue, {"greeting.txt": "fourth\n"})
         settle(device)
         assert list_open_pulls(forge) == []
-        assert "last offer" in list_comments(forge, third.number)[0]
+        assert "opens no more" in list_comments(forge, third.number)[0]

@@ -34,6 +34,17 @@ def test_note_about_a_refusal_has_its_cause_and_remedy(kind: RefusalKind) -> Non
     assert "{" not in notice.text + remedy.label
 
 
+@pytest.mark.parametrize("clause", ["3 attempts, last: the setup failed", ""])
+def test_output_of_a_failed_attempt_is_not_posted(clause: str) -> None:
+    """An issue can be public, and the reason quotes what the agent or the setup printed."""
+    reason = "The setup failed. Its output ends with: private-host.internal"
+    scheduled = ScheduledTask(task="t", state="failed", reason=reason, failure_clause=clause)
+    task = IssueTask(link=Mock(task="t", hold="", generation=0), scheduled=scheduled)
+    notice = find_notice(task, None)
+    assert f"> {clause or 'no reason given'}" in notice.text
+    assert "private-host" not in repr(notice)
+
+
 def test_cycle_is_named_once() -> None:
     path = "#1 -> #2 -> #1"
     notice = find_notice(make_waiting_task(f"a cycle: {path}"), None, path)

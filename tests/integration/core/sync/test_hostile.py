@@ -211,9 +211,8 @@ def test_long_junk_chain_is_walked_only_once(scene: Scene, read_oids: list[str])
         scene.push_honest_task(f"honest {number}")
         read_oids.clear()
         remote_report = scene.user.sync()
-        assert [item["what"].split(": ")[-1] for item in remote_report["findings"]] == [
-            "it is not signed"
-        ]
+        (finding,) = remote_report["findings"]
+        assert "it is not signed" in finding["what"]
         assert remote_report["received"] == {scene.honest.replica: 1}
         assert (len(read_oids) > 1000) == (number == 0)
 
