@@ -113,7 +113,7 @@ def test_workers_take_a_step_only_if_it_is_shared(team):
             decide(team.repo_root, fail, key=str(is_shared), shared=is_shared)
     run(team, "work", "--agent=echo 42")
     assert len(team.entries("candidate.publish")) == 2
-    with pytest.warns(UserWarning, match="none of its samples"):
+    with pytest.warns(UserWarning, match="without asking the agents"):
         assert decide(team.repo_root, fail, key="True", shared=True).value == "42"
 
 

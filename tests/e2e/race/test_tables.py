@@ -25,6 +25,7 @@ QUESTION = "Which team? {{text}}"
 MODELS = ["one", "two", "three", "four"]
 AGENTS = [word for model in MODELS for word in ("--agent", f"ollama:{model}")]
 TABLE = ["race", QUESTION, "--rows", "in.csv", "--out", "out.csv"]
+OFFER_OF_LABELS = b"ask the same thing."
 
 
 def write_rows(directory, count):
@@ -103,7 +104,7 @@ def test_a_table_is_run_settled_and_deleted_outside_a_repository(tmp_path, serve
     _, status = run_waggle(tmp_path, server, *TABLE, *AGENTS, "--key", "first")
     assert status == 10
     line, _ = run_waggle(tmp_path, server, "status")
-    name = re.fullmatch(r"(table-\w+) in.csv: 1 open, 1 decided: `waggle web`\n", line)[1]
+    name = re.fullmatch(r"(table-\w+) in.csv: 1 open, 1 decided\n.*`waggle web`\.\n", line)[1]
     task = read_output(tmp_path)[1]["answer_task"]
     assert "twox" in run_waggle(tmp_path, server, "choose", task[:8])[0]
     for command in (["show"], ["task", "show"]):
@@ -130,13 +131,13 @@ def test_a_terminal_shows_the_progress_and_ctrl_c_keeps_the_rows(tmp_path, serve
         while b"2 of 3 rows, 0 open, about" not in shown:
             shown += os.read(terminal, 4096)
         name = run_waggle(tmp_path, server, "status")[0].split()[0]
-        assert "being run" in run_waggle(tmp_path, server, "clean", "--table", name, "--yes")[0]
+        assert run_waggle(tmp_path, server, "clean", "--table", name, "--yes")[1] == 9  # busy
         process.send_signal(signal.SIGINT)
         with suppress(OSError):  # Linux reports the end of a terminal as an error
             while chunk := os.read(terminal, 4096):
                 shown += chunk
     os.close(terminal)
-    assert b"Repeat the command" in shown
+    assert b"run the same command again" in shown
     statuses = [row["answer_status"] for row in read_output(tmp_path)]
     assert statuses == ["decided", "decided", "pending"]
 
@@ -170,7 +171,7 @@ def reword_in_terminal(directory, server, replies, *, is_interrupted=False):
 
 def test_a_terminal_shows_both_prompts_and_asks_before_anything_is_paid(tmp_path, server):
     end_of_input = b"\x04"
-    replies = {b"Take them?": b"y\n", b"New passphrase": end_of_input}
+    replies = {OFFER_OF_LABELS: b"y\n", b"New passphrase": end_of_input}
     shown, _ = reword_in_terminal(tmp_path, server, replies)
     assert re.search(rb"Which team\?.*\n.*Who\?", shown)
     assert (read_output(tmp_path)[0]["answer"], len(server.chat_requests)) == ("x", 2)
@@ -178,7 +179,7 @@ def test_a_terminal_shows_both_prompts_and_asks_before_anything_is_paid(tmp_path
 
 def test_ctrl_c_at_the_offer_of_labels_stops_the_run(tmp_path, server):
     # Python notices a signal that arrives just before it reads only once the line has come.
-    replies = {b"Take them?": b"y\n"}
+    replies = {OFFER_OF_LABELS: b"y\n"}
     _, status = reword_in_terminal(tmp_path, server, replies, is_interrupted=True)
     assert (status in (130, -signal.SIGINT), len(server.chat_requests)) == (True, 2)
 

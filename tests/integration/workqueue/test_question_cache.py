@@ -126,7 +126,7 @@ def assert_same_questions(narrow: Snapshot, full: Snapshot) -> None:
     ]
 
 
-@pytest.mark.filterwarnings("ignore:decide returned a recorded answer")
+@pytest.mark.filterwarnings("ignore:decide returned a saved answer")
 @pytest.mark.parametrize("seed", SEEDS)
 def test_kept_questions_follow_other_devices_and_trust(
     world: World, monkeypatch: pytest.MonkeyPatch, seed: int

@@ -391,7 +391,7 @@ class TableRun:
         if names := [name for name in self._hooks.uncounted if name not in left_out]:
             raise WaggleError(
                 "usage",
-                "--budget cannot be enforced, because waggle does not know the price of "
+                "the budget cannot be enforced, because waggle does not know the price of "
                 f"{', '.join(names)}; no model was asked",
                 "Add `--price INPUT/OUTPUT`, in dollars per million tokens, inside the quoted "
                 "--agent value of each such model, or `--price 0/0` if it is free. Or omit "

@@ -66,7 +66,7 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     reason: str = ""
     """What it waits for, or why it or its last attempt failed. If it is running, who has it."""
     failure_clause: str = ""
-    """Why it has failed, in the words that are quoted to agents."""
+    """Why it has failed, on one line, in the words that are quoted to agents and on its issue."""
     waits_for: tuple[str, ...] = ()
     """Its dependencies that are not done."""
     candidate: str | None = None

@@ -175,8 +175,8 @@ def test_model_gets_the_whole_of_an_answer_that_others_get_as_a_file(space, serv
 
 def test_server_that_counts_no_tokens_is_announced(space, server, caplog):
     decide(space, lead=1)
-    assert "cannot be noticed" not in caplog.text
+    assert "cannot notice" not in caplog.text
     choice = {"message": {"content": "42"}, "finish_reason": "stop"}
     server.script = lambda _: mock.raw(200, {"choices": [choice]})
     assert decide(space, prompt="Which other?", lead=1).text == "42"
-    assert "a cut prompt cannot be noticed" in caplog.text
+    assert "cannot notice" in caplog.text

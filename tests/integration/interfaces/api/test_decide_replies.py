@@ -167,7 +167,7 @@ def test_a_changed_system_message_is_announced(space, server, padding):
     french, german = (f"{GPT} --system {'.' * padding}{name}" for name in ("French", "German"))
     step = decide(space, french)
     assert decide(space, [german, french]) == step
-    with pytest.warns(UserWarning, match="pass another key"):
+    with pytest.warns(UserWarning, match="without asking the agents.* a new `key`"):
         assert decide(space, german) == step
     assert decide(space, german, key="German") != step
     assert len(server.requests) == 4
@@ -201,6 +201,6 @@ def test_a_reply_outlasts_a_faulty_validator(space):
     "given", [{"prompt": [{"type": "image_url"}]}, {"agents": object()}, {"after": 5}, {"key": 5}]
 )
 def test_an_unsupported_argument_is_named(space, given):
-    with pytest.raises(waggle.WaggleError, match=f"not supported as {min(given)}"):
+    with pytest.raises(waggle.WaggleError, match=f"`{min(given)}` does not accept"):
         decide(space, **{"agents": say("7"), **given})
     assert not space.task.list(all=True).tasks

@@ -118,10 +118,10 @@ def test_a_known_field_leaves_the_other_fields_to_the_vote(space):
 def test_known_rows_without_a_class_give_no_estimate_and_say_so_before_paying(space):
     panel = Panel(lambda *_: "sales")
     agents = panel.get_agents("ab")
-    with pytest.raises(UserWarning, match="no known row is of the class billing"):
+    with pytest.raises(UserWarning, match="among the known rows: billing"):
         decide(space, build_rows(3, r0="sales"), agents, known="team", type=Team)
     assert not panel.asked
-    with pytest.warns(UserWarning, match="no known row is of the class billing"):
+    with pytest.warns(UserWarning, match="among the known rows: billing"):
         table = decide(space, build_rows(3, r0="sales"), agents, known="team", type=Team)
     assert (table.estimate, table.missing_classes) == (None, ("billing",))
     table = decide(space, build_rows(3, r0="sales", r1="billing"), agents, known="team", type=Team)
@@ -140,7 +140,7 @@ def test_an_unusable_reply_is_named_not_scored_and_asked_again_with_other_option
     rows = build_rows(2, r0="sales")
     for option in ("", "--price 1/1"):
         agents = ["openai:one", f"openai:two --max-tokens 9 {option}"]
-        with pytest.warns(UserWarning, match="2 replies of openai:two cannot count: .*cut off"):
+        with pytest.warns(UserWarning, match="not use 2 replies from openai:two.*cut off"):
             table = decide(space, rows, agents, known="team")
     assert (list_statuses(table), len(server.requests)) == (["known", "open"], 4)
     assert "100 %" in (summary := "\n".join(format_table_summary(table)))
@@ -154,9 +154,9 @@ def test_a_model_is_dropped_once_its_first_replies_have_all_failed(space, server
     server.script = cut_off_short_replies
     agents = ["openai:three --max-tokens 9", *ENDPOINTS[:others]]
     for _ in range(2):
-        with pytest.warns(UserWarning, match="20 replies of openai:three cannot count"):
+        with pytest.warns(UserWarning, match="not use 20 replies from openai:three"):
             table = decide(space, build_rows(30), agents, jobs=1)
-        assert (table.counts["decided"], "too few agents" in table.stopped) == (
+        assert (table.counts["decided"], "too few working models" in table.stopped) == (
             decided,
             not decided,
         )
@@ -166,28 +166,28 @@ def test_a_model_is_dropped_once_its_first_replies_have_all_failed(space, server
 def test_a_budget_that_cannot_count_a_vendor_stops_before_the_first_request(space, server, top):
     vendor = f"anthropic:one --base-url {server.base_url} --api-key-env OPENAI_API_KEY"
     agents = ["openai:two --price 1/1", vendor]
-    with pytest.raises(waggle.UsageError, match="cannot count what anthropic:one would cost"):
+    with pytest.raises(waggle.UsageError, match="not know the price of anthropic:one;"):
         decide(space, build_rows(1), agents, budget=1, out="out.csv")
     assert (server.requests, "pending" in (top / "out.csv").read_text()) == ([], True)
     assert "budget" in decide(space, build_rows(1), agents, budget=0).stopped
 
 
-@pytest.mark.filterwarnings("ignore:.*did not count the prompt's tokens")
+@pytest.mark.filterwarnings("ignore:.*did not report how many tokens of the prompt")
 def test_a_budget_names_a_priced_endpoint_that_reports_no_usage(space, server):
     message = {"role": "assistant", "content": "sales"}
     server.script = lambda _: Reply({"choices": [{"message": message, "finish_reason": "stop"}]})
-    with pytest.warns(UserWarning, match="openai:one has replied without its usage"):
+    with pytest.warns(UserWarning, match="openai:one did not .* the budget does not count"):
         decide(space, build_rows(1), ["openai:one --price 1/1"], budget=1)
 
 
-@pytest.mark.filterwarnings("ignore:the agents have changed")
+@pytest.mark.filterwarnings("ignore:The models have changed")
 def test_the_estimate_does_not_cover_the_rows_that_other_agents_have_decided(space):
     panel = Panel(lambda name, _row: "sales" if name in "cd" else "legal")
     known = {f"r{row}": "sales" for row in range(6)}
     assert decide(space, build_rows(8, **known), panel.get_agents("ab"), known="team").estimate
     table = decide(space, build_rows(8, **known), panel.get_agents("abcd"), known="team")
     assert (table.estimate, table.decided_otherwise) == (None, 2)
-    with pytest.warns(UserWarning, match="does not cover all rows"):
+    with pytest.warns(UserWarning, match="does not cover 2 rows"):
         table = decide(space, build_rows(9, **known), panel.get_agents("abcd"), known="team")
     assert (table.estimate.right, table.decided_otherwise) == (6, 2)
 
@@ -307,7 +307,7 @@ def test_the_budget_holds_over_all_runs_although_many_rows_can_run_at_once(space
 def test_changed_agents_are_announced_and_a_key_asks_again(space, server):
     decide(space, build_rows(1), ENDPOINTS[:2])
     changed = ["openai:one --system terse", "openai:three"]
-    changes = "no longer given: openai:two; with .* options: openai:one; new: openai:three"
+    changes = r"No longer given.*: openai:two\. .* options: openai:one\. Newly added: openai:three"
     with pytest.warns(UserWarning, match=changes):
         decide(space, build_rows(1), changed)
     assert len(server.requests) == 2
@@ -320,9 +320,9 @@ def test_changed_agents_are_announced_and_a_key_asks_again(space, server):
     [
         ("Which? {{body}}", {}, "no column 'body'"),
         ("Which?", {}, "names no column"),
-        ("{{text}} {{TEAM}}", {"known": "team"}, "with the known answers"),
+        ("{{text}} {{TEAM}}", {"known": "team"}, "column 'team'.* the known answers"),
         (QUESTION, {"known": "team", "type": Team}, "legal.* on row 1 .* does not fit"),
-        (QUESTION, {"lead": 3}, "cannot reach a lead of 3"),
+        (QUESTION, {"lead": 3}, "3 votes ahead.* the 2 models"),
         (QUESTION, {"out": "missing/out.csv"}, "cannot write"),
         (QUESTION, {"judge": "no-such-judge"}, "no-such-judge not found"),
         (QUESTION, {"share": "nowhere"}, "nowhere"),
@@ -413,13 +413,13 @@ def test_rows_stay_here_until_they_are_shared_and_another_device_then_goes_on(sp
     space.task.add("something else")
     space.sync()
     assert "ticket" not in git(remote, "log", "--all", "-p", "--text")
-    with pytest.raises(waggle.NotAllowedError, match="1 row of earlier runs"):
+    with pytest.raises(waggle.NotAllowedError, match="1 row from earlier runs"):
         decide(space, rows[1:], agents, share="origin")
     assert decide(space, rows, agents, known="team", limit=2, share="origin").shared_with
     assert name in git(remote, "for-each-ref")
     assert "a known answer" not in git(remote, "log", "--all", "-p", "--text")
     with waggle.open(other, init=True) as second:
-        with pytest.raises(waggle.NotAllowedError, match="not trusted here") as raised:
+        with pytest.raises(waggle.NotAllowedError, match="whether you trust it") as raised:
             decide(second, rows, agents, share="origin")
         with waggle.open(other, name) as table_space:
             device = re.search(r"[0-9a-f]{32}", raised.value.next_step)[0]
@@ -449,7 +449,7 @@ def answer_apart(space, top, mine, theirs):
     rows = build_rows(1)
     decide_in(other, rows, theirs, share="origin")
     name = decide(space, rows, mine).name
-    with pytest.raises(waggle.NotAllowedError, match="not trusted here") as raised:
+    with pytest.raises(waggle.NotAllowedError, match="whether you trust it") as raised:
         decide(space, rows, mine, share=str(remote))
     with waggle.open(top, name) as opened:
         device = re.search(r"[0-9a-f]{32}", raised.value.next_step)[0]
@@ -526,7 +526,7 @@ def test_an_earlier_file_is_named_until_its_rows_are_settled(space, top):
     january = run("jan.csv", 0, 2)
     assert january.earlier_inputs == (), "a row that was deleted from its file needs nobody"
     for name, number in (("feb.csv", 3), ("mar.csv", 4)):
-        with pytest.warns(UserWarning, match=r"jan.csv, from an earlier run.*\(1 open\)"):
+        with pytest.warns(UserWarning, match=r"An earlier run.* jan.csv.*\(1 open\)"):
             assert run(name, number).is_complete
     assert "jan.csv" in "".join(format_tables(space.status().tables))
     space.approve(january.rows[0].task, text="sales")
@@ -537,7 +537,7 @@ def test_an_earlier_file_with_rows_that_were_never_asked_is_named(space, top):
     agents = Panel(lambda *_: "sales").get_agents("ab")
     (top / "jan.csv").write_text("text\nticket 1\nticket 2\n")
     decide(space, "jan.csv", agents, limit=1)
-    with pytest.warns(UserWarning, match=r"jan.csv, from an earlier run.*\(1 pending\)"):
+    with pytest.warns(UserWarning, match=r"An earlier run.* jan.csv.*\(1 pending\)"):
         decide(space, build_rows(1), agents)
 
 
@@ -567,7 +567,7 @@ def test_a_restored_table_pays_only_for_the_rows_that_exist_nowhere(top, share):
     restore(project, backup)
     panel.asked.clear()
     if share:  # a restored store cannot tell its own later rows from those of a copy elsewhere
-        with pytest.raises(waggle.NotAllowedError, match="nothing was asked") as raised:
+        with pytest.raises(waggle.NotAllowedError, match="no model was asked") as raised:
             decide_in(project, rows, agents, share=share)
         device = re.search(r"[0-9a-f]{32}", raised.value.next_step)[0]
         with waggle.open(project, table.name) as opened:

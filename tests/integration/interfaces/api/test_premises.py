@@ -120,14 +120,14 @@ def test_a_shared_step_that_is_closed_without_an_answer_ends_the_call(space):
         space.task.done(space.task.list().tasks[0].id)
         await call
 
-    with pytest.raises(waggle.OpenQuestionError, match="done without an answer"):
+    with pytest.raises(waggle.OpenQuestionError, match="marked it as done"):
         asyncio.run(run())
 
 
 def test_a_replaced_step_cannot_be_answered(clerk):
     total, _, approval = clerk.check_invoice("A")
     clerk.space.approve(total.task, text="10")
-    with pytest.raises(waggle.InvalidError, match="was replaced"):
+    with pytest.raises(waggle.InvalidError, match="is no longer in use"):
         clerk.space.approve(approval.task, text="false")
 
 
@@ -160,7 +160,7 @@ def test_an_item_that_shared_a_former_step_is_asked_again_and_not_paid_twice(cle
         first, second = clerk.check_invoice("A"), clerk.check_invoice("B")
     assert first[2].task == second[2].task
     assert clerk.check_invoice("A") == first
-    with pytest.warns(UserWarning, match="are asked again"):
+    with pytest.warns(UserWarning, match="and the steps after it, again"):
         renewed = clerk.check_invoice("B", verdict=False)
     assert renewed[2].value is False
     for key in (f"pay-{renewed[2].task[:8]}", f"pay-{renewed[1].candidate}"):
@@ -227,7 +227,7 @@ def test_different_rulings_on_both_copies_stop_the_chain_until_they_agree(clerk)
     first, second = ask_twice(clerk)
     clerk.space.approve(second[1].task, text="bob")
     clerk.space.approve(first[1].candidate)
-    with pytest.raises(waggle.FailedError, match="ruled otherwise") as caught:
+    with pytest.raises(waggle.FailedError, match="does not match the other task") as caught:
         clerk.check_invoice("A")
     follow_advice(clerk.space, caught.value, "bob")
     assert clerk.check_invoice("A")[1].value == "bob"
@@ -235,7 +235,7 @@ def test_different_rulings_on_both_copies_stop_the_chain_until_they_agree(clerk)
 
 def test_a_key_with_the_id_of_a_step_warns(clerk):
     *_, approval = clerk.check_invoice("A")
-    with pytest.warns(UserWarning, match="make the key from the item"):
+    with pytest.warns(UserWarning, match="build the key from the item"):
         clerk.space.once(f"pay-{approval.task}", clerk.pay, 1)
 
 
@@ -250,5 +250,5 @@ def test_an_answer_that_a_program_gave_on_another_commit_warns(workspace):
         assert decide() == step
         earlier = workspace.git("rev-parse", "HEAD").strip()
         workspace.commit({"more.txt": "more\n"})
-        with pytest.warns(UserWarning, match=f"on commit {earlier[:12]}"):
+        with pytest.warns(UserWarning, match=f"at commit {earlier[:12]}"):
             assert decide() == step

@@ -14,6 +14,7 @@ from tests.conftest import git
 from tests.support.tables import Panel, build_rows, decide, edit_output, list_statuses
 
 import waggle
+from waggle.core.votes import rulings
 
 # Warnings are how a run tells a program about copies and offers, which its result has too.
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -70,6 +71,22 @@ def test_a_file_that_is_saved_during_the_run_is_kept(labeller, top):
     assert labeller.run(build_rows(5)).labels_offered == "out.kept-1.csv"
     (top / "notes.csv").write_text("mine")
     assert (top / labeller.run(out="notes.csv").kept_copies[0]).read_text() == "mine"
+
+
+def test_an_unreadable_copy_is_reported_without_saying_that_nothing_was_asked(labeller, top):
+    (top / "a;b.csv").write_text("mine\n")
+    with pytest.warns(UserWarning, match=r"a;b.kept-1.csv has no column 'answer_status'\. If"):
+        labeller.run(out="a;b.csv")
+
+
+def test_the_stored_reason_of_a_label_keeps_its_bytes(labeller, top):
+    """A later run reads the label's file back from the reason."""
+    labeller.run()
+    labeller.edit(r0="support")
+    table = labeller.run(labels_from="out.csv")
+    with waggle.open(top, table.name) as opened, opened.stored() as local:
+        [ruling] = rulings.list_for_task(local.refresh_view(), table.rows[0].task)
+    assert re.fullmatch(r"a label from out\.csv \([0-9a-f]{8}\)", ruling.reason)
 
 
 def test_labels_follow_a_reworded_prompt_only_when_asked_and_cost_nothing(labeller, space):
@@ -134,7 +151,9 @@ def test_an_output_of_a_deleted_table_gives_only_its_approved_rows(labeller, spa
 def test_a_copy_is_offered_until_its_labels_are_taken_also_after_another_file(labeller):
     labeller.run()
     labeller.edit(r0="support")
-    with pytest.warns(UserWarning, match="1 label for rows that Python input does not have"):
+    with pytest.warns(
+        UserWarning, match="not use 1 label from .* Python input has no matching rows"
+    ):
         assert labeller.run(build_rows(6)[4:]).labels_offered == ""
     assert labeller.run().labels_offered == "out.kept-1.csv"
     labeller.edit(r1="sales")
@@ -204,9 +223,9 @@ def test_a_run_says_that_two_people_have_decided_a_row_differently(labeller, col
     colleague.space.approve(row, text="support")
     colleague.run(share="origin")
     [sentence] = labeller.run(share="origin").ignored_decisions
-    assert sentence.startswith("on row 4, two decisions conflict")
+    assert re.search(r"row 4\b.* Two decisions conflict", sentence)
     (labeller.out.parent / "feb.csv").write_text("text\nticket 9\n")
-    with pytest.warns(UserWarning, match=r"from an earlier run.*\(1 disputed"):
+    with pytest.warns(UserWarning, match=r"An earlier run.*\(1 with conflicting decisions"):
         labeller.run(rows="feb.csv")
     labeller.space.approve(row, text="sales")
     assert labeller.run().ignored_decisions == ()
@@ -252,14 +271,14 @@ def test_taking_one_copy_names_the_other_copys_label_for_the_same_row(labeller):
         labeller.edit(r0=answer)
         labeller.run()
     [refusal] = labeller.run(labels_from="out.kept-1.csv").labels_not_taken
-    assert refusal.startswith('out.kept-2.csv, line 2, "support"')
+    assert refusal.startswith('out.kept-2.csv, line 2 ("support")')
 
 
 def test_an_edited_output_that_is_passed_as_rows_gets_a_warning(labeller):
     labeller.run()
     labeller.edit(r0="support")
     rows = list(csv.DictReader(labeller.out.read_text("utf-8-sig").splitlines()))
-    with pytest.warns(UserWarning, match="the rows have 1 label"):
+    with pytest.warns(UserWarning, match="rows that you passed contain 1 label"):
         labeller.run(rows, out=None)
 
 

@@ -213,7 +213,7 @@ def test_search_covers_only_current_values(fact_store: Workspace) -> None:
     assert all(hit["conflict"] for hit in hits)
     add_host_fact(fact_store, "cat", "tea", "--supersedes", "all")
     assert fact_store.json("fact", "search", "cafe")["hits"] == []
-    assert "no matches" in fact_store.waggle("fact", "search", "cafe").out
+    assert "No fact or shared file matches" in fact_store.waggle("fact", "search", "cafe").out
     assert "db host: tea" in fact_store.waggle("fact", "search", "te").out
 
 
@@ -222,8 +222,8 @@ def test_partial_matches_are_kept_apart_from_full_ones(fact_store: Workspace) ->
     found = fact_store.json("fact", "search", "where is the db server?")
     assert found["hits"] == []
     assert [partial["hit"]["fact"]["value"] for partial in found["partial_hits"]] == ["db-1"]
-    assert "nothing has all the words" in fact_store.waggle("fact", "search", "db server").out
-    assert "partial" not in fact_store.waggle("fact", "search", "db host").out
+    assert "Nothing matches all the words" in fact_store.waggle("fact", "search", "db server").out
+    assert "all the words" not in fact_store.waggle("fact", "search", "db host").out
 
 
 def test_search_covers_only_what_is_shared_of_files(fact_store: Workspace) -> None:
@@ -249,8 +249,8 @@ def test_search_covers_only_what_is_shared_of_files(fact_store: Workspace) -> No
 
 def test_keys_that_differ_in_case_or_spacing_are_named(fact_store: Workspace) -> None:
     add_host_fact(fact_store, "ann", "db-1")
-    assert expect_error(fact_store, "fact", "get", "DB")["message"].endswith("has a value: db")
-    assert expect_error(fact_store, "fact", "get", "db", "Host")["message"].endswith(": db host")
+    assert expect_error(fact_store, "fact", "get", "DB")["next"].count("has a value: db.") == 1
+    assert ": db host." in expect_error(fact_store, "fact", "get", "db", "Host")["next"]
     added = fact_store.json("fact", "add", "D B", "host", "db-2")
     assert added["similar_keys"] == [{"entity": "db", "attribute": "host"}]
     assert not added["register"]["conflict"]

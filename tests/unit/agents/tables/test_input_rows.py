@@ -79,11 +79,14 @@ def test_tab_separated_text_with_quoting_keeps_its_cells(texts, width):
 @pytest.mark.parametrize(
     ("data", "warning"),
     [
-        ("id;text\r1;Błąd\r".encode("cp1250"), "Windows-1252; if '³¹' on line 2"),
+        (
+            "id;text\r1;Błąd\r".encode("cp1250"),
+            "Windows-1252, because it is not UTF-8. If the character '³¹' on line 2",
+        ),
         ("id,text\n1,a\0b\n", "NUL character on line 2"),
-        ("id,body\n1,a\n2,text\n3,b\n", "header on line 3"),
-        ('id\ttext\n1\t"a\n2\tb"\n3\n', "join lines 2 to 3"),
-        ('text\n"a\nb"\n', "join lines 2 to 3"),
+        ("id,body\n1,a\n2,text\n3,b\n", "on line 3, and skipped"),
+        ('id\ttext\n1\t"a\n2\tb"\n3\n', "read lines 2 to 3"),
+        ('text\n"a\nb"\n', "read lines 2 to 3"),
         ('sep=;\n;\nid;text\n1;"é\nb"\n', ""),
         ('text\n"a" b\nc\n', ""),
     ],
@@ -100,7 +103,8 @@ def test_a_data_frame_keeps_columns_with_the_same_name():
 
 def test_a_row_with_extra_cells_fails_alone_and_loses_no_text():
     first, second = read("id,text\n1,a, b\n2\n").rows
-    assert (first.cells, first.problem) == (["1", "a,b"], "it has 3 cells, but the header has 2")
+    assert first.cells == ["1", "a,b"]
+    assert "has 3 cells, but the header has 2" in first.problem
     assert (second.cells, second.problem) == (["2", ""], "")
 
 
@@ -110,13 +114,13 @@ def test_a_row_with_extra_cells_fails_alone_and_loses_no_text():
         ("Title\nid;body\n1;a\n", "has no column 'text'.*'id', 'body'"),
         ("", "has no column 'text'"),
         ('id,text\n1,"a\n2,b\n', "line 2 has a misplaced or unclosed quote"),
-        ("text,a;b;text\n1,2\n", "the separator on line 1 can be ',' or ';'"),
+        ("text,a;b;text\n1,2\n", "',' or ';' separates the columns on line 1"),
         ("text,Text\na,b\n", "2 columns named 'text'"),
-        ('{"text": "a"}\n{"text": \n', "line 2 is not one JSON value"),
+        ('{"text": "a"}\n{"text": \n', "line 2 is not exactly one"),
         ('{"text": "a"}\n[1]\n', "type list as line 2"),
-        ('[{"text": "a"},\n{"text"}]', "not one JSON array.*line 2"),
-        ("ham\tHi, you\nspam\tWin, now\n", "'ham', 'Hi, you'. If line 1 is a row, add a header"),
-        ("text\nhi\ncall, text\nyes, do\n", "its header can be line 1 or line 3"),
+        ('[{"text": "a"},\n{"text"}]', "JSON array, but is not valid.*line 2"),
+        ("ham\tHi, you\nspam\tWin, now\n", "'ham', 'Hi, you'.* If line 1 .* add a line above"),
+        ("text\nhi\ncall, text\nyes, do\n", "on line 1 or on line 3"),
         (b"\x7fELF\x02\0\0text\n", "binary file"),
         (b"PK\x03\x04", "Excel workbook"),
     ],
@@ -124,7 +128,7 @@ def test_a_row_with_extra_cells_fails_alone_and_loses_no_text():
 def test_an_ambiguous_file_is_refused(data, message):
     with pytest.raises(WaggleError) as raised:
         read(data).find_column("text")
-    raised.match("nothing was")
+    raised.match("no model was asked|nothing was changed")
     assert re.search(message, f"{raised.value.message} {raised.value.next_step}")
 
 
