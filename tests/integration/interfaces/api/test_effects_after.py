@@ -123,7 +123,7 @@ def test_a_late_correction_is_reported_until_it_is_confirmed(clerk):
     clerk.space.after(approval).once("pay-A", clerk.pay, 100)
     assert not clerk.space.approve(total.candidate).approved[0].answer.conflict
     corrected = clerk.space.approve(total.task, text="10").approved[0].answer
-    assert "the effect pay-A has already started" in corrected.conflict
+    assert "The effect pay-A has already started" in corrected.conflict
     assert list_notices(clerk.space) == [corrected.conflict]
     assert clerk.space.after(approval).once("pay-A", clerk.pay, 100) == 100
     clerk.space.approve(corrected.chosen)
@@ -170,7 +170,7 @@ def test_a_key_that_another_device_has_done_gives_its_result(clerks):
     laptop.space.approve(overruled.task, text="10")
     laptop.space.after(laptop.decide("Total?", 100)).once("pay-A", lambda: laptop.pay(10))
     laptop.space.sync()
-    with pytest.warns(UserWarning, match="after other answers"):
+    with pytest.warns(UserWarning, match="with different answers"):
         assert server.space.after(overruled).once("pay-A", lambda: server.pay(100)) == 10
     server.space.sync()
     assert (server.paid, list_notices(server.space)) == ([], [])
@@ -241,7 +241,7 @@ def test_a_decision_that_loses_unseen_holds_the_effect(clerks, first, position):
     server.space.approve(step.candidate)
     [conflict] = list_sync_conflicts(server)
     assert list_notices(server.space) == [conflict]
-    with pytest.raises(waggle.NotRunError, match=f"task {step.task[:8]}.* is disputed"):
+    with pytest.raises(waggle.NotRunError, match=f"task {step.task[:8]}.* leave it unclear"):
         server.space.after(steps[2]).once("pay-A", server.pay, 100)
     server.space.approve(step.candidate)
     assert server.space.after(steps[2]).once("pay-A", server.pay, 100) == 100
@@ -325,7 +325,7 @@ def test_a_ruling_from_the_future_holds_the_effect_whatever_its_device(clerks, w
         server.space.after(total).once("pay-A", server.pay, 100)
         space.reject(total.candidate, reason="wrong")
         space.sync()
-    with pytest.raises(waggle.NotRunError, match="ahead of this device's clock"):
+    with pytest.raises(waggle.NotRunError, match="dated in the future"):
         server.space.after(total).once("pay-B", server.pay, 100)
 
 
@@ -336,8 +336,8 @@ def test_an_overruled_answer_that_returns_is_not_paid_on_its_old_approval(clerk,
     OBSTACLES[obstacle](clerk.space, clerk.check_invoice("A", verdict=False)[0])
     total, _, approval = clerk.check_invoice("A")
     assert total.value == 100
-    assert "had preferred" in total.conflict
-    with pytest.raises(waggle.NotRunError, match=r"Total of A.* is disputed"):
+    assert "chosen again only for that reason" in total.conflict
+    with pytest.raises(waggle.NotRunError, match=r"Total of A.* leave it unclear"):
         clerk.space.after(approval).once("pay-A", clerk.pay, 100)
     clerk.space.approve(total.candidate)
     assert clerk.space.after(approval).once("pay-A", clerk.pay, 100) == 100
@@ -352,12 +352,12 @@ def test_a_dispute_names_the_effect_that_has_started(clerks):
     server.space.after(total).once("pay-A", server.pay, 100)
     sync_all(server, laptop)
     [notice] = list_notices(laptop.space)
-    assert "the effect pay-A has already started with it" in notice
+    assert "The effect pay-A has already started with this answer" in notice
 
 
 def test_a_key_that_was_done_before_a_rewording_warns(clerk):
     clerk.space.after(clerk.decide("Total?", 100)).once("pay-A", clerk.pay, 100)
-    with pytest.warns(UserWarning, match="after other answers"):
+    with pytest.warns(UserWarning, match="with different answers"):
         clerk.space.after(clerk.decide("Sum?", 100)).once("pay-A", clerk.pay, 100)
     assert clerk.paid == [100]
 
@@ -383,7 +383,7 @@ def test_a_resumed_saga_warns_of_other_answers_and_records_them(clerk):
     with pytest.raises(KeyboardInterrupt):
         run(total, is_interrupted=True)
     clerk.space.approve(total.task, text="10")
-    with pytest.warns(UserWarning, match="order/reserve is already done, but after other"):
+    with pytest.warns(UserWarning, match="order/reserve has already run, but with different"):
         run(clerk.decide("Total?", 100))
     clerk.space.approve(total.task, text="5")
     [notice] = list_notices(clerk.space)
@@ -408,7 +408,7 @@ def decide_access(clerk):
 
 def require_another_approval(clerk):
     _, approval = decide_access(clerk)
-    with pytest.raises(waggle.NotRunError, match=r"Grant it.* is disputed"):
+    with pytest.raises(waggle.NotRunError, match=r"Grant it.* leave it unclear"):
         clerk.space.after(approval).once("grant", clerk.pay, 1)
     assert list_notices(clerk.space) == [approval.conflict]
     clerk.space.approve(approval.candidate)
@@ -517,7 +517,9 @@ def test_commands_say_what_they_do_not_change_for_a_program(workspace):
         outcome = workspace.waggle(*command)
         return " ".join((outcome.out + outcome.err).split())
 
-    assert "does not see the edit" in run("task", "edit", payee.task, "--title", "Who else?")
-    assert "undo the effect pay-A" in run("task", "edit", approval.task, "--state", "dropped")
+    assert "does not see your edit" in run("task", "edit", payee.task, "--title", "Who else?")
+    dropped = run("task", "edit", approval.task, "--state", "dropped")
+    assert "does not undo" in dropped
+    assert "the effect pay-A" in dropped
     run("approve", total.task, "--text", "10")
-    assert "to undo this" not in run("reject", total.candidate, "--reason", "wrong")
+    assert "undo the rejection" not in run("reject", total.candidate, "--reason", "wrong")
