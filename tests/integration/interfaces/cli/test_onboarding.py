@@ -341,7 +341,8 @@ def test_user_allow_list_is_kept_and_missing_entry_is_reported(workspace: Worksp
         if "settings" in entry["path"]
     ]
     assert reported["action"] == "unchanged"
-    assert reported["note"] == "add \"mcp__waggle\" to its 'allow' manually"
+    assert "list 'allow'" in reported["note"]
+    assert 'add "mcp__waggle" to that list manually' in reported["note"]
     path.write_text('{"permissions": {"allow": ["Read", "mcp__waggle"]}}')
     (reported,) = [
         entry
@@ -382,7 +383,8 @@ def test_server_entry_is_kept_while_another_agent_uses_it(workspace: Workspace) 
         reported = workspace.waggle("init", "--agent", leaving, "--remove", "--json").object
         servers = json.loads((workspace.repo_root / ".mcp.json").read_text())["mcpServers"]
         assert servers == {"waggle": {"command": "waggle", "args": ["mcp"]}}
-        assert f".mcp.json was kept because it is still used by {staying}" in reported["notes"]
+        kept = f".mcp.json, because it is still used by {staying}."
+        assert any(note.endswith(kept) for note in reported["notes"])
         assert (workspace.repo_root / ".vscode" / "mcp.json").exists() == (staying == "copilot")
         workspace.waggle("init", "--agent", staying, "--remove")
         assert (
