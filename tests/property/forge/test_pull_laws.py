@@ -52,7 +52,8 @@ def check_comments(simulation: PullSimulation, observed: ObservedPull) -> None:
             assert NEEDS_HUMAN_LABEL in observed.pull.labels
             assert "needs a person" in answers
         else:
-            assert "Comments alone" in answers or record.review == "approved" or record.needs_human
+            is_explained = "do not start a revision" in answers
+            assert is_explained or record.review == "approved" or record.needs_human
 
 
 def check_way_forward(simulation: PullSimulation, number: int) -> None:
