@@ -30,7 +30,9 @@ def select_default_task(view: ViewSnapshot, *, with_candidates: bool) -> Task:
         task = find_default_task(view, partial(exist_for_task, view.db))
     task = task or find_default_task(view)
     if task is None:
-        raise WaggleError("not_found", "there are no tasks yet", "there are no tasks yet")
+        raise WaggleError(
+            "not_found", "there are no tasks yet", "Add one with `waggle task add TITLE`."
+        )
     for find_task_in_progress in view.load_extensions(FIND_TASK_IN_PROGRESS):
         if parent := find_task_in_progress(view.db, task.by, task.at):
             return find_task(view.db, parent)

@@ -87,7 +87,7 @@ def test_read_only_store_rejects_append(
     ):
         add_task(space, "never")
     assert caught.value.code == "environment"
-    assert "nothing was appended" in caught.value.message
+    assert "nothing was recorded" in caught.value.message
     verify_recovery(directory, [acked], tally)
 
 

@@ -89,7 +89,7 @@ def test_gitattributes_cannot_hide_text_from_diff(workspace: Workspace) -> None:
     publish_change(workspace, "ann", hidden)
     output = workspace.waggle("diff", "ann").out
     assert "+    return a + b" in output
-    assert "! .gitattributes: configures git" in output
+    assert "! read the change to .gitattributes: configures git" in output
     workspace.json("apply")
     assert "+    return a + b" in workspace.waggle("diff", "ann").out, (
         "the same holds if the file exists"

@@ -162,7 +162,7 @@ def test_agent_identity_ignores_environment(race: BrokeredRace) -> None:
         ANN, "fact", "add", "hive", "door", "south", WAGGLE_AGENT="ben", WAGGLE_MODEL="other"
     )
     assert (ran.status, ran.err) == (0, ""), ran
-    assert ran.out.startswith("fact ")
+    assert ran.out.startswith("Recorded that hive: door is south")
     (fact,) = race.workspace.entries("fact.assert")
     assert fact["by"] == {"name": "ann", "model": "m", "vendor": "v"}
 

@@ -289,12 +289,14 @@ def test_task_stays_blocked_by_dropped_dependency_with_hints(
         assert listed["waits"] == [{"id": schema, "state": state}]
         for command in ("task list", f"task show {migrate}"):
             out = task_store.waggle(*command.split()).out
-            assert f"waiting for {schema[:8]}, which was {state}: reopen it with `{again}`" in out
-            assert f"to continue without it, run `{without}`" in out
+            assert f"waiting for task {schema[:8]}, which was {state}" in out
+            assert f"reopen that task, run `{again}`" in out
+            assert f"without waiting for that, run `{without}`" in out
         assert f"task show {migrate[:8]}" in task_store.waggle("prime").out
         task_store.json("render")
         page = (task_store.repo_root / "QUEUE.md").read_text()
-        assert f"({state}): remove that from [depends:...]" in page
+        assert f"waits for 1 ({state})" in page
+        assert "Remove that from [depends:...]" in page
         assert "0 added, 0 edited, 0 removed" in task_store.waggle("import").out
         task_store.json(*again.split()[1:])
         assert list_ready_titles(task_store) == ["schema"]
