@@ -310,9 +310,9 @@ def test_identical_candidate_is_not_described_as_runner_up() -> None:
     )
     assert outcome.places[0].reason == "identical to the next candidate"
     assert outcome.said == "aa and bb agree: they made the same change."
-    assert "as good" not in outcome.said
+    assert "'s candidate" not in outcome.said
     assert (
-        "as good"
+        "'s candidate"
         not in rank_candidates(Ballot("t", twins), parse_rule_expression(DEFAULT_RULE)).said
     )
 

@@ -107,7 +107,7 @@ def test_rejected_candidate_cannot_win_until_approved(context: Context) -> None:
     assert outcome.status == "leading", "the rejection cancels the ruling"
     last = outcome.places[-1]
     assert (last.candidate.id, last.by) == (first, "rejected")
-    assert last.reason == "the operator rejected it: ids must be text"
+    assert last.reason == "a person rejected it: ids must be text"
     assert reject(two, three) == {task: None}
     assert leaderboard.rank_candidates(context.space, task).status == "open"
     approve.approve.run(context, approve.approve.request_type(result=(left,)))
