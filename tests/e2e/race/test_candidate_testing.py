@@ -46,8 +46,11 @@ def test_closest_candidates_output_is_shown_if_none_passes(workspace: Workspace)
     far, near = (workspace.write_agent(name, text.format(name)) for name in ("far", "near"))
     args = ("--jobs", "1", "--test", "grep near calc.py", "--test", "echo missing; false")
     outcome = workspace.waggle("race", "go", "--agent", far, "--agent", near, *args)
-    assert "near: last output of echo missing; false:\n    missing\n" in outcome.out
-    assert "! reverted for the test run: conftest.py\n" in outcome.out
+    assert (
+        "near's change, the output of `echo missing; false` ends with:\n    missing\n"
+        in outcome.out
+    )
+    assert "could sway the result: conftest.py\n" in outcome.out
 
 
 def test_output_stays_local_and_the_log_gets_a_digest(workspace: Workspace) -> None:
@@ -77,7 +80,7 @@ def test_individual_tests_are_compared_with_the_baseline(workspace: Workspace) -
     )  # fmt: skip
     assert second["tests"] == {"ran": 3, "failed": 1, "mends": 2, "breaks": 1}
     shown = workspace.waggle("choose").out
-    assert "No candidate passes the tests; the best is careful's: 2/3 passed (1 fixed" in shown
+    assert "No candidate passes the tests. The best is careful's: 2/3 passed (1 fixed" in shown
 
 
 def test_missing_dependency_is_found_above_long_output(workspace: Workspace) -> None:
@@ -154,7 +157,7 @@ def test_editing_the_tests_gains_nothing_and_is_reported(workspace: Workspace) -
     assert by_author["shadow"]["taken_back"] == ["pytest.py"]
     for command in ("choose", "show"):
         shown = workspace.waggle(command).out
-        assert "! reverted for the test run: pytest.py\n" in shown
+        assert "could sway the result: pytest.py\n" in shown
         assert "edited test files: tests/calc_exam.py\n" in shown
     # The candidate keeps what its author wrote, so that the operator sees it.
     assert workspace.content(by_author["cheat"]["commit"], "tests/calc_exam.py") == "pass"
@@ -224,7 +227,7 @@ def test_failure_in_a_test_that_the_candidate_edits_is_marked(workspace: Workspa
     outcome = workspace.race("--agent", honest, "--test", test, status=10)
     (item,) = outcome.result["rivals"]
     assert (item["tests"]["breaks"], item["breaks_edited"]) == (1, 1)
-    assert "1 broken, all in tests that it edits" in workspace.waggle("choose").out
+    assert "1 broken, all of them tests that the change edits" in workspace.waggle("choose").out
 
 
 def test_a_candidate_that_deletes_everything_is_still_tested(workspace: Workspace) -> None:
@@ -448,7 +451,7 @@ def test_flaky_test_is_held_against_no_candidate(workspace: Workspace) -> None:
         "--agent", workspace.write_fixer(), "--test", f"{sys.executable} -m pytest -q"
     )
     assert outcome.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 1, "breaks": 0}
-    (warning,) = [item for item in outcome.events if "flaky tests" in item.get("message", "")]
+    (warning,) = [item for item in outcome.events if "are flaky" in item.get("message", "")]
     assert "tests/test_calc.py::test_toss" in warning["message"]
 
 
@@ -468,8 +471,8 @@ def test_project_that_rejects_canaries_or_reporters_gets_a_warning(workspace: Wo
     outcome = workspace.race("--agent", workspace.write_fixer(), *args)
     assert outcome.result["winner"]["tests"] == {"ran": 2, "failed": 0, "mends": 2, "breaks": 0}
     warnings = [item["message"] for item in outcome.events if item["event"] == "warning"]
-    assert any(tests[0] in item and "does not tolerate the extra" in item for item in warnings)
-    assert any(tests[1] in item and "does not tolerate test reporters" in item for item in warnings)
+    assert any(tests[0] in item and "tests with known results" in item for item in warnings)
+    assert any(tests[1] in item and "not work with the plugin" in item for item in warnings)
 
 
 def test_runner_that_exits_early_with_the_reporter_runs_without_it(workspace: Workspace) -> None:
@@ -494,7 +497,9 @@ def test_tied_candidate_that_removes_tests_ranks_last(workspace: Workspace) -> N
     agents = ("--agent", removes, "--agent", empties, "--agent", keeps)
     first, *rest = workspace.race(*agents, "--test", TEST).result["choice"]["places"]
     assert (first["candidate"]["flags"], first["by"]) == ([], "checks")
-    assert [item["candidate"]["flags"] for item in rest] == [["removes 1 test file"]] * 2
+    assert [item["candidate"]["flags"] for item in rest] == [
+        ["The change removes 1 test file."]
+    ] * 2
     assert [item["candidate"]["verdict"]["kind"] for item in rest] == ["needs_review", "failed"]
 
 
@@ -515,13 +520,13 @@ def test_uncommitted_changes_warning_omits_provided_environments(workspace: Work
     (workspace.repo_root / "notes").touch()
     outcome = workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
     warnings = [item["message"] for item in outcome.events if item["event"] == "warning"]
-    assert any(warning.endswith("uncommitted changes: notes") for warning in warnings)
+    assert any("uncommitted changes to notes." in warning for warning in warnings)
 
 
 def test_run_of_zero_tests_is_not_reported_as_passing(workspace: Workspace) -> None:
     outcome = workspace.race("--agent", "true", "--test", "echo 'Ran 0 tests in 0.0s'", status=10)
     warnings = [item["message"] for item in outcome.events if item["event"] == "warning"]
-    assert warnings[0].startswith("no tests ran")
+    assert "no tests ran" in warnings[0]
     assert not any("already pass" in warning for warning in warnings)
 
 

@@ -226,8 +226,9 @@ def test_an_effect_does_not_start_late_even_before_any_device_has_dropped_it(rou
     routine.world.clock.advance_ms(HOUR_MS)
     assert routine.read_hold(send) == "waiting"
     routine.wait(0)
-    assert any("brief: dropped 1 unfinished task for" in text for text in routine.messages)
-    assert "00:30 UTC was dropped: " in "".join(
+    dropped = "run of the routine “brief”, with 1 unfinished task,"
+    assert any(dropped in text for text in routine.messages)
+    assert "00:30 UTC, did not finish. waggle dropped the run" in "".join(
         format_routines(list_routine_statuses(routine.space))
     )
 
@@ -293,7 +294,8 @@ def test_removing_a_routine_drops_its_tasks_and_sends_nothing_meanwhile(routine,
     assert routine.read_hold(routine.find_latest("Send"))
     routine.wait(0)
     assert routine.list_open() == []
-    assert "brief: dropped 2 unfinished tasks, because its routine was removed" in routine.messages
+    dropped = "“brief”, with 2 unfinished tasks, because its routine was removed"
+    assert any(dropped in text for text in routine.messages)
 
 
 def test_a_removal_does_not_wait_for_a_sync_during_which_an_agent_could_start(routine):
@@ -333,13 +335,13 @@ def test_a_typo_is_no_removal(routine):
 
 def test_a_manual_run_has_its_own_key_and_cannot_pile_up(routine):
     scheduled = routine.write_next_brief()
-    with pytest.raises(WaggleError, match="of an earlier period is unfinished"):
+    with pytest.raises(WaggleError, match="of an earlier run has not finished"):
         routine.run_now()
     routine.end_attempt(scheduled, "done")
     tasks = routine.run_now("key")
     assert routine.run_now("key") == tasks == [task.id for task in routine.list_open()]
     assert build_effect_key(routine.get(tasks[1])) != build_effect_key(routine.get(scheduled))
-    with pytest.raises(WaggleError, match="unfinished"):
+    with pytest.raises(WaggleError, match="has not finished"):
         routine.run_now()
     (status,) = list_routine_statuses(routine.space)
     assert [period.is_manual for period in status.periods] == [True, False]
@@ -357,7 +359,7 @@ def test_a_manual_run_replaces_as_a_scheduled_one_does_and_stands_in_for_a_due_o
 def test_a_manual_run_says_why_it_adds_nothing(routine):
     with pytest.raises(WaggleError, match=r"no \[schedules.breif\]") as unknown:
         routine.run_now(name="breif")
-    assert "has brief" in unknown.value.next_step
+    assert "are: brief." in unknown.value.next_step
     routine.decide(WorkPause)
     with pytest.raises(WaggleError, match="paused"):
         routine.run_now()

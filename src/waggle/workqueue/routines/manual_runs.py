@@ -38,8 +38,9 @@ def require_schedule(schedules: Schedules, target: Target, name: str) -> Schedul
             f"{_NOT_RUN}, because its schedule is invalid: {schedules.problems[name]}",
             f"Correct {POLICY_FILE} on {target.name}.",
         )
-    next_step = f"To define it, add that table to {POLICY_FILE}, commit it to {target.name}"
-    next_step += ", and push it." if target.remote else "."
+    next_step = f"To define it, add that table to {POLICY_FILE} and commit it to {target.name}."
+    if target.remote:
+        next_step += " Then push it."
     if schedules.valid:
         next_step += (
             " The routines on that branch are: "
