@@ -116,7 +116,7 @@ def test_an_exception_uses_no_attempt_and_loses_no_other_sample(space):
 def test_an_open_question_raises_its_tally_and_continues_with_more_attempts(space):
     model, prompts = script("a", "b", "b", "b")
     with pytest.raises(
-        waggle.OpenQuestionError, match="must be 2 votes ahead.* none can get there"
+        waggle.OpenQuestionError, match=r"must be 2 votes ahead.* none can get there"
     ) as caught:
         decide(space, agents=model, attempts=2)
     assert pickle.loads(pickle.dumps(caught.value)).tally == {"a": 1, "b": 1}  # noqa: S301

@@ -164,7 +164,7 @@ def test_an_item_that_shared_a_former_step_is_asked_again_and_not_paid_twice(cle
         renewed = clerk.check_invoice("B", verdict=False)
     assert renewed[2].value is False
     for key in (f"pay-{renewed[2].task[:8]}", f"pay-{renewed[1].candidate}"):
-        with pytest.raises(waggle.UndecidedError, match="asked again"):
+        with pytest.raises(waggle.UndecidedError, match="that id changed"):
             clerk.space.once(key, clerk.pay, 1, idempotent_s=3600)
     assert clerk.paid == []
     assert clerk.space.once("pay-B", clerk.pay, 2) == 2

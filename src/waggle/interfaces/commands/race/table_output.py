@@ -74,10 +74,10 @@ def _explain_rows(table: TableSummary) -> Iterator[str]:
         if table.counts[status]:
             yield meaning
     for item in table.problems:
-        rows = f"row {item.first}"
+        rows = f"Row {item.first}"
         if item.rows > 1:
             rows += f" and {format_count(item.rows - 1, 'other row')}"
-        yield f"Problem with {rows}: {sanitize_line(item.problem, PROBLEM_CHARS_MAX)}"
+        yield f"{rows}: {sanitize_line(item.problem, PROBLEM_CHARS_MAX)}"
     if table.counts["failed"]:
         yield (
             "To retry the failed rows, fix the cause and run the command again. waggle then asks "
