@@ -10,4 +10,4 @@ def test_a_denied_fetch_says_how_to_log_in(space):
     exchange = Exchanged(
         remote="origin", fetched=False, received={}, pushed=(), own=0, findings=(), trouble=problem
     )
-    assert explain_incomplete_fetch(space, [exchange]).endswith("(denied). Set up a helper")
+    assert explain_incomplete_fetch(space, [exchange]).endswith("(denied). Set up a helper.")

@@ -62,7 +62,7 @@ def test_call_that_never_returns_is_abandoned_and_the_handover_keeps_its_order(
         await shutdown.supervise(worker, worker.run(supervisor))
 
     try:
-        with pytest.raises(WaggleError, match=r"checkpoints were not pushed \(too large\)"):
+        with pytest.raises(WaggleError, match=r"checkpoints\) was not all pushed.*too large"):
             asyncio.run(supervise())
     finally:
         worker.response.set()

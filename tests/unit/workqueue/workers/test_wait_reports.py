@@ -22,7 +22,7 @@ def test_budget_is_reported_once_in_each_window_even_without_a_break(reporter, m
     reporter.report_block("", 0)
     reporter.report_block("", 0)
     assert news == [True, False, True, False]
-    assert messages == ["used up", "used up", "agents can start again"]
+    assert messages == ["used up", "used up", "Agents can start again."]
 
 
 def test_delay_is_reported_again_after_it_has_ended(reporter, messages):
