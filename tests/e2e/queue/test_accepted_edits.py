@@ -176,7 +176,7 @@ def test_an_edit_whose_text_is_missing_is_reported_once_and_applied_later(team, 
     queue_change(team)
     with monkeypatch.context() as patch:
         patch.setattr(edit_offers, "read_blob_text", refuse)
-        assert "are not applied yet" in team.waggle("land").err
+        assert "has not applied the edits" in team.waggle("land").err
         assert not team.waggle("files").err
     team.json("files")
     assert read_memory(team) == f"{START}- a\n"
@@ -245,7 +245,7 @@ def test_a_note_waits_for_a_person_if_the_project_would_hold_a_change(team, sett
     task = team.add_task(f"a: {ONLY_LEARN}")
     options = ("--task", task) if command == "race" else ()
     ran = team.waggle(command, *options, "--agent", team.agent)
-    assert "accepts that" in ran.out + ran.err
+    assert "To accept those edits" in ran.out + ran.err
     assert [item["id"] for item in team.json("task", "list")["tasks"]] == [task]
     assert read_memory(team) == START
 
@@ -276,7 +276,7 @@ def test_edits_that_are_not_kept_are_named(team, monkeypatch):
     team.add_task(f"a: os.mkdir('notes'); {write}")
     ran = team.waggle("work", "--agent", team.agent, "--land", "--json")
     warnings = " ".join(event["message"] for event in ran.events if event["event"] == "warning")
-    assert "leaves out notes/1.md" in warnings
+    assert "left out: notes/1.md" in warnings
     assert "not regular files: notes/2.md" in warnings
     assert [path.name for path in (team.repo_root / "notes").iterdir()] == ["0.md"]
 

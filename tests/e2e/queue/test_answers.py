@@ -89,7 +89,7 @@ def test_a_bad_answer_is_explained_and_costs_no_other(team):
     notes = {item["agent"]: item["note"] for item in result["runs"]}
     assert "empty" in notes["empty"]
     assert "exit status 3" in notes["crash"]
-    assert "larger than 10 MiB" in notes["huge"]
+    assert "larger than the limit of 10 MiB" in notes["huge"]
     assert "secret" in notes["secret"]
     assert "secret" in notes["longsecret"]
     assert [entry["text"] for entry in team.entries("candidate.publish")] == ["SQLite"]
@@ -229,7 +229,7 @@ def test_an_earlier_choice_that_arrives_late_wins_unless_a_change_has_landed(tea
     assert f"Which?\n\n{expected}" in read_landed_prompt(team)
     for device in team.devices:
         assert read_winner(team, task, device) == expected
-        assert ("conflicting choices" in team.waggle("status", cwd=device).out) == lands
+        assert ("different answers" in team.waggle("status", cwd=device).out) == lands
         assert not team.json("task", "show", task, cwd=device)["conflicts"]
 
 

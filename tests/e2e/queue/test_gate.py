@@ -222,8 +222,8 @@ def test_a_failure_that_stops_the_run_is_not_announced_as_ignored(project: Proje
         }
     )
     output = project.waggle("doctor").out
-    assert "No candidate is accepted unless it finishes" in output
-    assert "will be ignored" not in output
+    assert "accepted only if that command finishes" in output
+    assert "waggle will ignore" not in output
     assert "may skip the tests" not in output
 
 
@@ -333,7 +333,7 @@ def test_a_worker_stops_once_if_the_targets_tests_collapse(project: Project) -> 
     project.commit({"tests/test_app.py": write_test("self.fail()")})
     agent = project.write_agent("agent", AGENT)
     ran = project.waggle("work", "--agent", agent, "--test", TEST)
-    assert (bool(ran.status), "of 5 tests" in ran.err) == (True, True), ran
+    assert (bool(ran.status), "only 2 of its previous 5 tests" in ran.err) == (True, True), ran
     project.run_queue()
 
 
@@ -374,4 +374,4 @@ def test_a_retry_says_that_it_repeats_a_rejected_change(
     (result,) = project.run_queue()["results"]
     project.json("reject", result["result"], "--reason", "no")
     project.run_queue()
-    assert "same change as a candidate that was rejected" in project.waggle("next").out
+    assert "rejected another candidate that made the same change" in project.waggle("next").out

@@ -168,7 +168,7 @@ def test_worker_exits_if_the_tests_fail_after_a_revert(queue_project: QueueProje
     output = [
         item["message"] for item in queue_project.work(*TEST).events if item["event"] == "warning"
     ]
-    assert sum("To keep the change, run `waggle approve" in line for line in output) == 1
+    assert sum("To keep that change after all, run `waggle approve" in line for line in output) == 1
 
 
 def test_landed_commit_is_the_tested_one(queue_project: QueueProject) -> None:
@@ -179,7 +179,7 @@ def test_landed_commit_is_the_tested_one(queue_project: QueueProject) -> None:
     ).out
     for event in ("started", "done"):
         assert f"{event:<8} agent: open('a.txt', 'w')" in output, output
-    assert "ready to land, tested together" in output
+    assert "ready to land, and has been tested" in output
     assert [*queue_project.worktrees.glob("*/worker-*/*")] == []
     tip = queue_project.git("rev-parse", "waggle/next")
     assert queue_project.json("land")["commit"] == tip
@@ -207,7 +207,8 @@ def test_worker_follows_the_targets_current_policy(queue_project: QueueProject) 
     ran = queue_project.work(*TEST, "--no-box")
     assert ran.result["branch"]["counts"] == {"done": 1, "review": 1}
     (output,) = (item["message"] for item in ran.events if item["event"] == "policy")
-    assert output == '.waggle.toml has changed: review = ["b*"], was unset'
+    assert output.startswith(".waggle.toml has changed")
+    assert output.endswith(': review = ["b*"], was unset')
 
 
 def test_worker_starts_no_agent_that_the_new_policy_forbids(queue_project: QueueProject) -> None:
@@ -217,7 +218,7 @@ def test_worker_starts_no_agent_that_the_new_policy_forbids(queue_project: Queue
     queue_project.task("open('b.txt', 'w').write('x')", "--depends", first)
     ran = queue_project.work(*TEST, "--no-box")
     assert ran.result["branch"]["counts"] == {"done": 1, "ready": 1}
-    assert any("allows only codex, not" in item.get("message", "") for item in ran.events)
+    assert any("allows only codex" in item.get("message", "") for item in ran.events)
 
 
 def test_two_clones_cooperate_once_they_trust_each_other(queue_project: QueueProject) -> None:

@@ -65,7 +65,7 @@ def test_a_device_that_learns_of_its_distrust_at_the_gate_leaves_the_key_free():
         "pay c 13"
     )
 
-    assert "invoice-0-2 was not run: this device is distrusted" in log
+    assert "invoice-0-2 was not run: this device can no longer record any work" in log
 
 
 @pytest.mark.slow

@@ -174,7 +174,8 @@ class ActionRunner:
                 self._failed_attempts = 0
             self._actions[key].is_partial = operation.status(result) != 0
             with use_cached_names(context):
-                return list_result_lines(operation, result)
+                is_retry = has_item and name == "task edit" and "note" in fields
+                return list_result_lines(operation, result, is_retry=is_retry)
 
         work = run_row_command if table and name == "approve" and not has_item else run_command
         action = self.start_action(key, name, work, writes=operation.writes)

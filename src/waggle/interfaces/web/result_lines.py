@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, cast
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.actions import UserAction, format_lines
 from waggle.base.utils.text import join_sentences
@@ -18,10 +19,14 @@ if TYPE_CHECKING:
     from waggle.interfaces.commands.race.output import RaceResult
 
 
-def list_result_lines(operation: AnyOperation, result: Struct) -> list[str]:
+def list_result_lines(
+    operation: AnyOperation, result: Struct, *, is_retry: bool = False
+) -> list[str]:
     """Return the lines that show the `result` of `operation`. The first says what happened."""
     if summary := _summarize_long_report(operation.name, result):
         return summary
+    if is_retry:  # that its note outdates the earlier work is its purpose, and no warning
+        result = replace(result, effect="")
     lines = operation.show(result)
     if isinstance(result, Landed):  # the Markdown for a pull request would bury the outcome
         lines = format_landing_outcome(result)

@@ -221,7 +221,7 @@ def test_local_ledger_must_move_once_there_is_a_remote(
     local = Device(tmpfs_path / "alone")
     external_system.run_effect(local)
     git(local.directory, "remote", "add", "origin", str(create_hub(tmpfs_path / "hub.git")))
-    with pytest.raises(WaggleError, match="is in this repository") as raised:
+    with pytest.raises(WaggleError, match="is only in this clone") as raised:
         external_system.run_effect(local, "new")
     assert "`waggle ledger move origin`" in raised.value.next_step
     assert_commands_do_not_run(local.directory)
@@ -252,7 +252,7 @@ def test_outcome_missed_by_the_ledger_is_entered_later(
                 effect_dir.mark_launched(effect)
                 (devices.directory / "hub.git").rename(moved_hub)
                 _, note = effect_dir.finish(effect, outcome, ANN)
-                assert "the outcome is recorded in the log" in note
+                assert "outcome is recorded in this device's log" in note
                 moved_hub.rename(devices.directory / "hub.git")
                 return effect
 

@@ -99,8 +99,8 @@ def test_status_names_the_assignees_before_any_worker_has_run(team):
     build, _ = import_list(team, QUEUE)
     text = team.waggle("status").out
     assert "waits for an agent or effect named builder" in text
-    assert "waits for 1 task, and then for deploy" in text
-    assert "1 ready, 0 started" in text
+    assert "waits for 1 task to finish, and then for deploy" in text
+    assert team.json("status")["stage_counts"] == {"ready": 1, "waiting": 1}
     team.json("task", "take", build, "--as", "builder")
     assert [item["assignee"] for item in team.json("status")["assignments"]] == ["deploy"]
 
@@ -152,7 +152,7 @@ def test_a_line_asks_for_an_answer_and_attempts(team, start):
         ("[attempts:2] [agent:ann] why?", "needs several agents"),
         ("[attempts:0] why?", "from 1 to 16"),
         ("[answer:no] why?", "takes no value"),
-        ("[answer] [test:true] why?", "applies to changes"),
+        ("[answer] [test:true] why?", "applies to a code change"),
         ("why? [answer]", "before the title"),
     ],
 )

@@ -195,7 +195,7 @@ def test_a_note_is_confirmed_without_commands_and_its_item_names_what_is_left(pr
     assert notice.startswith("done"), notice
     assert "waggle " not in notice
     assert '"Think again"' in project.waggle("task", "show", item["task"], "--json").out
-    assert "1 task that no worker takes" in project.get(f"item/{item['id']}").text
+    assert "1 task that no running worker will start" in project.get(f"item/{item['id']}").text
 
 
 def test_an_effect_that_has_run_cannot_be_reopened(project):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.claims import filter_claimed_tasks
+from waggle.core.state.claims import read_working_claims
 from waggle.core.state.task_lists import map_open_tasks_to_blockers
 from waggle.core.state.task_stage import ENDED_STAGES, FINISHED_STAGES, TaskStage, count_stages
 from waggle.core.state.tasks import list_tasks_by_id
@@ -26,7 +26,8 @@ def count_all_stages(
     stages.update(known)
     blockers = map_open_tasks_to_blockers(db)
     others = [task for task in blockers if task not in stages]
-    claimed = filter_claimed_tasks(db, others, space.runtime.now_ms())
+    # The claim that only reserves a task for its assignee does not mean that anyone has started.
+    claimed = read_working_claims(db, space.runtime.now_ms())
     for task in others:
         if task in claimed:
             stages[task] = "claimed"
