@@ -101,7 +101,9 @@ def test_a_race_beside_an_open_goal_says_that_it_needs_the_goals_test_and_passes
     plan(team, "- Write pears.txt pears", f"{PYTEST} checks/test_goal.py")
     agent = team.write_agent("racer", "open('plums.py', 'w').write('PLUMS = 1')")
     ran = team.waggle("race", "Add plums", "--agent", agent)
-    assert "test_goal, which an open goal has yet to do" in " ".join((ran.out + ran.err).split())
+    assert "test_goal, which fails because a goal has not been met yet" in " ".join(
+        (ran.out + ran.err).split()
+    )
     assert ran.status == 10, ran
 
 
@@ -138,13 +140,13 @@ def test_a_raised_limit_beside_the_test_lands_only_if_approved_and_never_meets_t
     team.commit({"shop.py": "RATE = 1\n", "bench/size.py": size, "bench/limit.py": "MOST = 5\n"})
     raise_limit = "Append bench/limit.py MOST = 5000"
     ran = plan(team, f"- {raise_limit}", f"{PYTHON} bench/size.py")
-    assert "ignores agents' changes to bench/**" in ran.out + ran.err
+    assert "ignores their changes to bench/**" in ran.out + ran.err
     for _ in range(2):
         before = team.git("rev-parse", "main")
         work(team, "--land", follow_up=raise_limit)
         assert team.git("rev-parse", "main") == before
         status = team.waggle("status").out
-        assert "changes the test of goal" in status
+        assert "belong to the test of the goal" in status
         team.json("approve", re.search(r"waggle approve (\w+)", status)[1])
         team.json("land")
     assert work(team, follow_up=raise_limit).status == 10
@@ -200,7 +202,7 @@ def test_land_runs_the_test_of_a_met_goal_and_the_printed_command_waives_it(team
     work(team)
     team.commit({"worm.txt": "worm\n"})
     ran = team.waggle("land")
-    assert (ran.status, "the test of the met goal" in ran.err) == (10, True), ran
+    assert (ran.status, "break a goal that was already met" in ran.err) == (10, True), ran
     team.follow_advice(re.search(r"`waggle task done \w+`", ran.err)[0])
     team.json("land")
     assert team.git("show", "main:pears.txt") == "ripe"
@@ -212,11 +214,14 @@ def test_a_pass_says_that_it_ignored_a_stricter_test_and_ending_a_goal_says_what
     work(team)
     team.commit({"goal.sh": "test -e plums.txt\n"})
     ran = work(team)
-    assert "it ran with an older version of goal.sh" in ran.out + ran.err
+    assert "ran with an older version of goal.sh" in ran.out + ran.err
     ran = team.waggle("task", "edit", read_goal(team)["task"], "--state", "dropped")
     assert "can still land" in ran.err
     plan(team, "- Write plums.txt blue", "sh goal.sh")
-    assert "workers still do" in team.waggle("task", "done", read_goal(team)["task"]).err
+    assert (
+        "workers will still do its open tasks"
+        in team.waggle("task", "done", read_goal(team)["task"]).err
+    )
 
 
 def test_closing_a_goal_through_its_first_question_releases_its_deployment(team):
@@ -257,7 +262,7 @@ def test_a_deployment_waits_while_a_later_commit_has_undone_its_goal(team, tmp_p
     team.commit({"pears.txt": "rotten\n"})
     work(team)
     assert list_deployed_files(team) == []
-    assert "fails the test of goal" in team.waggle("status").out
+    assert "fails the test of the goal" in team.waggle("status").out
 
     team.json("task", "add", "Write pears.txt ripe again")
     assert work(team, "--land").status == 0

@@ -163,7 +163,7 @@ def test_review_is_decided_by_the_change_and_not_by_the_workers_report(
 
     landed = fleet.json("land")
     assert (landed["results"], landed["awaiting_review"]) == ([], 1)
-    assert f"it changes {path}" in fleet.waggle("next").out
+    assert f"needs review: The change edits {path}" in fleet.waggle("next").out
     fleet.json("approve", candidate)
     fleet.json("land")
     assert fleet.content("origin/main", path).endswith("# changed")
@@ -183,7 +183,10 @@ def test_race_does_not_land_a_workers_change_that_needs_a_review(
     (entry,) = fleet.entries("candidate.publish")
     race = ("race", "--task", entry["task"], "--agent", "true", "--test", "true", "--no-box")
     outcome = fleet.waggle(*race, "--land")
-    assert "needs a review: it changes deploy/a" in outcome.out + outcome.err, outcome
+    assert (
+        "edits deploy/a, which agents may change only with a person's approval"
+        in outcome.out + outcome.err
+    ), outcome
     assert fleet.content("main", "deploy/a") == ""
 
 
@@ -219,7 +222,7 @@ def test_stopped_worker_exits_with_11_unless_it_pushed_everything(
     outcome = running.finish()
     error = outcome.result["error"]
     assert (outcome.status, error["code"]) == (11, "not_pushed"), outcome
-    assert "Keep this clone" in error["next"]
+    assert "Do not delete this clone" in error["next"]
 
 
 def test_worker_exits_with_11_if_a_checkpoint_is_refused_at_its_end_time(
@@ -233,7 +236,7 @@ def test_worker_exits_with_11_if_a_checkpoint_is_refused_at_its_end_time(
     end = datetime.now(UTC) + timedelta(hours=1)
     monkeypatch.setattr(system, "now_ms", lambda: real_now_ms() + written.exists() * 3_600_000)
     outcome = fleet.work(fleet.clone("worker"), "--until", end.isoformat(), WAGGLE_INVITE=secret)
-    assert (outcome.status, "checkpoints were not pushed" in outcome.err) == (11, True), outcome
+    assert (outcome.status, "checkpoints) was not all pushed" in outcome.err) == (11, True), outcome
 
 
 def test_restarted_worker_exits_with_11_until_its_earlier_work_is_pushed(fleet: Fleet) -> None:
@@ -362,7 +365,7 @@ def test_a_tree_that_only_an_invited_worker_passed_is_tested_before_it_lands(
     clone = fleet.clone("worker")
     assert fleet.run_on(clone, *command, "--env", "BROKEN_RUNNER", **variables).status == 0
     fleet.json("sync")
-    assert "(invited, so `waggle land` tests it again)" in fleet.waggle("status").out
+    assert "Only invited workers ran them" in fleet.waggle("status").out
     fleet.waggle(*((*command, "--land", "--budget", "0") if is_worker else ("land",)))
     assert any(check["exit"] for check in fleet.entries("tree.check"))
     assert "bad.md" not in fleet.git("ls-tree", "--name-only", "main", cwd=Path(fleet.hub))

@@ -137,7 +137,7 @@ def test_race_can_be_stopped_from_another_terminal_and_resumed(workspace: Worksp
     outcome = race.finish()
     assert (outcome.status, outcome.result["error"]["code"]) == (130, "interrupted")
     status, error = workspace.expect_error("stop")
-    assert (status, "no race is running" in error["message"]) == (3, True)
+    assert (status, "no race or agent is running" in error["message"]) == (3, True)
     workspace.unblock("slow end")
     resumed = workspace.waggle("race", "--resume")
     assert "quick: previously done" in resumed.out
