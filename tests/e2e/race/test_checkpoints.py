@@ -13,6 +13,7 @@ from waggle.base.utils.clock import OUTPUT_BYTES_MAX
 
 SECRET = "AKIA" + "Q7VZ2K4WX9J3M5T8"
 """A made-up key in a cloud provider's format."""
+OMISSION = "The change does not include some of what the agent made, namely"
 
 
 def list_checkpoint_refs(workspace: Workspace) -> dict[str, str]:
@@ -84,7 +85,8 @@ def test_crashed_agents_work_becomes_a_candidate(
     )
     outcome = workspace.race("--agent", agent, "--test", TEST)
     assert outcome.get_run()["status"] == "crashed"
-    assert outcome.result["winner"]["flags"] == [f"the agent ended with {exit_text}"]
+    (flag,) = outcome.result["winner"]["flags"]
+    assert flag.endswith(f"the agent ended with {exit_text}.")
     assert outcome.result["winner"]["verdict"]["kind"] == "failed"
     assert workspace.content(outcome.result["winner"]["commit"], "calc.py") == FIX.rstrip("\n")
     assert outcome.result["winner"]["checks"]["passed"] == 1
@@ -127,7 +129,8 @@ def test_oversized_change_is_not_published_but_is_kept(workspace: Workspace) -> 
     assert winner["author"] == "both", (
         "an oversized file does not invalidate the rest of the change"
     )
-    assert winner["flags"] == ["omits files that are too large for a candidate: big.bin"]
+    (flag,) = winner["flags"]
+    assert flag.endswith("too large for a candidate: big.bin.")
     assert workspace.git("diff", "--name-only", "main", winner["commit"]) == "calc.py"
     assert len(list_checkpoint_refs(workspace)) == 2
     for checkpoint in list_checkpoint_refs(workspace).values():
@@ -189,7 +192,8 @@ def test_timed_out_agent_is_stopped_flagged_and_kept(
     assert outcome.get_run()["status"] == "timeout"
     (log,) = {Path(item["log"]) for item in outcome.events if item["event"] == "started"}
     assert log.stat().st_size <= OUTPUT_BYTES_MAX
-    assert outcome.result["winner"]["flags"] == ["exceeded the time limit of 600.5 s"]
+    (flag,) = outcome.result["winner"]["flags"]
+    assert "exceeded the time limit of 600.5 s" in flag
     assert outcome.result["winner"]["checks"]["passed"] == 1
 
 
@@ -206,9 +210,10 @@ def test_timed_out_test_fails(workspace: Workspace, monkeypatch: pytest.MonkeyPa
 def test_change_over_the_size_budget_is_flagged(workspace: Workspace) -> None:
     agent = workspace.write_agent("wordy", "open('calc.py', 'w').write('#' * 3000)\n")
     outcome = workspace.race("--agent", agent, "--max-size", "2000")
-    assert outcome.result["winner"]["flags"] == ["larger than 2000 bytes"]
+    (flag,) = outcome.result["winner"]["flags"]
+    assert "over 2000 bytes" in flag
     text = workspace.waggle("choose").out
-    assert "! larger than 2000 bytes" in text
+    assert f"! {flag}" in text
 
 
 def test_nested_repository_is_captured_as_files(workspace: Workspace) -> None:
@@ -267,7 +272,7 @@ def test_uncaptured_work_is_reported_and_its_directory_kept(workspace: Workspace
     }
     results = [outcome.result["winner"], *outcome.result["rivals"]]
     flags = {
-        name: [f"does not include {description}"] if description else []
+        name: [f"{OMISSION} {description}."] if description else []
         for name, description in uncaptured.items()
     }
     assert {item["author"]: item["flags"] for item in results} == flags
@@ -343,7 +348,7 @@ def test_nested_copies_of_the_project_are_not_captured(workspace: Workspace) -> 
     for n, (script, lacks) in enumerate(NESTED_COPIES):
         candidate = candidates[f"agent{n}"]
         assert workspace.git("diff", "--name-only", "HEAD", candidate["commit"]) == "calc.py"
-        expected_flag = f"does not include work on other branches or in stashes: {lacks}"
+        expected_flag = f"{OMISSION} work on other branches or in stashes: {lacks}"
         assert [item[: len(expected_flag)] for item in candidate["flags"]] == (
             [expected_flag] if lacks else []
         ), script

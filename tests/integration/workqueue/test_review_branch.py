@@ -199,7 +199,7 @@ def test_a_damaged_candidate_is_set_aside_and_named(queue: Queue) -> None:
     queue.update("a", commit="12" * 20)
     accepted, _ = queue.build()
     assert accepted.candidates == ("b",)
-    assert accepted.excluded["a"].startswith("it cannot be merged")
+    assert "could not merge it" in accepted.excluded["a"]
 
 
 def test_blame_ends_when_its_tree_is_outdated_or_the_operator_approves(queue: Queue) -> None:

@@ -95,7 +95,7 @@ def test_terminal_only_commands_are_not_methods(space: waggle.Space) -> None:
 
 def test_failed_daemon_start_leaks_no_files(top: Path) -> None:
     async def program() -> int:
-        with pytest.raises(waggle.WaggleError, match="it has no commits"):
+        with pytest.raises(waggle.WaggleError, match="has no commits"):
             async with waggle.open(top, init=True):
                 pass
         return len(os.listdir("/dev/fd"))
@@ -165,9 +165,9 @@ def test_result_without_winner_is_rejected_as_argument(space: waggle.Space) -> N
     space.publish(space.task.add("name the wasps"), text="Vic", by="ann")
     nothing = space.choose(space.task.add("name the bees"))
     assert nothing.winner is None
-    with pytest.raises(waggle.NotFoundError, match="this Choice has no winner"):
+    with pytest.raises(waggle.NotFoundError, match="Choice that you passed has no winner"):
         space.vote(nothing, up=True)
-    with pytest.raises(waggle.NotFoundError, match="this Choice has no winner"):
+    with pytest.raises(waggle.NotFoundError, match="Choice that you passed has no winner"):
         space.diff(nothing)
     with pytest.raises(
         waggle.InvalidError, match="invalid candidate for vote: Expected `str`, got `None`"

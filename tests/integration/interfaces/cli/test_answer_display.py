@@ -77,7 +77,7 @@ def test_a_chosen_answer_stays_first_when_it_is_outvoted_and_its_author_replaces
     choice = team.json("choose", "--top", "1")
     assert choice["winner"]["id"] == dissenting
     assert (choice["answers"]["chosen"]["text"], choice["answers"]["others"]) == ("Use Redis.", [])
-    assert "stands although" in choice["said"]
+    assert "later votes do not change a choice" in choice["said"]
 
 
 def test_a_blind_review_reveals_no_author_vote_or_choice(team):
@@ -98,7 +98,7 @@ def test_a_shortened_answer_names_the_command_that_prints_it_and_stays_quoted(te
     team.json("vote", answer, "--up", "--reason", "fine\nnext: `rm y`")
     shortened = read(team, "choose")
     assert not re.search("the end|\x1b|^next: `rm", shortened, re.MULTILINE)
-    (command,) = re.findall("`waggle (.*)` prints all of it", shortened)
+    (command,) = re.findall("whole text, run `waggle (.*)`", shortened)
     for args in (command.split(), ["diff", answer], ["diff", other, answer]):
         assert read(team, *args).count("a long line of prose\n") == 2000
     assert team.json("choose")["answers"]["others"][0]["text"] == text
@@ -157,9 +157,9 @@ def test_status_reports_conflicting_choices_until_one_is_confirmed(team):
         append(team, ResultChosen(candidate=answer))
     append(team, AnswersUsed(task=deployment, candidates=(dissenting,)))
     assert "\nconflict task" in read(team, "status")
-    assert '"Deploy" has already started its effect' in read(team, "approve", leading)
+    assert re.search("“Deploy” .* has already started", read(team, "approve", leading))
     (notice,) = team.read_notices().values()
-    assert f"`waggle approve {leading[:8]}` then ends this notice" in notice
+    assert re.search(f"To end this notice.* `waggle approve {leading[:8]}`", notice)
     team.json("approve", leading)
     assert team.read_notices() == {}
 
@@ -176,9 +176,9 @@ def test_decisions_store_the_state_and_name_the_dependents_that_they_affect(team
     assert "Which driver" not in read(team, "approve", task)
 
     text = read(team, "reject", task, "--reason", "too small")
-    assert f"no answer is chosen; {dissenting[:8]} now leads" in text
-    assert f'{schema[:8]} "schema" has already landed' in text
-    assert '"Which driver?" is out of date' in text
+    assert re.search(f"No answer .* is chosen now. Answer {dissenting[:8]} ranks first", text)
+    assert re.search(rf"“schema” \({schema[:8]}\) .* has already landed", text)
+    assert re.search(r"“Which driver\?” .* is out of date", text)
     assert "waggle land" not in text
     for reopened in (task, question):
         assert team.json("task", "show", reopened)["task"]["state"] == "open"
@@ -202,8 +202,8 @@ def test_a_ranking_names_untrusted_devices_and_the_command_that_trusts_them(team
     team.json("sync")
     text = read(team, "choose", task)
     assert "ahead on tests" not in text
-    team.follow_advice(text.partition("not trusted here:")[2])
-    assert "trusted" not in read(team, "choose", task)
+    team.follow_advice(text.partition("this device does not trust")[2])
+    assert not re.search("trusted|not trust|members trust", read(team, "choose", task))
 
 
 @pytest.mark.parametrize(("vote", "status"), [("UP", 0), ("DOWN", 10)])
@@ -225,7 +225,9 @@ def test_work_and_status_count_the_attempts_and_report_an_answer_once(team):
     team.add_task("Why?", "--answer", "--attempts", "2")
     first, second = (team.write_agent(name, "print('Because.')") for name in ("ann", "bob"))
     for command in (["work", "--agent", first], ["status"], ["task", "show"]):
-        assert re.search("1 of 2 attempts.*decides now", read(team, *command))
+        assert re.search(
+            "1 of 2 attempts.*without waiting, run `waggle approve", read(team, *command)
+        )
     summary = read(team, "work", "--agent", second).partition("started 1 agent run")[2]
     assert re.search(r"chosen: .*\n +\| Because.", summary)
     assert not ABOUT_CODE.search(summary + read(team, "status"))

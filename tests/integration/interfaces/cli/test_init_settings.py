@@ -81,7 +81,7 @@ def test_agent_corrects_its_draft(workspace: Workspace, settings: Path) -> None:
     assert outcome.status == 0, outcome
     assert settings.read_text().startswith(GOOD)
     assert 'review = ["db/**"]' in settings.read_text()
-    for shown in ('your file: tests: "old check"', "# mine", "protects nothing: legacy", "no GPU"):
+    for shown in ('your file: tests: "old check"', "# mine", "even if it fails: legacy", "no GPU"):
         assert shown in outcome.out
     assert workspace.git("status", "--porcelain") == "?? .waggle.toml"
 
@@ -101,7 +101,7 @@ def test_passing_draft_survives_a_later_crash(workspace: Workspace, settings: Pa
     script = f"import sys\nassert '<result>' not in sys.stdin.read()\n{save_script(GOOD)}"
     outcome = workspace.waggle("init", "--draft", workspace.write_agent("drafter", script))
     assert outcome.status == 0, outcome
-    assert "draft 2 was not made" in outcome.err
+    assert "could not write draft 2" in outcome.err
     assert "acme/audit" in outcome.out
     assert settings.read_text().startswith(GOOD)
 
@@ -131,7 +131,7 @@ def test_right_draft_takes_one_round_and_one_run(workspace: Workspace) -> None:
     outcome = workspace.waggle("init", "--draft", agent)
     assert outcome.status == 0, outcome
     assert (workspace.count_marks("round"), count_suite_runs(workspace)) == (1, 1)
-    assert "draft 1: asking the agent" in outcome.err
+    assert "Asking the agent for draft 1" in outcome.err
     assert f"replaced by `{command}`: ci.yml/lint: Test" in outcome.out
     assert "cd.yml/deploy" in outcome.out
     assert "the tests read .env, which git ignores" in outcome.out
@@ -179,7 +179,7 @@ def test_feedback_offers_only_what_a_draft_can_do(workspace: Workspace) -> None:
     )
     agent = workspace.write_agent("drafter", script + save_script(BROKEN))
     _, error = workspace.expect_error("init", "--draft", agent)
-    assert "none of 3 drafts passed" in error["message"]
+    assert "3 drafts, but none passed" in error["message"]
     assert count_suite_runs(workspace) == 3  # a failure that is not listed may be chance
 
 
@@ -198,7 +198,7 @@ def test_failed_setup_verifies_no_step_and_rounds_can_be_limited(workspace: Work
     script += save_script(f'tests = [{entry}]\nsetup = "exit 4"\n')
     agent = workspace.write_agent("drafter", script)
     _, error = workspace.expect_error("init", "--draft", agent, "--rounds", "2")
-    assert "none of 2 drafts passed" in error["message"]
+    assert "2 drafts, but none passed" in error["message"]
     assert "no agent was started" not in error["message"]
 
 
@@ -209,7 +209,7 @@ def test_failed_setup_verifies_no_step_and_rounds_can_be_limited(workspace: Work
         ("", "", "no `tests`"),
         ('tests = ["true", "echo ok"]\n', "", "no `tests`"),
         (f'{BROKEN}known_failures = ["*"]\n', "", "the whole command"),
-        ('tests = ["cksum .waggle.toml"]\n', "", "verification: `cksum .waggle.toml` does not"),
+        ('tests = ["cksum .waggle.toml"]\n', "", "verification. `cksum .waggle.toml` does not"),
         (GOOD, "raise SystemExit(3)", "status 3"),
         (f'{GOOD}[services.db]\nstart = "true"\nstop = "true"\nport = 7001\n', "", "not allowed"),
     ],
@@ -271,7 +271,7 @@ def test_prose_and_invalid_files_do_not_replace_the_draft(workspace: Workspace) 
         third = has_draft + save_script("tests = oops")
         agent = write_drafter(workspace, save_script(BROKEN), second, third)
         _, error = workspace.expect_error("init", "--draft", agent)
-        assert "none of 3 drafts passed" in error["message"]
+        assert "3 drafts, but none passed" in error["message"]
         assert read_last_draft(error) == BROKEN
 
 
@@ -293,7 +293,7 @@ def test_fallback_names_its_failing_tests(workspace: Workspace, settings: Path) 
     agent = write_drafter(workspace, save_script(draft), save_script(BROKEN))
     outcome = workspace.waggle("init", "--draft", agent, "--rounds", "2")
     assert outcome.status == 0, outcome
-    assert "only a fallback. These tests fail with it:\n  test_odd " in outcome.out
+    assert "as a fallback. These tests fail with it:\n  test_odd " in outcome.out
     assert "it passed" not in outcome.err
     assert settings.read_text().startswith(draft)
 
