@@ -47,7 +47,8 @@ def test_one_run_builds_lands_deploys_and_continues(team):
     team.work("--land", "--agent", f"deploy={team.agent}")
     assert list_deployed_files(team) == [["build.txt"]]
     assert team.list_changes() == {"build", "announce"}
-    assert "was deployed by the effect deploy" in team.waggle("reject", build, "--reason", "x").out
+    rejected = team.waggle("reject", build, "--reason", "x").out
+    assert "deployed by the effect “deploy”" in rejected
 
 
 def test_other_devices_see_what_it_waits_for_and_leave_it_alone(team):
@@ -78,7 +79,7 @@ def test_status_shows_progress_that_the_offering_device_has_not_reported(team):
     team.work(cwd=other)
     assert "to land on main" in explain_wait()
     team.json("land", cwd=other)
-    assert explain_wait().startswith("what it needs is done")
+    assert explain_wait().startswith("Everything that this effect needs is done")
 
 
 @pytest.mark.parametrize("command", ["revert --no-edit HEAD", "reset -q --hard HEAD~"])
@@ -156,11 +157,11 @@ def test_an_approval_names_the_dependencies_that_are_unreviewed_prose(team):
     code = team.add_task("shop: open('shop.py', 'w').write('x = 1')", "--depends", notes)
     add_effect(team, code, read)
     (row,) = team.work("--land")["effects"]
-    assert row["warning"].startswith(f"the change of task {notes[:8]}")
-    assert row["warning"].endswith("is unreviewed prose (NOTES.md, build.txt)")
-    assert row["warning"].count("the change of") == 1
+    assert f"({notes[:8]})" in row["warning"]
+    assert "only documentation (NOTES.md, build.txt)" in row["warning"]
+    assert row["warning"].count("Nobody has reviewed") == 1
     assert row["warning"] in team.entries("effect.report")[-1]["reason"]
-    assert "  ! the change of task" in team.waggle("status").out
+    assert row["warning"] in team.waggle("status").out
     for command in ("status --verbose", "effects", f"effects approve {row['request']}"):
         assert row["warning"] in team.waggle(*command.split()).out
     assert serve(team) == []
@@ -255,18 +256,18 @@ def test_unclear_dependencies_hold_it_until_a_person_or_an_import_settles_them(t
     other = team.add_device()
     offer(team)
     import_queue(team, QUEUE.replace("depends:1", "depends:7"))
-    assert "it depends on 7" in team.waggle("status").out
+    assert "effect depends on 7" in team.waggle("status").out
     team.json("sync")
     team.set_online(other, is_online=False)
     (other / "QUEUE.md").write_text(QUEUE)
-    assert "could not fetch" in team.json("import", "QUEUE.md", cwd=other)["notes"][0]
+    assert "fetch from a remote failed" in team.json("import", "QUEUE.md", cwd=other)["notes"][0]
     team.set_online(other, is_online=True)
     team.sync_all()
     effects = serve(team)
     assert [row["state"] for row in effects] == ["on hold"] * 2
-    reason = next(row["why"] for row in effects if "it needs the unknown 7" in row["why"])
+    reason = next(row["why"] for row in effects if "one depends on the unknown 7" in row["why"])
     team.json(*reason.split("`")[1].split()[1:])
-    assert "it depends on 7" in serve(team)[0]["why"]
+    assert "effect depends on 7" in serve(team)[0]["why"]
 
     (other / "MORE.md").write_text("[seq:7] migrate\n")
     team.json("import", "MORE.md", cwd=other)
@@ -326,7 +327,10 @@ def test_what_prevents_a_start_fails_the_run_and_is_explained(team):
     assert "exit status 75" in serve(team, status=10)[0]["why"]
     assert team.count_marks("deployed") == 1
     path.write_text('[deploy]\nrun = ["./missing"]\napprove = false\n')
-    assert "not happened (exit status 75: cannot start" in serve(team, status=10)[0]["why"]
+    assert (
+        "did nothing, and ended with exit status 75: cannot start"
+        in serve(team, status=10)[0]["why"]
+    )
     offer(team, settings="version = '.+'")
     assert "needs the value version" in serve(team, status=10)[0]["why"]
     offer(team)
@@ -389,7 +393,7 @@ def test_a_change_for_an_answer_that_is_no_longer_chosen_holds_it(team):
     offer(team)
     team.json("approve", second)
     (row,) = serve(team)
-    assert "no longer chosen" in row["why"]
+    assert "That answer has since changed" in row["why"]
     team.follow_advice(row["why"])
     assert team.count_marks("deployed") == 0
     team.work("--land")

@@ -257,7 +257,7 @@ def test_import_cannot_release_claim_of_another_device(
     edit_queue_file(workspace.repo_root / "notes", lambda text: text.replace(row, "[seq:1] shared"))
     ran = workspace.waggle("import", "notes/QUEUE.md", "--json")
     assert ran.status == 11
-    assert "only the other device's agent can release" in ran.object["not_read"][0]["reason"]
+    assert "only that agent can release" in ran.object["not_read"][0]["reason"]
 
 
 def test_ambiguous_edit_of_another_clones_file_suggests_a_working_command(
@@ -266,8 +266,8 @@ def test_ambiguous_edit_of_another_clones_file_suggests_a_working_command(
     shutil.rmtree(workspace.repo_root / ".git" / "waggle" / "rendered")
     edit_queue_file(notes, lambda text: text.replace("[priority:7]", "[priority:2]"))
     _, error = workspace.expect_error("import", "notes/QUEUE.md")
-    assert "differs from its task in priority" in error["message"]
-    (command,) = re.findall("`waggle (.*?)`", error["next"])
+    assert "its task differ in `priority`" in error["message"]
+    (command,) = re.findall("`waggle (task .*?)`", error["next"])
     edited = workspace.json(*command.split(), "--priority", "2")["task"]
     assert (edited["title"], edited["priority"]) == ("clean up", 2)
 
@@ -355,7 +355,8 @@ def test_file_from_earlier_version_is_read(workspace: Workspace, notes: Path) ->
 def test_dry_run_and_refusal_create_no_store(workspace: Workspace) -> None:
     workspace.write({"tasks.md": "- [ ] 1. Add it\n\n## Notes\n- no database\n", "a.json": "{}"})
     ran = workspace.waggle("import", "tasks.md", "--dry-run")
-    assert "would add 1, edit 0 and remove 0 (read as kiro)" in ran.out
+    assert "would add 1 task, edit 0 and remove 0" in ran.out
+    assert "the format kiro" in ran.out
     assert "line 4: - no database" in ran.out
     assert "a.json is not a task list" in workspace.expect_error("import", "a.json")[1]["message"]
     assert not (workspace.repo_root / ".git" / "waggle").exists()
