@@ -20,7 +20,7 @@ from waggle.workqueue.landing import landing
 
 pytestmark = pytest.mark.usefixtures("without_sandbox")
 
-REFUSAL = "the log could not be fetched from log"
+REFUSAL = "The logs of other devices could not be fetched from log"
 
 
 def finish_task_and_lose_log_remote(team):
@@ -46,7 +46,7 @@ def test_a_person_on_a_lone_device_lands_while_the_log_is_away(team):
         7,
         set(),
     )
-    assert f"Warning: {REFUSAL}" in team.waggle("land").out
+    assert f"Warning: waggle could not sync first. {REFUSAL}" in team.waggle("land").out
     assert team.list_changes() == {"first"}
 
 
@@ -90,7 +90,7 @@ def test_nothing_lands_while_a_trusted_devices_entries_are_in_the_future(team):
         space.commit_journal()
     team.git("push", "-q", "origin", "refs/waggle/*:refs/waggle/*", cwd=other)
     refusal = team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
-    assert "ahead of this device's clock" in refusal
+    assert "dated in the future" in refusal
     assert (team.waggle("land").status, team.list_changes()) == (7, set())
 
 
@@ -111,7 +111,7 @@ def test_a_worker_fails_while_a_rejected_change_cannot_be_reverted(team):
     team.commit({"first.txt": "a person's version"})
     team.git("push", "-q", "origin", "main")
     team.json("reject", landed, "--reason", "wrong")
-    assert "cannot be reverted" in team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
+    assert "the revert conflicts" in team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
 
 
 @pytest.mark.parametrize("command", ["reject", "remove"])

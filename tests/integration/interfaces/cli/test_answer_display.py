@@ -201,7 +201,7 @@ def test_a_ranking_names_untrusted_devices_and_the_command_that_trusts_them(team
     team.json("sync", cwd=team.colleague)
     team.json("sync")
     text = read(team, "choose", task)
-    assert "ahead on tests" not in text
+    assert not re.search(r"(ahead|above) .*\bon tests", text)
     team.follow_advice(text.partition("this device does not trust")[2])
     assert not re.search("trusted|not trust|members trust", read(team, "choose", task))
 
