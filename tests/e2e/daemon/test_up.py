@@ -107,7 +107,7 @@ def test_daemon_stops_cleanly_on_a_signal(clones: list[Path], stop_signal: signa
         process.send_signal(stop_signal)
         out, _ = process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == 0, out
-    assert out.splitlines()[-1].startswith("stopped with 0 entries")
+    assert out.splitlines()[-1].startswith("The sync daemon has stopped, with 0 entries")
     assert not (clones[0] / ".git/waggle/bell").exists()
     assert not [name for _, _, names in os.walk(os.environ["XDG_RUNTIME_DIR"]) for name in names
                 if name.endswith(".sock")]  # fmt: skip
@@ -204,7 +204,7 @@ def test_api_raises_busy_if_the_running_daemon_lacks_its_space(clones: list[Path
         async with waggle.open(clones[0]), waggle.open(clones[0], "reviews"):
             raise AssertionError("nothing would sync this space")
 
-    with pytest.raises(WaggleError, match="not for the space reviews") as caught:
+    with pytest.raises(WaggleError, match="does not sync the space reviews") as caught:
         asyncio.run(work())
     assert caught.value.code == "busy"
 

@@ -239,7 +239,7 @@ def test_branch_for_a_pull_request_has_only_local_tasks(project: ForgeProject) -
     candidates = {item.task: item.id for item in project.read_queue().candidates.values()}
     for task in (issue, later):
         refused = project.waggle("land", candidates[task], "--as", "single")
-        assert f"task {issue[:8]}, which comes from an issue" in refused.err
+        assert f"(task {issue[:8]}). That task comes from an issue" in refused.err
     assert not project.git("branch", "--list", "single")
 
 

@@ -129,5 +129,6 @@ def test_repository_changes_are_shown_in_text_output(workspace: Workspace) -> No
     rogue = workspace.agents / "rogue.sh"
     rogue.write_text(script)
     shown = workspace.waggle("race", "go", "--agent", f"sh {rogue}", "--no-box").out
-    assert "changed in your repository during the race: refs/heads/hijacked was created" in shown
-    assert "changed in your repository during the race: 1 file in the working tree changed" in shown
+    _, _, changes = shown.partition("Your own repository changed during the race.")
+    assert "refs/heads/hijacked was created" in changes
+    assert "1 file in the working tree changed" in changes

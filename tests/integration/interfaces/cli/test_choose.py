@@ -25,7 +25,8 @@ def test_operator_decision_overrides_every_rule(workspace: Workspace) -> None:
     workspace.json("ruling", task_id, worst, "--reason", "the only one that keeps the API")
     chosen = workspace.json("choose")
     assert (chosen["winner"]["id"], chosen["status"]) == (worst, "decided")
-    assert chosen["why"][0] == "ruling: the operator chose it: the only one that keeps the API"
+    assert chosen["why"][0].startswith("ruling: A person chose bob's")
+    assert "the only one that keeps the API" in chosen["why"][0]
     assert workspace.json("choose", "--rule", "votes")["winner"]["id"] == worst
     output = workspace.waggle("choose").out
     assert "[decided]" in output
@@ -94,7 +95,7 @@ def test_rule_option_is_hypothetical_and_writes_nothing(workspace: Workspace) ->
     assert (chosen["winner"]["id"], chosen["what_if"]) == (short, False)
     other = workspace.json("choose", "--rule", "earliest")
     assert (other["winner"]["author"], other["what_if"]) == ("long", True)
-    assert "(preview)" in workspace.waggle("choose", "--rule", "earliest").out
+    assert "This is a preview" in workspace.waggle("choose", "--rule", "earliest").out
     assert workspace.json("choose")["winner"]["id"] == short
     assert len(workspace.json("log")["entries"]) == count
 
@@ -210,7 +211,7 @@ def test_tool_configuration_files_are_flagged(workspace: Workspace) -> None:
     workspace.write({".envrc": "x\n"})
     workspace.json("publish", "--as", "ann")
     for command in ("choose", "show"):
-        assert "! .envrc: your shell loads it" in workspace.waggle(command).out
+        assert "! read the change to .envrc: your shell loads it" in workspace.waggle(command).out
 
 
 def test_check_with_custom_timeout_is_not_evidence(workspace: Workspace) -> None:

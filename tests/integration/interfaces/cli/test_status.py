@@ -44,7 +44,6 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import AnyOperation
 from waggle.interfaces.commands.status.prime import prime
 from waggle.interfaces.commands.status.status import (
-    COLUMNS,
     CandidateCount,
     LatestRace,
     RemoteShape,
@@ -97,7 +96,8 @@ def test_work_is_counted(world: World, space: LocalSpace) -> None:
     assert result.fact_conflicts == 1
     assert result.agents == {"alive": 1, "left": 1}
     text = "\n".join(status.show(result))
-    for fragment in ("5 open (3 ready, 1 started), 1 done", "3 for 2 open tasks", "fact conflict"):
+    totals = "5 open (1 waiting, 1 ready, 1 claimed, 2 has a winner), 1 done"
+    for fragment in (totals, "3 for 2 open tasks", "fact conflict"):
         assert fragment in text
 
 
@@ -201,7 +201,7 @@ def status_results(draw: st.DrawFn) -> StatusShape:
 def test_status_fits_on_one_screen(result: StatusShape) -> None:
     text = list(status.show(result))
     assert len(text) <= SCREEN
-    assert all(len(line) <= COLUMNS for line in text)
+    assert not any(line.endswith("…") for line in text), "no explanation is cut to fit"
 
 
 def test_only_a_failing_remote_takes_a_line(world: World, space: LocalSpace) -> None:
@@ -242,7 +242,7 @@ def test_quarantined_entries_are_shown(workspace: Workspace) -> None:
     text = workspace.waggle("status").out
     assert result["held"] == 1
     assert "`waggle held`" in text
-    assert "not syncing" not in text, "there is nothing to sync with"
+    assert "`waggle up`" not in text, "there is nothing to sync with"
 
 
 def test_missing_copies_are_mentioned_only_if_there_is_a_remote(workspace: Workspace) -> None:
@@ -251,7 +251,8 @@ def test_missing_copies_are_mentioned_only_if_there_is_a_remote(workspace: Works
     assert "remote" not in workspace.waggle("status").out
     workspace.git("remote", "add", "origin", str(workspace.directory / "hub.git"))
     text = workspace.waggle("status").out
-    assert "not on your remote yet: `waggle sync`" in text
+    (missing,) = (line for line in text.splitlines() if "not on your remote yet" in line)
+    assert "`waggle sync`" in missing
     assert "entr" not in text, "statistics are for --verbose"
     assert "stored only on this device" in workspace.waggle("status", "--verbose").out
 
@@ -265,7 +266,7 @@ def test_removed_remote_is_no_longer_shown(workspace: Workspace, tmp_path: Path)
     workspace.waggle("sync")
     text = workspace.waggle("status", "--verbose").out
     assert "remote backup" in text
-    assert "not syncing in the background" in text
+    assert "`waggle up`" in text
     workspace.git("remote", "remove", "backup")
     assert "backup" not in workspace.waggle("status", "--verbose").out
 
@@ -326,4 +327,4 @@ def test_remotes_are_shown_as_of_last_sync(world: World, space: LocalSpace) -> N
     exchange.sync([hub])
     after = run_status(world, space)
     assert [(item.own, item.synced) for item in after.remotes] == [(1, before.remotes[0].synced)]
-    assert "Remote hub: sync failed: the repository was not found" in "\n".join(status.show(after))
+    assert "hub failed. The remote repository was not found" in "\n".join(status.show(after))
