@@ -177,7 +177,7 @@ def test_sync_deletes_the_ref_of_a_task_that_was_finished_elsewhere(clones: Clon
     clones.unblock("go")
     assert clones.waggle(*clones.work, cwd=clones.other).status == 0
     clones.set_push_hook("! grep -q waggle-work")
-    assert "may still have" in clones.waggle("sync").err
+    assert "may still be there" in clones.waggle("sync").err
     clones.set_push_hook("true")
     assert "checkpoint" not in clones.waggle("sync").err
     assert not has_checkpoint_ref(clones, clones.hub)
@@ -215,7 +215,7 @@ def test_checkpoints_leave_a_remote_that_was_not_chosen(
     offline = clones.hub.rename(clones.directory / "offline")
     assert "removed" not in clones.waggle("sync").err
     offline.rename(clones.hub)
-    assert "removed this device's checkpoints" in clones.waggle("sync").err
+    assert "removed this device's unfinished agent work" in clones.waggle("sync").err
     assert (list_drafts(clones, clones.hub), list_drafts(clones, private)) == (set(), {"draft"})
     assert others_ref in clones.git("ls-remote", "origin")
     assert "removed" not in clones.waggle("sync").err

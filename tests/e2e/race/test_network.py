@@ -123,7 +123,7 @@ def test_denied_hosts_are_bounded_and_shown(workspace: Workspace) -> None:
     workspace.write({".waggle.toml": 'network = ["h0.test"]\n'})
     agent = write_fetcher(workspace, *(f"h{n}.test" for n in range(30)))
     race = workspace.waggle("race", "fix", "--agent", agent, "--test", TEST)
-    assert "applies once it is committed" in race.out + race.err
+    assert "`network` in .waggle.toml is not committed" in race.out + race.err
     winner = workspace.json("choose")["winner"]
     assert winner["denied_hosts"] == [f"h{n}.test" for n in range(20)]
     for outcome in (race, workspace.waggle("show", winner["id"]), workspace.waggle("choose")):
@@ -149,7 +149,7 @@ def test_setup_reaches_mirrors_and_names_denied_hosts(
         *("race", "fix", "--agent", workspace.write_fixer(), "--test", TEST),
         *("--setup", setup, "--network", "defaults"),
     )
-    assert "the network allow-list denied a.test;" in error["message"]
+    assert error["message"].endswith("the network allow-list denied a.test")
     assert "--network HOST" in error["next"]
     assert set(upstream.lines) == {"GET http://mirror.test/"}
 
@@ -159,7 +159,7 @@ def test_a_race_does_not_land_a_change_to_the_allow_list(workspace: Workspace) -
     head = workspace.commit({".waggle.toml": "network = []\n"})
     agent = workspace.write_agent("agent", f"{_FIX}open('.waggle.toml', 'w').close()")
     race = workspace.race("--agent", agent, "--test", TEST, "--land", status=EXIT_FAILED)
-    assert "it changes .waggle.toml" in race.result["not_landed"]
+    assert "The change edits .waggle.toml" in race.result["not_landed"]
     assert workspace.git("rev-parse", "HEAD") == head
 
 

@@ -40,7 +40,7 @@ def test_a_race_uses_the_committed_settings(workspace: Workspace, database_port:
     workspace.env |= SECRET
     race = workspace.race("--agent", workspace.write_fixer(), "--env", "SHOP_TOKEN")
     assert race.result["winner"]["checks"]["passed"] == len(tests)
-    assert "your change to `setup` in .waggle.toml applies once it is committed" in race.out
+    assert "change to `setup` in .waggle.toml is not committed" in race.out
     checked = workspace.json("check", race.result["winner"]["id"])
     assert [check["exit"] for check in checked["checks"]] == [0] * len(tests)
 
@@ -57,7 +57,8 @@ def test_a_winner_lands_only_after_its_slow_tests(workspace: Workspace) -> None:
     slow = f"grep -q -e - calc.py || test -e {gate}"  # It passes on the base.
     head = workspace.commit({POLICY_FILE: f"tests = [{TEST!r}]\nslow_tests = [{slow!r}]\n"})
     summary = workspace.waggle("race", "fix", "--agent", workspace.write_fixer()).out
-    _, _, hint = summary.partition("the slow tests have not run")
+    _, _, notice = summary.partition("The slow tests have not run")
+    _, _, hint = notice.partition("To run them")
     _, *command = hint.split("`")[1].split()
     refused = workspace.waggle(*command)
     assert (refused.status, workspace.git("rev-parse", "HEAD")) == (EXIT_FAILED, head), refused
@@ -152,7 +153,7 @@ def test_project_variables_apply_only_inside_and_spare_the_client(workspace: Wor
     )
     race = workspace.race("--agent", workspace.write_agent("agent", script))
     assert race.result["winner"]["verdict"]["kind"] == "verified"
-    assert "agents do not get OPENAI_BASE_URL, PYTHONPATH" in race.out
+    assert "Agents do not get OPENAI_BASE_URL, PYTHONPATH" in race.out
 
 
 BROKEN_BY_FIX = "grep -q -e - calc.py"
@@ -171,7 +172,7 @@ def test_a_winner_runs_the_commands_that_it_skipped_before_it_lands(workspace: W
     assert BROKEN_BY_FIX in race.result["not_landed"]
     resumed = workspace.waggle("race", "--resume", "--task", race.result["task"])
     assert "running tests" not in resumed.out + resumed.err
-    assert "none of its paths changed" in resumed.out
+    assert "touches none of the `paths`" in resumed.out
 
 
 def test_the_branch_runs_the_commands_that_a_candidate_skipped(workspace: Workspace) -> None:
@@ -216,8 +217,9 @@ def test_missing_files_are_named_with_an_option_that_works(workspace: Workspace)
     command = ("race", task, "--agent", workspace.write_agent("agent", script), "--test", TEST)
     first = workspace.waggle(*command, "--json")
     messages = [event.get("message") or "" for event in first.events]
-    advice = [text.rpartition("add ")[2] for text in messages if "the sandbox lacks" in text]
+    warnings = [text for text in messages if "Agents and tests will not find" in text]
+    advice = [text[text.index(" --") :] for text in warnings]
     assert (first.status, len(advice)) == (EXIT_FAILED, 3), first
     second = workspace.waggle(*command, *shlex.split(" ".join(advice)), "--json")
-    assert (second.status, "the sandbox lacks" in second.out) == (0, False), second
+    assert (second.status, "Agents and tests will not find" in second.out) == (0, False), second
     assert "design.md" not in workspace.waggle("diff", second.result["winner"]["id"]).out

@@ -253,6 +253,8 @@ def _format_event_lines(event: Event) -> Iterator[str]:
     elif event.event == "output":
         yield from (f"    {sanitize_line(row)}" for row in message.splitlines())
         yield f"full output: {event.log}"
+    elif event.event == "testing" and event.slot is None:  # its message names what is tested
+        yield f"testing: {sanitize_line(message)}"
     elif event.event == "page":
         yield f"watch in the browser: {message}"
     elif event.event == "warning":

@@ -96,7 +96,7 @@ def test_each_change_of_address_must_be_accepted(
 
     for device in (first, second):
         set_remote(device, hubs[destination])
-        with pytest.raises(WaggleError, match="is a different location"):
+        with pytest.raises(WaggleError, match="a different location"):
             system.run_effect(device, "new")
     assert follow_advice(first, lambda: system.run_effect(first, "new")) == ["init", "restore"]
     assert follow_advice(second, lambda: system.run_effect(second)) == ["init"]
@@ -126,7 +126,7 @@ def test_remote_that_a_ledger_moved_to_is_checked(devices: Devices, system: Exte
     git(device.directory, "remote", "add", "other", str(hub))
     factory.move_ledger(device.space, "other")
     git(device.directory, "remote", "set-url", "other", str(copy_hub(hub, "mirror.git")))
-    with pytest.raises(WaggleError, match="is a different location"):
+    with pytest.raises(WaggleError, match="a different location"):
         system.run_effect(device)
 
 

@@ -83,5 +83,8 @@ def test_decide_continues_a_chain_that_another_writer_has_begun(world):
     async def collect(space):
         return [value async for value in add_three_times(space)]
 
-    with waggle.open(repository.work_tree) as space, pytest.warns(UserWarning, match="recorded"):
+    with (
+        waggle.open(repository.work_tree) as space,
+        pytest.warns(UserWarning, match="a saved answer"),
+    ):
         assert asyncio.run(collect(space)) == [2, 3, 99]

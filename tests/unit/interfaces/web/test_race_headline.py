@@ -24,7 +24,12 @@ CASES: list[tuple[list[Comparison], Changes, str, str]] = [
     ([compare("ab", fails="ab")], {}, "No winner yet: this needs your decision", "warn"),
     ([], {"a": {"checks": FAILED}, "b": {"checks": FAILED}}, "No winner", "bad"),
     ([], {"a": {**VERIFIED, "rejected": "no"}}, "a's change is not accepted", "bad"),
-    ([], {"a": {**VERIFIED, "is_outdated": True}}, "No winner: the task has changed", "warn"),
+    (
+        [],
+        {"a": {**VERIFIED, "is_outdated": True}},
+        "No winner: the task was edited after these changes were made",
+        "warn",
+    ),
     ([], {"a": {"checks": UNTESTED}}, "a's change: no tests have run on it", "warn"),
     ([], {"a": IN_REVIEW}, "a's change: needs review", "warn"),
     ([], {"a": {**IN_REVIEW, "checks": FAILED}}, "No winner yet: a's change needs review", "warn"),

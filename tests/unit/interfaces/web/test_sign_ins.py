@@ -104,6 +104,6 @@ def test_file_is_private_has_no_token_and_admits_nobody_once_damaged(clone: Clon
 @pytest.mark.parametrize("state", sorted({*get_args(TokenState)} - {"valid", "used"}))
 def test_refusal_names_the_state_and_how_to_sign_in(state: TokenState) -> None:
     text = bytes(build_refusal("cookie", state, is_write=True).body).decode()
-    assert state in text
+    assert {"missing": "has no sign-in"}.get(state, state) in text
     assert "Nothing was done." in text
     assert "waggle web --sign-in" in text

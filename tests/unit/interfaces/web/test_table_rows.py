@@ -54,9 +54,9 @@ def test_a_record_marks_the_fields_that_differ() -> None:
 @pytest.mark.parametrize(
     ("row", "reason"),
     [
-        (build_row("open", 3, 2, 1), "The agents disagree, 2 to 1"),
-        (build_row("open", 3, 1), "Only 1 of 3 samples gave a usable answer"),
-        (build_row("decided", 2, 2), "No agent disagrees, and the stated confidence is 70 %"),
+        (build_row("open", 3, 2, 1), "The models disagree, with 2 to 1 votes."),
+        (build_row("open", 3, 1), "Only 1 of 3 attempts gave a usable answer."),
+        (build_row("decided", 2, 2), "No model disagrees, and the stated confidence is 70 %."),
     ],
 )
 def test_doubt_is_explained(row: DecidedRow, reason: str) -> None:
