@@ -76,7 +76,7 @@ def test_any_device_shows_the_text_and_the_effect_gets_exactly_that(team):
 
     team.json("sync", cwd=other)
     assert team.json("effects", cwd=other)["tasks"][0]["answers"][0]["text"] == LETTER
-    assert "read first: `waggle effects`" in team.waggle("status", cwd=other).out
+    assert "run `waggle effects`" in team.waggle("status", cwd=other).out
     assert "  | Bob\n" in team.waggle("effects", cwd=other).out
     with lose_attached_files():
         assert "cannot be approved here" in team.waggle("effects", cwd=other).out
@@ -171,8 +171,8 @@ def test_a_disputed_answer_is_sent_only_after_another_approval(team):
     add_effect(team, question)
     (row,) = serve(team)
     assert row["state"] == "on hold"
-    assert f"task {question[:8]} is disputed" in row["why"]
-    assert "had preferred" in team.waggle("status").out
+    assert f"({question[:8]}), which is disputed" in row["why"]
+    assert "chosen again only for that reason" in team.waggle("status").out
     assert list_sent(team) == []
     team.json("approve", question, "--text", "At seven")
     assert serve(team) == []
@@ -198,7 +198,7 @@ def test_a_part_of_a_reply_is_not_sent_unread(team, choice):
     assert (row["state"], list_sent(team)) == ("needs approval", [])
     shown = team.waggle("effects").out
     assert "  | ANSWER: Paris\n" in shown
-    assert "it gets only this part:\n  | bees\n" in shown
+    assert "gets only this part:\n  | bees\n" in shown
 
     approve, reject, write, _ = (shlex.split(text)[1:] for text in row["why"].split("`")[1::2])
     write[-1] = f"~~~~\n{QUIZ}~~~~"
