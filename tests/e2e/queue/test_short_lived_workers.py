@@ -88,7 +88,7 @@ def test_stopped_worker_says_so_if_it_could_not_save(
     outcome = clones.waggle(*clones.work, cwd=clones.other)
     assert outcome.status == INTERRUPTED, outcome
     assert "may not be saved" in outcome.err
-    assert "Keep this clone" in outcome.err
+    assert "Do not delete this clone" in outcome.err
 
 
 def test_sigterm_during_the_baseline_run_records_no_test_result(clones: Clones) -> None:
@@ -111,7 +111,7 @@ def test_worker_exits_and_says_what_is_missing_if_the_remote_hangs(clones: Clone
     worker.process.terminate()
     outcome = worker.finish()
     assert outcome.status == INTERRUPTED, outcome
-    assert "its log was not pushed" in outcome.result["error"]["message"]
+    assert "This device's log was not pushed" in outcome.result["error"]["message"]
 
 
 def test_killed_worker_loses_only_the_work_since_its_pushed_checkpoint(clones: Clones) -> None:

@@ -157,7 +157,7 @@ def test_other_tasks_with_that_number_do_not_release_it(device, world):
     untrusted = Device(world, "stranger")
     untrusted.import_text("- [seq:22] a stranger's task\n", "other.md")
     sync(world, (device, untrusted))
-    assert "was closed earlier" in list_holds(device)[0]
+    assert "was closed before the import" in list_holds(device)[0]
 
 
 @pytest.mark.parametrize("is_done", [True, False])
@@ -185,8 +185,13 @@ def test_different_copies_of_a_line_wait_until_one_is_removed(pair, world, texts
         device.import_text(text)
     sync(world, pair)
     reasons = list_holds(pair[0])
-    assert ["two devices imported its line" in reason for reason in reasons] == [True, True]
-    follow_advice(pair[0], next(reason for reason in reasons if "unknown 22, and" not in reason))
+    assert ["Two devices imported this effect's line" in reason for reason in reasons] == [
+        True,
+        True,
+    ]
+    follow_advice(
+        pair[0], next(reason for reason in reasons if "unknown 22. The duplicate" not in reason)
+    )
     assert list_holds(pair[0]) == [""]
 
 
@@ -196,7 +201,7 @@ def test_a_copy_does_not_run_after_the_other_has(pair, world):
     world.clock.advance_ms(1000)
     pair[1].import_text(LONG)
     sync(world, pair)
-    assert "That task is done" in list_holds(pair[0])[0]
+    assert "The duplicate is already done" in list_holds(pair[0])[0]
 
 
 def test_equal_copies_and_later_releases_are_not_held(pair, world):
@@ -226,7 +231,7 @@ def test_another_devices_import_does_not_silently_drop_a_prerequisite(pair, worl
     sync(world, pair)
     pair[1].import_text(SHORT)
     (reason,) = list_holds(pair[1])
-    assert "the later import dropped that" in reason
+    assert "The later import removed that dependency" in reason
     follow_advice(pair[1], reason)
     assert list_holds(pair[1]) == [""]
 
