@@ -37,7 +37,7 @@ def _build_unreachable_error(report: Report) -> WaggleError:
     )
     return WaggleError(
         "unreachable",
-        f"waggle could not sync with {exchanged.remote}: {end_sentence(error.text)} This device's "
+        f"could not sync with {exchanged.remote}: {end_sentence(error.text)} This device's "
         f"log ({format_count(report.head, 'entry')}) is stored safely, but what has not been sent "
         "yet is only on this device",
         error.next_step,

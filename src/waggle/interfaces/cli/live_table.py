@@ -22,6 +22,7 @@ from waggle.base.utils.text import (
     wrap_line,
 )
 from waggle.core.events import PHASE_BY_EVENT, Event, RowProgress, format_run_status
+from waggle.core.votes.stored_reasons import explain_reason
 from waggle.interfaces.system import print_line
 
 _STYLES = {
@@ -38,6 +39,8 @@ _STYLES = {
     "output": "dim",
 }
 
+NOTE_CHARS_MAX = 600
+"""Room for waggle's sentences about a run, and the start of the output that follows them."""
 PROGRESS_BAR_COLUMNS = 20
 PROGRESS_LINE_INTERVAL_MS = 30_000
 """How often redirected output gets a line with the progress of a table, after the first."""
@@ -254,13 +257,13 @@ def _format_event_lines(event: Event) -> Iterator[str]:
         yield from (f"    {sanitize_line(row)}" for row in message.splitlines())
         yield f"full output: {event.log}"
     elif event.event == "testing" and event.slot is None:  # its message names what is tested
-        yield f"testing: {sanitize_line(message)}"
+        yield f"testing: {sanitize_line(message, len(message))}"
     elif event.event == "page":
         yield f"watch in the browser: {message}"
     elif event.event == "warning":
-        yield f"note: {sanitize_line(message, 1000)}"
+        yield f"note: {sanitize_line(message, len(message))}"
     elif event.slot is None:
-        yield sanitize_line(message) or event.event
+        yield sanitize_line(message, len(message)) or event.event
     else:
         yield f"{event.agent}: {_describe_agent_event(event)}"
 
@@ -282,7 +285,9 @@ def _describe_agent_event(event: Event) -> str:
     message = event.message or ""
     if event.status == "crashed":  # The last line of its output usually has the cause.
         message = message.strip().rpartition("\n")[2]
-    return f"{label}: {sanitize_line(message)}" if message else label
+    elif event.event == "ended":  # its message is the note that the log stores
+        message = explain_reason(message)
+    return f"{label}: {sanitize_line(message, NOTE_CHARS_MAX)}" if message else label
 
 
 def _format_end_status(event: Event) -> str:

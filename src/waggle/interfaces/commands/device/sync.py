@@ -380,6 +380,8 @@ def describe_exchange(exchanged: Exchanged, report: Report) -> str:
         sentences.append("Received no new entries.")
     if not exchanged.takes:
         sentences.append("waggle only fetches from here, and pushes to git's push URL instead.")
+    elif not report.head:
+        sentences.append("This device has no entries to send.")
     else:
         entries = format_count(report.head, "entry")
         sentences.append(f"The remote has {exchanged.own} of this device's {entries}.")

@@ -506,7 +506,7 @@ def list_annotations(task: TaskRow) -> list[str]:
     if task.assignee:
         annotations.append(f"assigned to {sanitize_line(task.assignee, 40)}")
     if task.onto:
-        annotations.append(f"lands on {sanitize_line(task.onto, 40)}")
+        annotations.append(f"onto {sanitize_line(task.onto, 40)}")
     if task.review and task.stage not in FINISHED_STAGES:
         annotations.append("needs approval")
     if task.mine == "held" and task.answer and task.attempts > 1:
