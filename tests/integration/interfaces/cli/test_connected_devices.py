@@ -55,7 +55,7 @@ class Devices:
             self.json(name, "sync")
 
     def follow_advice(self, name: str, text: str) -> None:
-        (arguments,) = set(re.findall("if that is you, trust [^`]*: `waggle (.*?)`", text))
+        (arguments,) = set(re.findall("if that person is you, run `waggle (.*?)`", text))
         self.json(name, *arguments.split())
 
     def decide(self, name: str, reply: int) -> tuple[waggle.DecidedStep, list[str]]:
@@ -122,7 +122,7 @@ def test_ignored_rejection_is_shown_until_its_operator_is_trusted(workspace: Wor
     for command in (["choose"], ["show"], ["task", "show"]):
         assert devices.read("server", *command, step.task).count(warning) == 1
     assert warning in devices.read("server", "members")
-    assert "ignored" not in devices.read("server", "show", step.task, "--blind")
+    assert "ignore" not in devices.read("server", "show", step.task, "--blind")
     devices.json("server", "ledger", "init")
     once = ("once", "pay", "--after", step.candidate, "--", "true")
     assert warning in " ".join(workspace.waggle(*once, **devices.locate("server")).err.split())
@@ -219,9 +219,9 @@ def test_ignored_correction_of_a_row_is_shown_with_its_table(workspace: Workspac
     devices.json("desktop", "approve", table.rows[0].task, "--text", "billing")
     run_table("desktop")
     trust_only_its_device("server")
-    with pytest.warns(UserWarning, match="which is ignored"):
+    with pytest.warns(UserWarning, match="ignores the decisions"):
         (sentence,) = run_table("server").ignored_decisions
-    assert "which is ignored" in " ".join(devices.read("server", "status").split())
+    assert "ignores the decisions" in " ".join(devices.read("server", "status").split())
     devices.follow_advice("server", sentence)
     table = run_table("server")
     assert (table.rows[0].value, table.ignored_decisions) == ("billing", ())
