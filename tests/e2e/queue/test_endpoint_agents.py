@@ -124,13 +124,15 @@ def test_worker_names_the_cause_of_a_pause_and_its_successor_does_not_wait(team,
     work = ("work", "--agent=openai:gpt-5-mini")
     worker = team.start(*work)
     messages = (event.get("message") or "" for event in worker.iter_events())
-    reason = next(message for message in messages if message.startswith("no agent can start"))
+    reason = next(
+        message for message in messages if message.startswith("The worker will wait until")
+    )
     assert "rejected the key in OPENAI_API_KEY" in reason
     worker.process.terminate()
     worker.finish()
     assert len(server.requests) == 1
     team.env["OPENAI_API_KEY"] = OpenAI.key
-    assert "no agent can start" not in team.waggle(*work, "--json").out
+    assert "The worker will wait until" not in team.waggle(*work, "--json").out
     assert team.json("choose", question)["answers"]["chosen"]["text"] == "42"
 
 

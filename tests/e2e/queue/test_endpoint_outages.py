@@ -26,7 +26,7 @@ def server(team):
 def work_until_paused(team, *options):
     worker = team.start("work", *options)
     messages = (event.get("message") or "" for event in worker.iter_events())
-    assert any(message.startswith("no agent can start") for message in messages)
+    assert any(message.startswith("The worker will wait until") for message in messages)
     worker.process.terminate()
     worker.finish()
 
