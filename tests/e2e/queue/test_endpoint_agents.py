@@ -110,10 +110,10 @@ def test_worker_answers_questions_and_leaves_changes_to_others(team, server):
     question = team.add_task("Which?", "--answer", "--lead=2")
     team.add_task("change")
     worked = team.waggle("work")
-    assert "cannot make a change" in worked.out + worked.err
+    assert "cannot read or change files" in worked.out + worked.err
     assert team.json("choose", question)["answers"]["chosen"]["text"] == "42"
     assert len(server.chat_requests) == 2
-    assert "cannot make a change" in team.waggle("work", "--json").result["not_started"]
+    assert "cannot read or change files" in team.waggle("work", "--json").result["not_started"]
 
 
 @pytest.mark.usefixtures("without_remote")

@@ -93,7 +93,7 @@ def test_work_goes_on_while_the_remote_stalls_and_refuses_and_is_sent_once_it_re
     wait_for(workers[server], "ended", stalled)
     wait_until(lambda: read_answer(team, question) is not None, "the answer is chosen")
     wait_for(workers[laptop], "remote", message="has not responded")
-    assert "a remote has been slow or silent" in team.waggle("status").out
+    assert "has been waiting for a git remote" in team.waggle("status").out
 
     remote.set_mode("refuses")
     refused = add_task(laptop, "refused")
@@ -201,7 +201,7 @@ def test_with_daemons_workers_need_no_remote_to_share_tasks_and_wait_for_files(t
     on_server = f"--label={server.name}"
     long = team.add_task("long", "--answer", "--prompt", prompt, on_server)
     news = next(row for row in workers[server].iter_events() if row.get("task") == long)
-    assert "still on their way" in news["message"], workers[server].seen
+    assert "files that have not arrived" in news["message"], workers[server].seen
     change = team.add_task("change", *everywhere)
     question = team.add_task(f"question: {ANSWER}", "--answer", on_server)
     wait_for(workers[server], "ended", question)
@@ -209,7 +209,7 @@ def test_with_daemons_workers_need_no_remote_to_share_tasks_and_wait_for_files(t
     started = [row for row in team.json("log", "--limit=0")["entries"] if row["kind"] == "run.plan"]
     (author,) = {row["replica"] for row in started if change in row["line"]}
     (other,) = (device for device in workers if team.devices[device] != author)
-    wait_for(workers[other], "waiting", change, "still on their way")
+    wait_for(workers[other], "waiting", change, "files that have not arrived")
     wait_until(partial(can_exchange_claims_live, laptop), "the daemons confirm an exchange")
 
     remote.set_mode("works")
