@@ -169,7 +169,7 @@ class Platform:
             (machine.home / ".config/waggle/mail.ini").write_text(settings)
 
     def record_routine(self) -> None:
-        self.devices["desktop"].run_service_until("brief: its next period is")
+        self.devices["desktop"].run_service_until("“brief” will next run on")
 
     def draft_brief(self) -> None:
         """Run the workers in turn, so that only one of them requests the approval."""

@@ -97,7 +97,7 @@ def test_early_or_inconclusive_probe_leaves_the_effect_in_doubt(tmp_path: Path) 
         effect_dir.finish(effect, EffectOutcome(state="in doubt", ended_ms=world.clock()), ANN)
         with pytest.raises(WaggleError, match="may have happened") as early:
             effect_dir.begin(request)
-        assert "for 60 seconds after an attempt ends" in early.value.next_step
+        assert "60 seconds after an attempt ends" in early.value.next_step
         world.clock.advance_ms(PROBE_GRACE_MS + 1)
         with pytest.raises(WaggleError, match="may have happened") as inconclusive:
             effect_dir.begin(request)
