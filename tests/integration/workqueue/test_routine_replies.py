@@ -91,7 +91,7 @@ def test_status_shows_the_reply_on_one_short_line_only_while_it_completes_the_ta
     (status,) = list_routine_statuses(chore.space)
     assert status.last_reply.isprintable()
     assert len(status.last_reply) == REPLY_CHARS_MAX
-    assert f"  an agent changed nothing, and replied: {status.last_reply}" in format_routines(
+    assert f"  An agent changed nothing, and replied: {status.last_reply}" in format_routines(
         [status]
     )
     chore.edit(task, state="open")

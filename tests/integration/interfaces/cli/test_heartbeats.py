@@ -68,7 +68,7 @@ def test_heartbeat_joins_agent_automatically(team: Workspace) -> None:
     first = team.json("beat", "--as", "ann")
     assert first["joined"] == team.json("log")["entries"][0]["id"]
     assert team.json("beat", "--as", "ann")["joined"] is None
-    assert "was not a member, and has joined" in team.waggle("beat", "--as", "bob").out
+    assert "was not a member, so it has joined" in team.waggle("beat", "--as", "bob").out
     team.json("leave", "--as", "ann")
     again = team.json("beat", "--as", "ann")
     assert again["joined"] not in {None, first["joined"]}
