@@ -78,7 +78,7 @@ def test_run_that_is_cut_short_counts_once_against_the_budget(world: World) -> N
 
 def test_agents_that_a_budget_cannot_limit_are_named() -> None:
     assert describe_unlimited_agents(["claude:opus", "opencode"]) is None
-    assert "no cost: codex, bee;" in str(describe_unlimited_agents(["claude", "codex", "bee=sh"]))
+    assert "no cost: codex, bee." in str(describe_unlimited_agents(["claude", "codex", "bee=sh"]))
 
 
 def test_spent_filters_by_time_and_replica(world: World) -> None:
@@ -179,8 +179,8 @@ def test_cost_command_groups_by_task_agent_and_queue_run(workspace: Workspace) -
     assert workspace.json("cost", "--since", "2100-01-01")["total"]["runs"] == 0
     output = workspace.waggle("cost").out
     assert "$3.50+" in output
-    assert "the cost of 2 of 4 runs is not known" in output
-    assert output.endswith(("codex, old\n", "old, codex\n"))
+    assert "The cost of 2 of 4 runs is not known" in output
+    assert "report it: codex, old. " in output or "report it: old, codex. " in output
     for wrong in ("soon", "25:00", "2026-13-01"):
         assert workspace.expect_error("cost", "--since", wrong)[1]["code"] == "invalid"
 
@@ -193,7 +193,7 @@ def test_cost_names_each_kind_of_run_and_omits_empty_columns(workspace: Workspac
     heading, row, *_, note = workspace.waggle("cost").out.splitlines()
     assert heading == "reviews  plans  other runs  agent"
     assert row.split() == ["2", "1", "1", "codex"]
-    assert note == "the cost is not known, because no agent reported one"
+    assert note == "The cost is not known, because no agent reported one."
 
     with workspace.space() as space:
         space.append(Draft(body=AskEnd(command="claude", name="judge", cost_microusd=400)), ANN)
