@@ -91,7 +91,8 @@ def test_trust_decision_is_idempotent(workspace: Workspace, forger: Forger) -> N
     workspace.json("members", "trust", forger.replica, "--reason", "y")
     again = workspace.json(*arguments)
     assert again["decree"] == first["decree"]
-    assert again["notes"] == ["a later trust decision about this device takes precedence"]
+    (note,) = again["notes"]
+    assert "a later trust decision about the same device takes precedence" in note
     assert len(workspace.entries("member.distrust")) == 1
     arguments = ("members", "trust", forger.replica, "--reason", "x", "--key", "k")
     assert workspace.expect_error(*arguments)[1]["code"] == "invalid"
@@ -124,7 +125,7 @@ def test_a_fork_is_shown_and_settled(workspace: Workspace, forger: Forger) -> No
         forger.set_ref(forger.write_segment([line], first=4, before=before, parents=(root,)))
         workspace.waggle("rebuild")
     assert len(list_titles(workspace)) == 3
-    assert "two histories" in workspace.waggle("members").out
+    assert "two conflicting histories" in workspace.waggle("members").out
     shown = workspace.waggle("verify")
     assert ids[0] in shown.out
     assert ids[1] in shown.out
@@ -135,11 +136,11 @@ def test_a_fork_is_shown_and_settled(workspace: Workspace, forger: Forger) -> No
     assert "right" in list_titles(workspace)
     shown = workspace.waggle("verify")
     assert shown.status == 0
-    assert f"{ids[0]} and {ids[1]}; resolved by the operator" in shown.out
+    assert f"{ids[0]} and {ids[1]}.\n  This is resolved" in shown.out
     assert workspace.json("verify")["settled"] == [forger.replica]
     workspace.json("members", "distrust", forger.replica, "--reason", "after all")
     arguments = ("members", "admit", forger.replica[:6], ids[0][:12], "--reason", "no, theirs")
-    assert ["changes nothing" in note for note in workspace.json(*arguments)["notes"]] == [True]
+    assert ["has no effect yet" in note for note in workspace.json(*arguments)["notes"]] == [True]
 
 
 def test_future_entries_are_shown_with_the_command_that_admits_them(workspace: Workspace) -> None:
