@@ -183,7 +183,7 @@ def find_unfinished_work(space: LocalSpace, task: Task, run: Run) -> UnfinishedW
     base = run.base or task.body.base or ""
     for saved in list_latest_checkpoints(space.refresh_view(), task.id):
         if (saved.writer, saved.run) == (f"{space.replica}/{run.name}", run.label):
-            saved_at = format_local_time(timestamp_to_millis(saved.at))
+            saved_at = format_local_time(timestamp_to_millis(saved.at), space.runtime.now_ms())
             return UnfinishedWork(
                 base, saved.commit, f"{run.name}'s changes so far, saved at {saved_at}"
             )

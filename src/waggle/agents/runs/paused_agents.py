@@ -62,7 +62,7 @@ def list_paused_agents(view: ViewSnapshot, now_ms: int) -> list[ClientBackoff]:
         paused[name] = ClientBackoff(
             name=name,
             why=report.why,
-            until=format_local_time(report.until_ms) if report.until_ms else None,
+            until=format_local_time(report.until_ms, now_ms) if report.until_ms else None,
             device=report.device,
             error_kind=report.error_kind,
             since_ms=earlier.since_ms if earlier else report.at_ms,

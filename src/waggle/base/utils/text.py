@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import re
-import time
 from collections.abc import Collection
 
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
@@ -310,15 +309,15 @@ def shorten_id(full_id: str) -> str:
     return full_id[:8]
 
 
-def format_local_time(epoch_ms: int, now_ms: int | None = None) -> str:
+def format_local_time(epoch_ms: int, now_ms: int) -> str:
     """Format milliseconds since 1970 as a local time, with its day unless that is today.
 
-    The result can follow "at", "since" or "until": `07:00`, or `07:00 on Tue 5 Jan`.
+    The result can follow "at", "since" or "until": `07:00`, or `07:00 on Tue 5 Jan`. For a text
+    that is stored or read later, pass 0 as `now_ms`, which always gives the whole date.
     """
     from datetime import UTC, datetime  # imported lazily: few commands need it
 
-    now_s = time.time() if now_ms is None else now_ms / 1000
-    today = datetime.fromtimestamp(now_s, UTC).astimezone().date()
+    today = datetime.fromtimestamp(now_ms / 1000, UTC).astimezone().date()
     moment = datetime.fromtimestamp(epoch_ms / 1000, UTC).astimezone()
     if moment.date() == today:
         return f"{moment:%H:%M}"

@@ -10,6 +10,7 @@
   cancellable      long-running work in its own thread
   edit_upkeep      applies accepted edits to shared files after every command
   named_output     supplies the devices' names to the output that people read
+  local_time       shows a result's time in the reader's time zone
 
 Each subpackage holds the commands for one subject:
 

@@ -140,8 +140,8 @@ def _collect_last_day(context: Context, request: PageRequest, now_ms: int) -> di
         "answered": list_latest_answers(context.space, RECENT_CANDIDATES, ANSWERED_MAX),
         "activities": summarize_activity(ended, begin_ms, now_ms),
         "recent_runs": ended,
-        "begin": format_local_time(begin_ms),
-        "end": format_local_time(now_ms),
+        "begin": format_local_time(begin_ms, now_ms),
+        "end": format_local_time(now_ms, now_ms),
     }
 
 

@@ -19,7 +19,6 @@ from waggle.base.utils.text import (
     escape_invisible,
     format_count,
     format_dollars,
-    format_local_time,
     format_test_name,
     shorten_id,
     truncate_at_word,
@@ -42,6 +41,7 @@ from waggle.interfaces.api.space import Space
 from waggle.interfaces.commands.attention.reader import Attention, read_attention
 from waggle.interfaces.commands.attention.text import describe_next_actor
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.named_output import use_current_names
 from waggle.interfaces.commands.output import verdict_text
 from waggle.interfaces.commands.output.answer_text import format_untrusted_devices
@@ -126,7 +126,7 @@ class Site:
             short=shorten_id,
             end_sentence=end_sentence,
             dollars=format_dollars,
-            local_time=format_local_time,
+            local_time=format_time,
             device=format_device,
             with_device_name=label_agent,
             with_device_names=label_sentence,

@@ -52,7 +52,8 @@ def log_waiting_tasks(
                 "its budget"
             )
         elif scheduled.ready_ms > now_ms:
-            state = f"waits until {format_local_time(scheduled.ready_ms)}: {scheduled.reason}"
+            until = format_local_time(scheduled.ready_ms, now_ms)
+            state = f"waits until {until}: {scheduled.reason}"
         elif task not in startable:
             state = (
                 "waits, because a failed task is retried only after the tasks that come before it"

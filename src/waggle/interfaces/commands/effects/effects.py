@@ -12,7 +12,6 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
     format_epoch_ms,
-    format_local_time,
     quote_title,
     sanitize_line,
     shorten_id,
@@ -49,6 +48,7 @@ from waggle.core.state.tasks import find_task
 from waggle.core.sync.last_sync import LastSync
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.effects.refusal import EFFECT_REFUSAL
+from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
 from waggle.interfaces.commands.states.effect_answers import format_covered_answers, read_coverage
@@ -123,7 +123,7 @@ def _format_requests(rows: list[RequestRow]) -> Iterator[str]:
         elif request.allowed is None:
             yield (
                 f"  To let it run, run `waggle effects approve {shorten_id(request.id)}` before "
-                f"the request expires at {format_local_time(request.until_ms)}."
+                f"the request expires at {format_time(request.until_ms)}."
             )
 
 

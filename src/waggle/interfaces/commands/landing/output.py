@@ -15,7 +15,6 @@ from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
-    format_local_time,
     format_truncated_list,
     join_sentences,
     quote_title,
@@ -34,6 +33,7 @@ from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests, describe_skipped_tests
 from waggle.core.votes.verdicts import Verdict, iter_warning_lines
 from waggle.core.winners import leaderboard
+from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.output import verdict_text
 from waggle.interfaces.commands.output.change_rows import (
     ChangeRow,
@@ -267,7 +267,7 @@ def _build_task_status_model(
         reason = describe_deferred_retry(scheduled)
     elif scheduled.state == "ready" and scheduled.ready_ms > space.runtime.now_ms():
         reason = join_sentences(
-            f"A worker will try this task again at {format_local_time(scheduled.ready_ms)}.", reason
+            f"A worker will try this task again at {format_time(scheduled.ready_ms)}.", reason
         )
     elif scheduled.state == "waiting" and not reason:
         titles = [queue.tasks[other].title for other in scheduled.waits_for if other in queue.tasks]

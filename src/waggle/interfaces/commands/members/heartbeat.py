@@ -19,8 +19,8 @@ from waggle.core.log.journal import wakeup
 from waggle.core.log.journal.heartbeats import HeartbeatStore, RenewalResult
 from waggle.core.state.members import Join, Leave, Membership, find_membership
 from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.local_time import localize_time
 from waggle.interfaces.commands.operation import Arg, ReasonOpt, Tool, operation, opt
-from waggle.interfaces.commands.output.local_time import localize_time
 
 
 class Joined(Model, frozen=True, kw_only=True):

@@ -46,10 +46,10 @@ from waggle.core.sync.last_sync import LastSync
 from waggle.core.winners import reopened
 from waggle.core.winners.reopened import ReopenedTask
 from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.local_time import localize_time
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
 from waggle.interfaces.commands.output.agent_text import format_agent
 from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
-from waggle.interfaces.commands.output.local_time import localize_time
 
 RECENT_ENTRIES = 50
 """How many of a device's newest entries are searched for agent activity."""

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from waggle.core.sync.last_sync import LastSync, read_last_sync
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.output.local_time import localize_time
+from waggle.interfaces.commands.local_time import localize_time
 
 
 def find_last_sync(context: Context) -> LastSync | None:

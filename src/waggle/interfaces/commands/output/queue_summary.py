@@ -16,7 +16,6 @@ from waggle.agents.runs.paused_agents import list_paused_agents
 from waggle.base.utils.text import (
     format_count,
     format_dollars,
-    format_local_time,
     format_test_names,
     format_truncated_list,
     join_sentences,
@@ -34,6 +33,7 @@ from waggle.core.votes.skipped_tests import describe_skipped_tests
 from waggle.core.votes.verdicts import Verdict, read_verdicts
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.output import verdict_text
 from waggle.interfaces.commands.output.briefing_lines import get_output_columns
 from waggle.interfaces.commands.output.change_rows import (
@@ -88,7 +88,7 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
         return [task for task in tasks if cached.tasks[task.task].state == state]
 
     return QueueSummary(
-        seen=format_local_time(cached.at_ms),
+        seen=format_time(cached.at_ms),
         onto=cached.onto,
         to_land=len(cached.tips),
         tested=cached.tested,

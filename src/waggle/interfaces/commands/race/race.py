@@ -18,7 +18,7 @@ from waggle.agents.records.runs import Run, list_runs
 from waggle.agents.reviews.hidden_tests import load_hidden_tests
 from waggle.agents.tables.table_result import TableSummary
 from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL, WaggleError
-from waggle.base.utils.text import format_local_time, shorten_id
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskRemove
 from waggle.core.state.tasks import Task
@@ -27,6 +27,7 @@ from waggle.core.votes.outcome import Outcome
 from waggle.core.winners import last_shown, leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
+from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.operation import operation
 from waggle.interfaces.commands.race.launch import (
     build_race_environment,
@@ -161,7 +162,7 @@ def _describe_change_sizes(context: Context, outcome: Outcome) -> dict[str, str]
 def _build_run_model(run: Run) -> RunShape:
     until = None
     if run.status == "paused" and run.until is not None:
-        until = format_local_time(run.until)
+        until = format_time(run.until)
     return RunShape(
         slot=run.slot,
         agent=run.name,
@@ -383,10 +384,7 @@ def _ask_questions_and_review(
         if len(leaderboard.rank_candidates(context.space, task.id).equals) > 1:
             questions.extend(ask_questions(context, task, race.test_env, request.judge))
     except WaggleError as error:
-        message = (
-            "Several candidates pass the same tests, and waggle could not break the tie with a "
-            f"question: {error.message}."
-        )
+        message = f"Several candidates pass the same tests, and they stay tied: {error.message}."
         context.emit("warning", message, task.id)
     except (KeyboardInterrupt, asyncio.CancelledError):
         message = (

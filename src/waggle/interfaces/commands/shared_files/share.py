@@ -51,8 +51,8 @@ from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.state.file_modes import ReplayableSave, list_replayable_saves, load_stamp_history
 from waggle.core.state.file_saves import FileSave, list_file_saves, list_saved_paths
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context, Durable
+from waggle.interfaces.commands.local_time import localize_time
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
-from waggle.interfaces.commands.output.local_time import localize_time
 from waggle.interfaces.commands.shared_files import stamps
 from waggle.interfaces.commands.shared_files.doubt_reader import (
     find_doubts,

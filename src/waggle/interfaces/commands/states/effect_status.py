@@ -12,7 +12,6 @@ from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import (
     format_epoch_ms,
-    format_local_time,
     join_sentences,
     sanitize_line,
     shorten_id,
@@ -24,6 +23,7 @@ from waggle.core.state.effect_shapes import CoveredAnswer, EffectTask
 from waggle.core.state.effects import RecordedReport, TaskEffectState, iter_unexpired_requests
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.task_actions import build_drop_action
+from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.states.effect_answers import format_covered_answers, read_coverage
 from waggle.interfaces.registry import is_package_present
 
@@ -234,6 +234,5 @@ def format_effect_tasks(rows: Iterable[EffectTask], *, is_brief: bool = True) ->
             state += f" (request {shorten_id(row.request)})"
         yield f"  {state}: {sanitize_line(row.why, len(row.why))}"
         yield (
-            f"  Device {format_device(row.device)} reported this at "
-            f"{format_local_time(row.since_ms)}."
+            f"  Device {format_device(row.device)} reported this at {format_time(row.since_ms)}."
         )

@@ -24,7 +24,6 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
     format_epoch_ms,
-    format_local_time,
     sanitize_line,
     shorten_id,
     shorten_prose,
@@ -54,6 +53,7 @@ from waggle.interfaces.commands.attention.text import (
     format_next_actors,
 )
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
+from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.operation import operation
 from waggle.interfaces.commands.output.answer_text import (
     BRIEF,
@@ -253,7 +253,7 @@ def _format_progress(result: StatusShape) -> Iterator[str]:
     """Yield what is under way, and needs nobody."""
     is_brief = not is_debug_enabled()
     if result.remote_stalled_ms:
-        since = format_local_time(result.remote_stalled_ms)
+        since = format_time(result.remote_stalled_ms)
         yield f"stalled  The worker has been waiting for a git remote since {since}."
         yield f"  {STALL_CONSEQUENCE}"
     listed = {item.task for item in result.attention if item.goal or item.effect}
@@ -531,7 +531,7 @@ def _describe_remote(remote: RemoteShape) -> str:
             f"The last sync failed ({remote.trouble}). {progress} To try again, run `waggle sync`."
         )
     if remote.synced_ms:
-        return f"The last sync was at {format_local_time(remote.synced_ms)}. {progress}"
+        return f"The last sync was at {format_time(remote.synced_ms)}. {progress}"
     return progress
 
 

@@ -45,7 +45,7 @@ from waggle.core.state.tasks import Task
 from waggle.core.task_actions import build_drop_action, build_rewire_action
 from waggle.core.votes import candidates
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.output.local_time import localize_time
+from waggle.interfaces.commands.local_time import localize_time
 from waggle.interfaces.commands.states.forge_links import (
     ForgeLinks,
     format_brief_links,

@@ -12,8 +12,8 @@ from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state import pauses
 from waggle.core.state.pauses import WorkPause
 from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.local_time import localize_time
 from waggle.interfaces.commands.operation import ReasonOpt, operation
-from waggle.interfaces.commands.output.local_time import localize_time
 
 
 class Paused(Model, frozen=True, kw_only=True):
