@@ -193,7 +193,7 @@ def test_a_candidate_without_its_files_is_unknown_until_they_arrive(life: Projec
     for path in (objects / blob[:2] / blob[2:], *objects.glob("pack/*")):
         path.unlink()
     assert list_stages(life) == ["unknown", "unknown", "ready"]
-    assert "has not arrived" in explain_unknown(life, task)
+    assert "have not reached this device" in explain_unknown(life, task)
     life.git("hash-object", "-w", "--stdin", data=f"{content}\n")
     assert list_stages(life) == ["accepted", "ready", "ready"]
 
