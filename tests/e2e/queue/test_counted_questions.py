@@ -36,7 +36,7 @@ def test_a_race_samples_in_turn_until_a_checked_answer_leads(team):
 def test_a_check_that_cannot_start_decides_nothing(team):
     raced = team.waggle("race", "--answer", "Which?", "--agent=echo 42", "--check", "sh gone.sh")
     assert raced.status != 0
-    assert "the check decided nothing" in raced.out + raced.err
+    assert "neither passed nor failed" in raced.out + raced.err
     assert not team.entries("check.record")
     answers = team.json("choose")["answers"]
     assert (answers["chosen"], answers["samples"]) == (None, 1)
@@ -98,7 +98,7 @@ def test_a_step_resumes_on_another_device_and_a_conflict_is_reported(team):
     decide(team.repo_root, lambda _: "first", key="apart")
     decide(other, lambda _: "second", key="apart")
     team.json("sync")
-    assert "conflicting choices" in team.waggle("sync", cwd=other).out
+    assert "chose different answers" in team.waggle("sync", cwd=other).out
     step = decide(other, lambda _: "third", key="apart")
     assert (step.value, bool(step.conflict)) == ("first", True)
 
@@ -136,7 +136,7 @@ for number, answer in enumerate(answers, 1):
     team.json("publish", task, "--text", "41", "--as", "ann")
     assert team.json("task", "done", task, "--as", "ann")["task"]["state"] == "open"
     run(team, "work", "--agent=echo 42")
-    assert "has yet to be asked" in team.read_notices()["Which?"]
+    assert "has not been asked yet" in team.read_notices()["Which?"]
 
     run(team, "work", "--agent=echo 42", "--reviewer", biased)
     assert "abstained" in team.read_notices()["Which?"]
