@@ -42,7 +42,7 @@ def test_client_that_lost_its_conversation_starts_over(workspace: Workspace) -> 
     (prompt,) = json.loads(workspace.content(revision.result["result"]["commit"], "prompts.json"))
     assert prompt.startswith("make the test pass")
     assert "+    return a + b" in prompt
-    assert any("starting a new one" in (item.get("message") or "") for item in revision.events)
+    assert any("could not resume" in (item.get("message") or "") for item in revision.events)
 
 
 def test_other_agent_gets_the_task_diff_and_all_comments(workspace: Workspace) -> None:
