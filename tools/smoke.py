@@ -184,7 +184,7 @@ def check_web(task: str) -> None:
 
 def check_daemon_without_zenoh() -> None:
     """Start the daemon, which says how to install Zenoh and needs it only for a network."""
-    with start_waggle("up", until="replica") as output:
+    with start_waggle("up", until=", project ") as output:
         require_text(f"uv pip install --python {sys.executable} eclipse-zenoh", output)
     Path(".git/waggle/config.toml").write_text('[live]\nlisten = ["tcp/127.0.0.1:0"]\n')
     require_text("eclipse-zenoh is not installed", run_waggle("up", status=7))

@@ -20,7 +20,7 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.commands.tasks.add import TaskAdded
 from waggle.interfaces.commands.tasks.claims import Released, Taken
-from waggle.interfaces.commands.tasks.edit import TaskWritten
+from waggle.interfaces.commands.tasks.edit_text import TaskWritten
 from waggle.interfaces.commands.tasks.listing import TaskRows
 from waggle.interfaces.commands.tasks.output import TaskRow
 

@@ -64,7 +64,6 @@ def require_shareable(repository: Repository, path: str, environ: Mapping[str, s
         raise WaggleError(
             "invalid",
             f"{path} cannot be shared, because git tracks it, so switching branches would look "
-            "like an edit",
-            f"Run `git rm -r --cached {path}`, which untracks it but keeps it on disk. Commit "
-            "that, and try again.",
+            f"like an edit. `git rm -r --cached {path}` untracks it, and keeps it on disk",
+            "Untrack it, commit that, and try again.",
         )

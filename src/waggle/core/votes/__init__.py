@@ -6,6 +6,7 @@ votes              votes on candidates
 checks             results of commands that were run on candidates
 rulings            the operator's rulings and rejections
 verdicts           whether a candidate completes its task, with the evidence
+stored_reasons     words for people the reasons and notes that the log stores for agents
 skipped_tests      what a passing test run did not cover
 comparisons        how two candidates relate in their source changes and their tests
 tiebreak           the input on which tied candidates differ most, and its expected value

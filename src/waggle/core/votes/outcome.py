@@ -218,14 +218,10 @@ def rank_candidates(
     )
     if not places:
         return outcome
-    rules = [stage.rule.name for stage in stages]
-    if "voices" in rules:
-        vote_scores = scores[rules.index("voices")]
-    else:
-        vote_scores = RULES["support"].score(contenders, 0, ballot.track_records)
     if by_person:
         said = by_person.reason
     else:
+        vote_scores = _find_vote_scores(ballot, stages, scores, contenders)
         said = end_sentence(_explain_first_rank(contenders, status, places, vote_scores))
     outcome = replace(outcome, said=said)
     tied = outcome.equals
@@ -234,6 +230,19 @@ def rank_candidates(
         if reason := _TIE_BREAK_REASONS.get(_name_deciding_rule(lead.by, *tied[:2])):
             outcome = replace(outcome, said=_describe_tie(tied, reason))
     return _add_finding(outcome)
+
+
+def _find_vote_scores(
+    ballot: Ballot,
+    stages: Sequence[Stage],
+    scores: Sequence[Scores],
+    contenders: Sequence[BallotCandidate],
+) -> Scores:
+    """Return the `scores` of the stage that counts votes, or else those of the rule `support`."""
+    rules = [stage.rule.name for stage in stages]
+    if "voices" in rules:
+        return scores[rules.index("voices")]
+    return RULES["support"].score(contenders, 0, ballot.track_records)
 
 
 def rank_with_advice(

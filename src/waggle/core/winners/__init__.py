@@ -16,6 +16,7 @@ step_copies         what people have decided on a step that two versions have as
 step_result         what a step returns or raises
 reopened            the decisions that a change of trust has undone
 samples             builds the entry of an answer, with the conclusion that counts
+malformed_reasons   why an answer is malformed, as stored and as people read it
 publishing          publishes an answer, a text or files as a candidate
 operator_decisions  checks and signs the operator's rulings and rejections
 answer_decisions    what those mean for an answer and its dependents

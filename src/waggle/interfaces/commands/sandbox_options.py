@@ -8,7 +8,8 @@ from waggle.base.shared_types import SECONDS_MAX, SandboxChoice
 from waggle.interfaces.commands.operation import opt
 
 AGENT_HELP = (
-    "a coding client such as claude or codex, [NAME=]CLIENT:MODEL [OPTIONS], anthropic:MODEL, "
+    "a coding client's name (see `waggle race --list-agents`), "
+    "[NAME=]CLIENT:MODEL [OPTIONS], anthropic:MODEL, "
     "google:MODEL, ollama:MODEL, openai:MODEL, openrouter:MODEL, a command line or acp:COMMAND"
 )
 TimeoutOpt = Annotated[
@@ -24,7 +25,7 @@ TimeoutOpt = Annotated[
 SilenceTimeoutOpt = Annotated[
     float,
     opt(
-        "pause a coding client such as claude if its model gives no response, or only errors, "
+        "pause a coding client if its model gives no response, or only errors, "
         "for this many seconds; for a model that waggle calls directly, such as openai:MODEL, "
         "this applies only if you set it",
         "S",

@@ -389,6 +389,9 @@ def _match_resource(uri: str) -> tuple[Resource, dict[str, str]]:
 
 def _clear_hidden_fields(result: Struct, hidden: tuple[str, ...]) -> Struct:
     empty = {name: type(getattr(result, name))() for name in hidden}
+    for field in msgspec.structs.fields(result) if hidden else ():
+        if field.name in hidden and field.default is None:  # False would be a claim
+            empty[field.name] = None
     return msgspec.structs.replace(result, **empty)
 
 

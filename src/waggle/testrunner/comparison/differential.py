@@ -177,8 +177,8 @@ async def run_calls_on_all_candidates(
 def _build_no_question_error(reason: str) -> WaggleError:
     return WaggleError(
         "not_found",
-        "waggle cannot break the tie. It looked for an input on which the tied candidates behave "
-        f"differently, and found none, because {reason}",
+        "waggle found no input on which the tied candidates behave differently, so it has no "
+        f"question that would break the tie. That is because {reason}",
         "To compare two of them yourself, run `waggle diff ONE OTHER`. To pick one, run `waggle "
         "approve ID`.",
     )

@@ -3,6 +3,7 @@
 policy             the project's settings in .waggle.toml
 policy_changes     describes how two versions of them differ
 policy_file        its name, and whether it may have schedules
+toml_lines         the line of that file which an error names
 forge_settings     its [forge] table
 env_table          its [env] table
 suite_config       the test environment as one value, and its options

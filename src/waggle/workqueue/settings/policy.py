@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 import shlex
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from functools import partial
 from typing import Annotated, Any
@@ -49,6 +49,7 @@ from waggle.workqueue.settings.forge_settings import (
     find_invalid_setting,
     list_missing_settings,
 )
+from waggle.workqueue.settings.toml_lines import find_first_matching_line, try_parse_toml
 
 POLICY_FILE = policy_file.POLICY_FILE
 POLICY_BYTES_MAX = 256 * 1024
@@ -198,7 +199,7 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
     _require_valid_network(text, document, commit)
     for name in WorkPolicy.__struct_encode_fields__:
         if _is_in_table(name, document):  # as an unknown setting, it would have no effect
-            line = _find_first_matching_line(text, partial(_is_in_table, name))
+            line = find_first_matching_line(text, partial(_is_in_table, name))
             raise _make_policy_error(commit, line, f"{name} must come before any [table]")
     _require_valid_services(text, document, commit)
     _require_valid_variables(text, document, commit)
@@ -206,16 +207,16 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
     if problem is not None:
         raise _make_policy_error(
             commit,
-            _find_first_matching_line(text, lambda prefix: _find_policy_error(prefix) is not None),
+            find_first_matching_line(text, lambda prefix: _find_policy_error(prefix) is not None),
             problem,
         )
     if "forge" in document and (missing := list_missing_settings(document["forge"])):
-        line = _find_first_matching_line(text, lambda prefix: "forge" in prefix)
+        line = find_first_matching_line(text, lambda prefix: "forge" in prefix)
         raise _make_policy_error(commit, line, f"[forge] must set {', '.join(missing)}")
     _require_no_misspelt_budget(text, document, commit)
     unknown = [
         f"{POLICY_FILE}, line "
-        f"{_find_first_matching_line(text, partial(_has_unknown_setting, path))}: "
+        f"{find_first_matching_line(text, partial(_has_unknown_setting, path))}: "
         f"{sanitize_line(path, 80)} is not a setting in this version"
         for path in _list_unknown_settings(document)
     ]
@@ -303,7 +304,7 @@ def _require_valid_network(text: str, document: Mapping[str, Any], commit: str) 
     """Raise `invalid` for a mistake in `network`, with the line of the entry that has it."""
 
     def find_line() -> int:
-        return _find_first_matching_line(text, _has_network_setting)
+        return find_first_matching_line(text, _has_network_setting)
 
     if "network" not in document:
         if _has_network_setting(document):  # as an unknown setting, it would leave the network open
@@ -323,7 +324,7 @@ def _require_valid_network(text: str, document: Mapping[str, Any], commit: str) 
             rows = text.split("\n")
             # Closing the list after each line shows how many entries it has up to there.
             lists = (
-                (line, _try_parse_toml([*rows[:line], "]"]) or _try_parse_toml(rows[:line]) or {})
+                (line, try_parse_toml([*rows[:line], "]"]) or try_parse_toml(rows[:line]) or {})
                 for line in range(find_line(), len(rows) + 1)
             )
             line = next(line for line, prefix in lists if len(prefix.get("network", ())) > index)
@@ -340,12 +341,12 @@ def _require_valid_services(text: str, document: Mapping[str, Any], commit: str)
     tables += [(("services", name), Service) for name in names]
     for path, kind in tables:
         if problem := _find_table_error(path, kind, document):
-            line = _find_first_matching_line(text, partial(_has_table_error, path, kind, problem))
+            line = find_first_matching_line(text, partial(_has_table_error, path, kind, problem))
             raise _make_policy_error(commit, line, f"{sanitize_line('.'.join(path))}: {problem}")
     declared = msgspec.convert(names, prepare_type(dict[str, Service]))
     if invalid := service_spec.find_invalid_service(declared):
         name, problem = invalid
-        line = _find_first_matching_line(text, lambda prefix: name in prefix.get("services", ()))
+        line = find_first_matching_line(text, lambda prefix: name in prefix.get("services", ()))
         raise _make_policy_error(commit, line, f"services.{sanitize_line(name)}: {problem}")
 
 
@@ -361,7 +362,7 @@ def _require_valid_variables(text: str, document: Mapping[str, Any], commit: str
         return ""
 
     if problem := find_problem(document):
-        line = _find_first_matching_line(text, lambda prefix: find_problem(prefix) == problem)
+        line = find_first_matching_line(text, lambda prefix: find_problem(prefix) == problem)
         raise _make_policy_error(commit, line, problem)
 
 
@@ -483,7 +484,7 @@ def _require_no_misspelt_budget(text: str, document: Mapping[str, Any], commit: 
         if set(unset) == set(Budget.__struct_fields__):
             meant = meant or unset
         if meant:
-            line = _find_first_matching_line(text, partial(_has_unknown_setting, path))
+            line = find_first_matching_line(text, partial(_has_unknown_setting, path))
             suggestion = " or ".join(meant)
             problem = f"{sanitize_line(path, 80)} would limit nothing; did you mean {suggestion}?"
             raise _make_policy_error(commit, line, problem)
@@ -491,32 +492,6 @@ def _require_no_misspelt_budget(text: str, document: Mapping[str, Any], commit: 
 
 def _has_unknown_setting(name: str, document: Mapping[str, Any]) -> bool:
     return name in _list_unknown_settings(document)
-
-
-def _find_first_matching_line(text: str, predicate: Callable[[Mapping[str, Any]], bool]) -> int:
-    """Return the line of the first TOML statement after which `predicate` is true.
-
-    The parser does not report positions. But every prefix that ends with a complete statement is
-    valid TOML, so the line can be found by bisection.
-    """
-    rows = text.split("\n")
-    low, high = 0, len(rows)
-    while high - low > 1:
-        end = middle = (low + high) // 2
-        while (document := _try_parse_toml(rows[:end])) is None:
-            end += 1  # skip to the end of a multi-line list
-        if predicate(document):
-            high = middle
-        else:
-            low = end
-    return high
-
-
-def _try_parse_toml(rows: Sequence[str]) -> dict[str, Any] | None:
-    try:
-        return parse_toml("\n".join(rows))
-    except ValueError:  # the prefix ends inside a statement
-        return None
 
 
 # --- options -------------------------------------------------------------------------------------

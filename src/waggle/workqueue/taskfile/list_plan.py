@@ -195,6 +195,13 @@ def plan_import(
             f"Some tasks name a parent task that is not in the file: {names}. The sub-tasks are "
             "imported anyway, but no parent task waits for them."
         )
+    _report_unknown_dependencies(plan, task_list)
+    return plan
+
+
+def _report_unknown_dependencies(plan: ListPlan, task_list: ParsedTaskList) -> None:
+    """Add the dependencies that match no task of `task_list` to the outcome of `plan`."""
+    outcome = plan.outcome
     for step in plan.steps:
         if step.unknown_depends:
             names = format_truncated_list(step.unknown_depends, 10)
@@ -205,7 +212,6 @@ def plan_import(
             else:
                 reason = f"It {problem} {consequence}"
                 outcome.unresolved.append(describe_item(step.item, reason))
-    return plan
 
 
 def _match_and_check_fixed_tags(

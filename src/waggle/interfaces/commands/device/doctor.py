@@ -47,6 +47,23 @@ from waggle.workqueue.settings.suite_config import TestOptions
 
 DEFAULT_TIMEOUT_S = 120
 """The released default of --timeout. As a limit it would fail settings that work in the queue."""
+_RemoteOpt = Annotated[
+    tuple[str, ...],
+    opt(
+        "check this remote instead of the tests, including which git refs it lets waggle "
+        "push (repeatable)",
+        "NAME",
+    ),
+]
+_MinutesOpt = Annotated[
+    float,
+    opt(
+        "push to the remote concurrently for N minutes, to find out whether it can host the "
+        "ledger, which makes sure that a command such as a deployment runs at most once",
+        "N",
+        minimum=0,
+    ),
+]
 _TimeoutOpt = Annotated[
     float,
     opt(
@@ -91,23 +108,8 @@ def _format_diagnoses(result: DoctorReport) -> Iterator[str]:
 def doctor(  # noqa: PLR0913 - one for each option
     context: Context,
     *,
-    remote: Annotated[
-        tuple[str, ...],
-        opt(
-            "check this remote instead of the tests, including which git refs it lets waggle "
-            "push (repeatable)",
-            "NAME",
-        ),
-    ] = (),
-    minutes: Annotated[
-        float,
-        opt(
-            "push to the remote concurrently for N minutes, to find out whether it can host the "
-            "ledger, which makes sure that a command such as a deployment runs at most once",
-            "N",
-            minimum=0,
-        ),
-    ] = 0,
+    remote: _RemoteOpt = (),
+    minutes: _MinutesOpt = 0,
     quick: Annotated[
         bool, opt("skip the checks that run your tests and coding clients in the sandbox")
     ] = False,

@@ -67,7 +67,7 @@ class InitRequest(Struct, frozen=True, kw_only=True):
     write: Annotated[bool, opt("add the proposed settings to .waggle.toml")] = False
     draft: Annotated[
         str | None,
-        opt("have this agent, such as claude or a command line, draft .waggle.toml", "AGENT"),
+        opt("have this agent, a coding client or a command line, draft .waggle.toml", "AGENT"),
     ] = None
     rounds: Annotated[
         int | None,

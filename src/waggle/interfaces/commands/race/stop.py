@@ -78,7 +78,7 @@ def _format_stopped(result: StoppedRace) -> Iterator[str | UserAction]:
     example="waggle stop --agent codex",
     show=_format_stopped,
     writes=True,
-    tool=Tool("Stop a task's agents.", arguments=(REQUIRED_TASK,)),
+    tool=Tool("Stop a task's agents.", arguments=(REQUIRED_TASK,), hidden=("title",)),
     race_refusal="only the user who started a race can stop it",
 )
 def stop(

@@ -308,6 +308,17 @@ def _select_candidates(
     return chosen, snapshots
 
 
+def _list_released_tasks(
+    before: Snapshot | None, after: Snapshot | None, chosen: dict[str, str]
+) -> list[str]:
+    """Return the tasks that only waited for the approval of the `chosen` candidates."""
+    if not (before and after):
+        return []
+    from waggle.workqueue.decisions.approvals import list_held_tasks_now_done
+
+    return list_held_tasks_now_done(before, after, chosen)
+
+
 @operation(
     "approve",
     example='waggle approve 8c1d22aa 3fa2b1c0 --reason "the new expectations are right"',
@@ -368,11 +379,6 @@ def approve(
         last_shown.record_leader(context.space, context.agent, task, candidate)
     after = refresh_snapshot(context, *chosen)
     decisions = [_build_decision_model(context, candidate, after) for candidate in chosen.values()]
-    released = []
-    if before and after:
-        from waggle.workqueue.decisions.approvals import list_held_tasks_now_done
-
-        released = list_held_tasks_now_done(before, after, chosen)
     return Approvals(
         ruling=written.id,
         task=decisions[0].task,
@@ -383,7 +389,7 @@ def approve(
         approved=decisions,
         needs_sync=_needs_sync(context, decisions),
         has_worker=_has_worker(context),
-        released=released,
+        released=_list_released_tasks(before, after, chosen),
         in_review=sum(task.state == "review" for task in after.tasks.values()) if after else 0,
         to_land=len(after.for_landing().branch.candidates) if after else 0,
         onto=after.target.selector if after else "",

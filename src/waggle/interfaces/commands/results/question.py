@@ -35,8 +35,7 @@ QUESTIONS_MAX = 3
 JudgeOption = Annotated[
     str | None,
     opt(
-        "let this agent pick the correct value instead of you (a name such as claude, or a "
-        "command line)",
+        "let this agent pick the correct value instead of you (a coding client, or a command line)",
         "CMD",
     ),
 ]

@@ -148,6 +148,42 @@ def _format_skipped(skipped: Sequence[UnimportedPart], limit: int | None) -> Ite
             )
 
 
+_TestOpt = Annotated[
+    tuple[str, ...],
+    opt(
+        "the command that tests the changes of the new tasks, unless a task's line names its own",
+        "CMD",
+    ),
+]
+_StatusOpt = Annotated[
+    tuple[str, ...],
+    opt(
+        "treat tasks that have the status NAME in the file as open, done or dropped, as in "
+        "'QA=done'",
+        "NAME=STATE",
+    ),
+]
+_TagOpt = Annotated[
+    str | None,
+    opt("for a Task Master file, import the tasks under this tag (default: master)", "NAME"),
+]
+_RewriteOpt = Annotated[
+    bool,
+    opt(
+        "let waggle edit your Markdown list: it numbers the tasks, and updates the file on "
+        "this and later imports"
+    ),
+]
+_RoutineOpt = Annotated[
+    str | None,
+    opt(
+        "instead of reading a file, run this routine now; a routine is a list of tasks in "
+        ".waggle.toml that repeats on a schedule",
+        "NAME",
+    ),
+]
+
+
 @operation(
     "import",
     example="waggle import specs/001-login/tasks.md --dry-run",
@@ -161,44 +197,14 @@ def import_queue(  # noqa: PLR0913 - the command's options
         str, arg("[FILE]", "the file or directory to import (default: QUEUE.md)")
     ] = QUEUE_FILE,
     *,
-    test: Annotated[
-        tuple[str, ...],
-        opt(
-            "the command that tests the changes of the new tasks, unless a task's line names its "
-            "own",
-            "CMD",
-        ),
-    ] = (),
+    test: _TestOpt = (),
     dry_run: Annotated[bool, opt("show what would change, and write nothing")] = False,
-    status: Annotated[
-        tuple[str, ...],
-        opt(
-            "treat tasks that have the status NAME in the file as open, done or dropped, as in "
-            "'QA=done'",
-            "NAME=STATE",
-        ),
-    ] = (),
+    status: _StatusOpt = (),
     optional: Annotated[bool, opt("also import the tasks that a plan marks as optional")] = False,
-    tag: Annotated[
-        str | None,
-        opt("for a Task Master file, import the tasks under this tag (default: master)", "NAME"),
-    ] = None,
-    rewrite: Annotated[
-        bool,
-        opt(
-            "let waggle edit your Markdown list: it numbers the tasks, and updates the file on "
-            "this and later imports"
-        ),
-    ] = False,
+    tag: _TagOpt = None,
+    rewrite: _RewriteOpt = False,
     onto: OntoOpt = None,
-    routine: Annotated[
-        str | None,
-        opt(
-            "instead of reading a file, run this routine now; a routine is a list of tasks in "
-            ".waggle.toml that repeats on a schedule",
-            "NAME",
-        ),
-    ] = None,
+    routine: _RoutineOpt = None,
 ) -> Imported:
     """Import tasks from a list, plan or export.
 

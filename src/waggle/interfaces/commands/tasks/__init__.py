@@ -2,7 +2,7 @@
 
 add              adds tasks
 edit             edits, completes and removes tasks
-edit_text        what those commands print
+edit_text        the results of those commands, and their text
 claims           takes, renews and releases claims
 places           takes and ends one attempt at a question
 free_places      finds the questions that have a place for the caller

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.utils.clock import GOAL_ROUNDS_MAX, SAMPLES_MAX
-from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     join_sentences,
     quote_title,
@@ -40,7 +39,7 @@ from waggle.core.state.tasks import (
     read_task_fields,
 )
 from waggle.core.votes import candidates
-from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import (
     REQUIRED_TASK,
     SUPERSEDES,
@@ -62,6 +61,7 @@ from waggle.interfaces.commands.tasks.add import (
     WorkOpt,
     validate_agent_name,
 )
+from waggle.interfaces.commands.tasks.edit_text import TaskList, TaskWritten
 from waggle.interfaces.commands.tasks.question_edits import warn_about_question_edit
 
 if TYPE_CHECKING:
@@ -94,12 +94,6 @@ def build_work_and_protect_entry(
         results=task.body.results,
         folder=task.body.folder,
     )
-
-
-class TaskList(Model, frozen=True, kw_only=True):
-    """Tasks, newest first."""
-
-    tasks: list[output.TaskShape]
 
 
 @operation(
@@ -210,23 +204,6 @@ class EditRequest(Struct, frozen=True, kw_only=True):
         return self.answer or self.no_answer or (self.attempts, self.lead) != (None, None)
 
 
-class TaskWritten(Model, frozen=True, kw_only=True):
-    """A write to a task, and the task's resulting state."""
-
-    entry: str
-    task: output.TaskRow
-    conflicts: list[output.ConflictShape]
-    cycle: tuple[str, ...]
-    """The dependency cycle that contains the task; empty if there is none."""
-    durable: Durable = Durable()
-    effect: str = ""
-    """What a new text means for the work on the task, or how a question stands after an attempt."""
-    goal_title: str = ""
-    """If the task is a goal's question, the title of that goal."""
-    has_worker: bool | None = None
-    """If the task is ready, whether a worker is running in this clone. None for a race's agent."""
-
-
 def _append_task_edit(
     context: Context,
     body: TaskEdit | TaskBound | TaskRemove | TargetMove,
@@ -299,6 +276,7 @@ def _describe_written_task(context: Context, entry: str, task_id: str) -> TaskWr
             Arg("assignee", "an agent"),
             SUPERSEDES,
         ),
+        hidden=edit_text.FIELDS_FOR_PEOPLE,
     ),
     in_race="own tasks",
 )
@@ -489,6 +467,7 @@ def _append_text_edit(
             Arg("note", "for others"),
             SUPERSEDES,
         ),
+        hidden=edit_text.FIELDS_FOR_PEOPLE,
     ),
     in_race="own tasks",
 )

@@ -1,19 +1,42 @@
-"""What `tasks`, `task edit`, `task done` and `task remove` print."""
+"""The results of `tasks`, `task edit`, `task done` and `task remove`, and their text."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from waggle.base.actions import TextInput, UserAction
+from waggle.base.utils.model import Model
 from waggle.base.utils.text import quote_title, sanitize_line, shorten_id
+from waggle.interfaces.commands.context import Durable
 from waggle.interfaces.commands.tasks import output
 
-if TYPE_CHECKING:
-    from waggle.interfaces.commands.tasks.edit import TaskList, TaskWritten
-
+FIELDS_FOR_PEOPLE = ("goal_title", "has_worker")
+"""The fields of `TaskWritten` that would only cost tokens in an agent's list of tools."""
 _FIELD_OPTIONS = {"labels": "label", "review": "", "terms": ""}
 """The option that sets a field, unless it has the field's name. "" if there are several."""
+
+
+class TaskList(Model, frozen=True, kw_only=True):
+    """Tasks, newest first."""
+
+    tasks: list[output.TaskShape]
+
+
+class TaskWritten(Model, frozen=True, kw_only=True):
+    """A write to a task, and the task's resulting state."""
+
+    entry: str
+    task: output.TaskRow
+    conflicts: list[output.ConflictShape]
+    cycle: tuple[str, ...]
+    """The dependency cycle that contains the task; empty if there is none."""
+    durable: Durable = Durable()
+    effect: str = ""
+    """What a new text means for the work on the task, or how a question stands after an attempt."""
+    goal_title: str = ""
+    """If the task is a goal's question, the title of that goal."""
+    has_worker: bool | None = None
+    """If the task is ready, whether a worker is running in this clone. None for a race's agent."""
 
 
 def format_task_summaries(result: TaskList) -> Iterator[str]:

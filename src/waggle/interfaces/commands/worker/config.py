@@ -118,7 +118,7 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
         str | None,
         opt(
             "an agent that reviews every change that passes the tests; default: one of the "
-            "worker's agents, if it is one that waggle knows, such as claude or codex",
+            "worker's agents, if it is a coding client that waggle knows",
             "CMD",
         ),
     ] = None

@@ -182,9 +182,7 @@ def plan(  # noqa: PLR0913 - the command's options
     context: Context,
     goal: Annotated[str, arg("GOAL", "what you want to achieve; @FILE reads it from a file")],
     *,
-    agent: Annotated[
-        str, opt("the agent that makes the plan: a name such as claude, or a command line", "CMD")
-    ],
+    agent: Annotated[str, opt("the planning agent: a coding client, or a command line", "CMD")],
     test: Annotated[
         tuple[str, ...], opt("a command that tests each task's candidates", "CMD")
     ] = (),
