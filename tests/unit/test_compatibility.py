@@ -168,7 +168,7 @@ def test_unlisted_options_and_tools_still_work(
 @pytest.mark.parametrize(
     ("settings", "status", "expected"),
     [
-        (b'later = "on"\n', 0, "'later', which has no effect"),
+        (b'later = "on"\n', 0, "does not recognize 'later'"),
         (b'\xef\xbb\xbftrust = "listed"\n', 0, ""),
         (b'trust = "lsted"\n', 2, '"first_use" or "listed"'),
         (b'mcp_commands = "yes"\n', 2, "true or false"),

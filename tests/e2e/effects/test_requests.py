@@ -141,8 +141,11 @@ def test_disallowed_value_runs_nothing_and_is_reported_once(device: CoordinatorD
     device.poll_until_idle()
     device.coordinator = device.create_coordinator()
     device.poll_until_idle()
-    reason = "status: not allowed by effects.toml"
-    assert device.reports == [f"one: not run: {reason}"] * 2, "once by each process"
+    reason = (
+        "the request has values that are missing, repeated or not allowed by effects.toml: status"
+    )
+    report = f"The effect one was not run, because {reason}."
+    assert device.reports == [report] * 2, "once by each process"
     (request,) = requests.iter_open_requests(device.space)
     assert find_rejection_reason(device.space.refresh_view(), request) == reason
     assert get_view_token(device.space) == seq, "the log has it once"

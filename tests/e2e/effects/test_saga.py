@@ -76,7 +76,10 @@ def test_failed_saga_is_undone_once_even_if_killed_during_rollback(top: Path) ->
         service.released.set()
         for _ in range(2):
             rerun = subprocess.run(command, cwd=top, capture_output=True, text=True, check=False)
-            assert "trip-7 failed earlier, and its completed steps were undone" in rerun.stderr
+            assert (
+                "trip-7 was not run, because it failed earlier, and its completed steps"
+                in rerun.stderr
+            )
         service.shutdown()
     assert service.counts == {"hotel": 1, "flight": 1, "flight/cancel": 1, "hotel/cancel": 1}
     assert service.request_counts["flight/cancel"] == 2, (
@@ -228,7 +231,7 @@ def test_async_function_on_a_running_loop_is_refused_or_awaited(space: Space) ->
 def test_lock_decorates_only_a_function_that_runs_when_called(space: Space) -> None:
     assert space.lock("staging")(lambda: 42)() == 42
     for function in (return_later, yield_later, yield_now):
-        with pytest.raises(WaggleError, match="would run after the lock"):
+        with pytest.raises(WaggleError, match="would run only after the lock"):
             space.lock("staging")(function)
 
 

@@ -76,7 +76,7 @@ def test_worker_goes_on_without_effects_while_their_file_is_invalid(team):
     with team.space() as space:
         Path(space.store_dir, "effects.toml").write_text("[mail]\napprove = fals\n")
     worker = team.start(*STAY, "--agent", team.agent)
-    wait_for(worker, "warning", "no effect starts")
+    wait_for(worker, "warning", "cannot start any effect")
     assert any(row.get("task") == task for row in worker.iter_events()), worker.seen
     stop(worker)
 
@@ -102,6 +102,6 @@ def test_daemon_fetches_the_correction_of_a_routine(team, mistake):
     team.git("fetch", "-q")
     push_settings(team, ROUTINE)
     daemon = team.start("up")
-    wait_for(daemon, "routine", "its next period")
+    wait_for(daemon, "routine", "will next run on")
     daemon.process.terminate()
     assert daemon.finish().status == 0

@@ -117,7 +117,7 @@ def test_question_is_answered_with_one_key_in_a_terminal(workspace: Workspace) -
             if shown.rstrip(b"\r\n").endswith(prompt):
                 os.write(terminal, key)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0, shown
-    assert b"added a test to the task" in shown
+    assert b"Added a test to the task" in shown
     assert len(workspace.entries("question.answer")) == 1
 
 
@@ -159,7 +159,7 @@ def test_candidates_of_a_large_project_do_not_run_cached_code(workspace: Workspa
     values = {side["agents"][0]: int(side["value"]) for side in question["answers"]}
     assert values == {"adds": number + 2, "doubles": number * 2}
     progress = [event["message"] for event in outcome.events if event["event"] == "asking"]
-    assert any(message.endswith("on candidate 2 of 2") for message in progress)
+    assert any("candidate 2 of 2" in message for message in progress)
 
 
 def test_missing_question_is_explained(workspace: Workspace) -> None:
@@ -171,7 +171,7 @@ def test_missing_question_is_explained(workspace: Workspace) -> None:
     workspace.race("--agent", agents[0], "--agent", agents[1], "--test", "true")
     status, error = workspace.expect_error("question")
     assert (status, error["code"]) == (3, "not_found")
-    assert "do not change any Python" in error["message"]
+    assert "they change no such files" in error["message"]
 
 
 TICKET = """import time
@@ -204,7 +204,7 @@ def test_nondeterministic_values_raise_no_question(workspace: Workspace) -> None
     assert (outcome.result["equals"], outcome.result["questions"]) == (2, [])
     warnings = [event["message"] for event in outcome.events if event["event"] == "warning"]
     assert any(
-        "the same values for all" in item and "nondeterministic values" in item for item in warnings
+        "the same values for all" in item and "change from run to run" in item for item in warnings
     ), warnings
 
 

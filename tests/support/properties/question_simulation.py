@@ -321,15 +321,17 @@ class QuestionSimulation:
         try:
             with warnings.catch_warnings():
                 # Workers also answer the program's steps, with other agents than the program's.
-                warnings.filterwarnings("ignore", "decide returned a recorded answer")
+                warnings.filterwarnings("ignore", "decide returned a saved answer")
                 if not self.has_oracle:
-                    warnings.filterwarnings("ignore", ".* a device that is not trusted here")
+                    warnings.filterwarnings(
+                        "ignore", ".*because this device does not trust that one"
+                    )
                 asyncio.run(decide_steps())
         except (OpenQuestionError, QuestionStalledError, ConnectionError):
             self.reached["decide raises"] += 1
         except WaggleError as error:
             # An earlier answer can change while the judge runs.
-            is_outdated = "an answer that it builds on has changed" in error.message
+            is_outdated = "that answer has changed since your program received it" in error.message
             if not is_outdated:
                 raise
 

@@ -128,7 +128,10 @@ def _pay(world: World, user: str, space: Space, item: int, key: str, *, is_saga:
     oracle.tried_keys[item][key] = is_saga
     with warnings.catch_warnings():
         # These report a correction that came too late, and a decision that the manual ignores.
-        warnings.filterwarnings("ignore", ".*(after other answers|which is ignored)")
+        warnings.filterwarnings(
+            "ignore",
+            ".*(already run, but with different answers|ignores the decisions of a person)",
+        )
         follow_ledger_advice(world, user, space, call)
 
 

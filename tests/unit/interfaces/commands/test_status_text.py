@@ -193,7 +193,7 @@ def test_a_night_with_seven_items_shows_them_first_and_then_what_would_land():
         *("in doubt", "failed", "agent"),
         *("review", "input", "effect", "stopped"),
         *("4 change", "goal", "running", "queue", "routine"),
-        *("answered", "answered", "answered", "last syn"),
+        *("answered", "answered", "answered", "This dev"),
     ]
     assert text.count("| Check: Open orders change too.") == 5, "in review, and 4 ready to land"
     assert sum("Add discount" in line for line in lines) == 4
@@ -230,7 +230,7 @@ def test_the_full_form_has_every_cause_and_every_action():
 
 def test_many_items_of_one_kind_leave_room_for_another():
     lines = list(format_items([*map(build_failure, range(10, 50)), build_question()]))
-    assert lines[-4].startswith("input ")
+    assert lines[-5].startswith("input ")
     assert "35 more (35 failed)" in lines[-1]
     assert list_commands(lines[-1:]) == ["waggle status --verbose"]
 
@@ -246,10 +246,10 @@ def test_a_long_list_shows_its_first_items_and_one_of_every_other_kind():
 
 
 def test_a_question_is_quoted_and_only_the_quotation_is_shortened():
-    _, quote, hint = format_one(build_question("EUR\nor USD?"))
+    _, _, quote, hint = format_one(build_question("EUR\nor USD?"))
     assert quote == "  | EUR or USD?"
     assert hint == "  To reply, run `waggle answer a0000002 TEXT`."
-    header, _, quote, _ = format_items([build_question()])
+    header, _, _, quote, _ = format_items([build_question()])
     assert quote.endswith("…")
     assert list_commands([header]) == ["waggle status --verbose"]
 

@@ -42,7 +42,7 @@ def test_tasks_that_nobody_takes_are_not_called_under_way() -> None:
         NextActor(who="you", text="you", tasks=("b",)),
         NextActor(who="nobody", text="nobody", tasks=("c", "d")),
     ]
-    expected = "1 task under way or queued, 2 tasks that no worker takes"
+    expected = "1 task under way or queued, 2 tasks that no running worker will start"
     assert inbox.describe_progress(actors) == expected
 
 

@@ -93,7 +93,7 @@ def test_nothing_passes_once_the_key_is_unprotected_damaged_or_gone(operator: Op
     assert {operator.enter(text) for text in ("", RIGHT)} == {"not_allowed"}
     assert not operator_key.is_correct_passphrase(operator.environ, RIGHT)
     operator.key.write_text("ab" * 32)  # the format of older versions
-    with pytest.raises(WaggleError, match="no passphrase") as raised:
+    with pytest.raises(WaggleError, match=r"requires a passphrase.*it has none") as raised:
         operator.gate.require_passphrase(RIGHT)
     assert "ssh-keygen" not in raised.value.next_step
     operator.key.write_text("not a key")

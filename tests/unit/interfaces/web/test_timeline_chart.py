@@ -56,7 +56,7 @@ def test_lane_height_is_change_size_without_reported_tests() -> None:
     ]
     timeline = build_timeline(events, None)
     assert timeline is not None
-    assert "up to 200 bytes" in timeline_chart.format_legend(timeline)
+    assert "stands for 200 bytes" in timeline_chart.format_legend(timeline)
     steps = timeline_chart.build_chart_values(timeline, running=False)["1-steps"]
     assert re.findall(r"V(\d+)", steps) == ["75", "0", "100"]
     assert timeline_chart.build_lane_labels(timeline.lanes)["1-state"] == "timeout"
