@@ -56,8 +56,8 @@ def test_agents_and_tests_compare_with_the_target(workspace):
 def test_an_unread_change_is_held_if_nothing_generates_the_code(workspace, setup):
     base = commit_schema(workspace, setup)
     output = run_queue(workspace, RENAME)
-    assert "no test was seen to read schema.def" in output
-    assert output.count("because without it") == bool(setup)
+    assert "may not have checked the change to schema.def" in output
+    assert output.count("tried to test without it") == bool(setup)
     assert workspace.git("rev-parse", "main") == base
 
 
@@ -78,7 +78,7 @@ def test_a_change_that_passed_with_old_code_does_not_land(workspace):
     assert "fresh setup" in raced.result["not_landed"], raced
     workspace.waggle("approve", raced.result["winner"]["id"])
     landed = workspace.waggle("land")
-    assert "fails on the branch" in landed.err, landed
+    assert "1 test fails: test_field" in landed.err, landed
     assert workspace.git("rev-parse", "main") == base
 
 
@@ -103,5 +103,5 @@ def test_a_test_that_runs_only_with_the_users_packages_keeps_running(workspace):
     )
     commit_schema(workspace, "true", optional + READS_SCHEMA)
     output = run_queue(workspace, EXTEND)
-    assert "because without it" in output
+    assert "tried to test without it" in output
     assert "skipped" not in output
