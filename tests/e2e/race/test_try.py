@@ -40,7 +40,7 @@ def test_an_upgraded_connection_is_relayed_while_another_candidate_fails(
     assert (outcome.status, outcome.err) == (10, "")
     (error,) = outcome.result["errors"].values()
     assert "no such column" in error
-    assert "forward port 18001" in outcome.out
+    assert "can reach port 18001" in outcome.out
     assert "outside the sandbox" in outcome.out
     assert list(workspace.worktrees.iterdir()) == []
     assert workspace.git("status", "--porcelain") == ""
