@@ -324,7 +324,7 @@ class QuestionSimulation:
                 warnings.filterwarnings("ignore", "decide returned a saved answer")
                 if not self.has_oracle:
                     warnings.filterwarnings(
-                        "ignore", ".*because this device does not trust that one"
+                        "ignore", ".*because this device does not trust (that|the other) one"
                     )
                 asyncio.run(decide_steps())
         except (OpenQuestionError, QuestionStalledError, ConnectionError):
