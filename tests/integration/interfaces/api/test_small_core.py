@@ -132,15 +132,15 @@ for options in (
     {"agents": say_billing, "check": "true"},
     {"agents": ["openai:one", say_billing], "attempts": 2, "judge": "openai:two"},
 ):
-    with raises(waggle.EnvironmentError, "installation lacks waggle."):
+    with raises(waggle.EnvironmentError, "the Python package waggle."):
         asyncio.run(space.decide(f"Team {len(options)}?", **options))
-with raises(waggle.EnvironmentError, "installation lacks waggle."):
+with raises(waggle.EnvironmentError, "the Python package waggle."):
     asyncio.run(space.decide_rows("Team? {{text}}", [{"text": "a"}], agents="echo sales"))
 """
 
 LOST_COMMANDS = """
 for command in ("status", "clean"):
-    with raises(waggle.EnvironmentError, "lacks waggle.workqueue"):
+    with raises(waggle.EnvironmentError, "waggle.workqueue is missing"):
         getattr(space, command)()
     ran = run(command)
     assert (ran.returncode, "Traceback" in ran.stderr) == (7, False), ran
@@ -153,7 +153,7 @@ with raises(ModuleNotFoundError):
 UP = """
 offer_mail()
 ran = run("up", "--offline")
-assert ran.returncode == 7 and "lacks waggle.workqueue" in ran.stderr, ran
+assert ran.returncode == 7 and "waggle.workqueue is missing" in ran.stderr, ran
 """
 
 MCP = """
