@@ -19,6 +19,7 @@ from waggle.workqueue.records.branch import TreeCheck
 from waggle.workqueue.scheduling import retries
 from waggle.workqueue.workers import task_runner, worker
 from waggle.workqueue.workers.delivery import Delivery
+from waggle.workqueue.workers.progress_text import END_TIME_IS_NEAR
 
 __all__ = ["project"]
 
@@ -71,7 +72,7 @@ def test_a_night_stops_its_agents_in_time_to_test_the_branch(
     end = datetime.now(UTC) + timedelta(minutes=10)
     ran = project.work("--test", TEST, "--until", end.isoformat())
     assert (ran.result["branch"]["counts"]["done"], ran.result["branch"]["tested"]) == (2, True)
-    assert any("reserved for testing" in event.get("message", "") for event in ran.events)
+    assert any(END_TIME_IS_NEAR in event.get("message", "") for event in ran.events)
 
 
 def test_slow_tests_blame_a_candidate_and_its_rebase_sees_their_output(project: Project) -> None:
@@ -117,7 +118,7 @@ def test_a_worker_stops_after_two_tasks_that_share_the_targets_failure(
     test = ("--test", f"python3 -B other.py && {TEST}")
     result = project.work(*test, status=EXIT_FAILED).result
     assert (result["started"], result["branch"]["counts"]) == (2, {"failed": 2, "ready": 1})
-    assert "main fails its own tests" in result["not_started"]
+    assert "main fails its tests even without any change" in result["not_started"]
     project.change({"other.py": "VALUE = 1\n"}, "--priority", "1")
     assert project.work(*test).result["branch"]["counts"] == {"done": 4}
 
@@ -156,5 +157,5 @@ def test_status_names_the_device_and_the_flaky_tests_of_the_branch(project: Proj
     project.change({"b.md": "x"})
     assert project.run_queue("--jobs", "2")["counts"] == {"done": 2}
     lines = project.waggle("status").out.splitlines()
-    assert any(line.endswith("; tested on this device") for line in lines), lines
+    assert any(line.endswith("The tests ran on this device.") for line in lines), lines
     assert any(line.startswith("flaky ") and "test_sometimes" in line for line in lines), lines
