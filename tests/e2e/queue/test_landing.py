@@ -211,7 +211,7 @@ def test_a_candidate_that_needs_review_goes_only_to_a_branch_and_its_text_stays_
     queue_project.waggle("land")
     assert "a.txt" not in queue_project.files("main")
     text = str(land(queue_project, row["result"], "--as", "topic")["text"])
-    assert "The tests cannot vouch for it**: &lt;img" in text
+    assert "The tests cannot vouch for it**. Reason: &lt;img" in text
     assert "whose expectations it changes: `test_old`" in text
     assert not [live for live in ("<", "![", "@team") if live in text]
     queue_project.json("approve", row["result"])
