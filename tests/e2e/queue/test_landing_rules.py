@@ -18,9 +18,9 @@ def race(team, *args):
 @pytest.mark.parametrize(
     ("task", "reason"),
     [
-        (["guarded"], "it changes guarded.txt"),
-        (["plain", "--review"], "the task requires approval"),
-        (["plain", "--onto", RELEASE], f"the task is for {RELEASE}"),
+        (["guarded"], "edits guarded.txt"),
+        (["plain", "--review"], "task requires approval"),
+        (["plain", "--onto", RELEASE], f"meant for the branch {RELEASE}"),
     ],
 )
 def test_a_race_does_not_land_what_the_queue_would_hold(team, task, reason):
@@ -39,7 +39,7 @@ def test_a_race_lands_as_the_user_and_names_the_settings_that_it_ignores(team):
     assert (team.repo_root / "first.txt").read_text() == "first"
     assert team.git("status", "--porcelain") == ""
     assert team.git("log", "-1", "--format=%s %ae") == "first ann@example.org"
-    assert all(f"does not apply `{name}`" in ran.out for name in ("agents", "budget"))
+    assert all(f"ignores the setting `{name}`" in ran.out for name in ("agents", "budget"))
     assert team.json("next")["notices"] == [], "it is not lost, only unpushed"
 
 
@@ -87,4 +87,5 @@ def test_every_push_of_a_branch_says_that_it_skips_the_pre_push_hook(team):
     outcomes = [team.waggle("work", "--agent", team.agent, "--land")]
     record_finished_task(team, "second")
     outcomes += [team.waggle("land", "--as", "topic"), team.waggle("land", "--json")]
-    assert all("pre-push hook is skipped" in ran.out + ran.err for ran in outcomes), outcomes
+    warning = "without running your pre-push hook"
+    assert all(warning in ran.out + ran.err for ran in outcomes), outcomes
