@@ -77,7 +77,8 @@ def test_winner_rebases_alone_in_its_conversation(project):
     assert "compar" not in project.output.lower()
     assert project.git("show", "waggle/next:notes.md").strip() == "run-3"
     (task,) = project.json("task", "list", "--all")["tasks"]
-    assert project.json("show", task["id"])["finding"]["line"].endswith("(before the rebase)")
+    finding = project.json("show", task["id"])["finding"]
+    assert finding["line"].endswith("before the change was rebased.")
 
 
 def test_markers_fail_the_rebase_and_its_retry(project):
@@ -99,7 +100,7 @@ def test_untouched_conflict_without_markers_needs_review(project):
     (seen,) = project.work("pass")
 
     assert "Resolve each one: notes.md" in seen["prompt"]
-    assert "leaves a conflict as git left it: notes.md" in project.output
+    assert "conflicted with newer changes in notes.md" in project.output
     assert "notes.md" not in project.git("ls-tree", "waggle/next")
 
 
