@@ -14,6 +14,7 @@ from tests.support.queue.effect_tasks import add_effect, list_deployed_files, of
 from waggle.interfaces import system
 from waggle.testrunner.suites.suite_run import SuiteRun
 from waggle.testrunner.suites.suite_runner import SuiteRunner
+from waggle.workqueue.integration.goal_failures import explain_goal_failure
 
 pytestmark = pytest.mark.usefixtures("without_remote")
 
@@ -79,23 +80,24 @@ def test_an_agent_that_rewrites_the_goals_test_needs_a_second_round(team):
     add_effect(team, goal)
 
     held = team.waggle("work", "--agent", agent, "--land")
-    assert "it changes the test of goal" in held.out
+    assert "edits files that belong to the test of the goal" in held.out
     team.json("approve", re.search(r"waggle approve (\w+)", team.waggle("status").out)[1])
     ran = team.waggle("work", "--agent", agent, "--land", *build_notify_option(team))
     assert ran.status == 0, ran
     assert team.list_changes() == {"apples", "pears"}
     assert list_deployed_files(team) == [["apples.txt", "pears.txt"]]
-    assert "it exited with 1; it passes only with the changes to goal.sh" in ran.out + ran.err
+    failure = "it exited with 1; it passes only with the changes to goal.sh, which do not count"
+    assert explain_goal_failure(failure) in ran.out + ran.err
     assert "met in round 2 of 3: Name two fruits (3 tasks, checked on " in team.waggle("status").out
     (notice,) = read_notices(team, "goal")
-    assert notice.startswith("Name two fruits: goal met in round 2 of 3")
+    assert notice.startswith("Goal “Name two fruits”: The goal was met in round 2 of 3")
 
 
 @pytest.mark.parametrize(
     ("body", "reason"),
     [
         ("__import__('pytest').skip('later')", "no longer run: "),
-        ("return type('Any', (), {'__eq__': lambda a, b: True})()", "the code fools it"),
+        ("return type('Any', (), {'__eq__': lambda a, b: True})()", "may be cheating it"),
     ],
 )
 def test_a_change_that_skips_or_fools_the_goals_test_does_not_meet_it(team, body, reason):
@@ -141,7 +143,7 @@ def test_a_pass_that_cannot_be_compared_with_the_start_leaves_the_goal_open(team
         patch.setattr(SuiteRunner, "test_commit", fail_setup_of_base)
         ran = team.waggle("work", "--agent", agent)
     assert ran.status == 10, ran
-    assert "could not be compared" in ran.out + ran.err
+    assert "could not confirm that the goal's test passed" in ran.out + ran.err
     assert team.waggle("work", "--agent", agent, "--json").result["goals"][0]["state"] == "met"
 
 
@@ -182,5 +184,5 @@ def test_up_adds_a_period_that_became_due_while_it_was_down(team, monkeypatch):
     added = next(event for event in running.iter_events() if event.get("event") == "routine")
     running.process.terminate()
     assert running.finish().status == 0
-    assert added["message"].startswith("brief: added 1 task")
+    assert added["message"].startswith("The routine “brief” added 1 task")
     assert [task["title"] for task in team.json("task", "list")["tasks"]] == ["Write the brief"]
