@@ -33,14 +33,14 @@ def test_full_disk_is_readable(disk: str, tally: Counter[str]) -> None:
     assert listed.returncode == 0
     assert "  folded" in listed.stdout
     assert "not folded yet" in listed.stdout
-    assert "Is the disk full?" in listed.stderr
+    assert "whether the disk is full" in listed.stderr
     for args in (["status"], ["choose"], ["prime"], ["members"]):
         assert run_waggle(directory, *args).returncode == 0, args
     doctor = run_waggle(directory, "doctor").stdout
     assert doctor.count("\nerror ") == 1, doctor
     refused = run_waggle(directory, "task", "add", "new")
     assert refused.returncode == 7
-    assert "nothing was appended" in refused.stderr
+    assert "nothing was recorded" in refused.stderr
     os.remove(ballast)
     assert run_waggle(directory, "task", "add", "new").returncode == 0
     assert run_waggle(directory, "task", "list").stderr == ""
@@ -71,10 +71,10 @@ def test_read_only_disk_is_readable(tmp_path: Path, tally: Counter[str]) -> None
             assert run_waggle(directory, *args).returncode == 0, args
         refused = run_waggle(directory, "task", "add", "new")
         assert refused.returncode == 7
-        assert "nothing was appended" in refused.stderr
+        assert "nothing was recorded" in refused.stderr
         with waggle.open(directory) as api_space:
             assert [task.title for task in api_space.task.list().tasks] == ["folded"]
-            with pytest.raises(WaggleError, match="nothing was appended"):
+            with pytest.raises(WaggleError, match="nothing was recorded"):
                 api_space.task.add("new")
         doctor = run_waggle(directory, "doctor").stdout
         assert doctor.count("\nerror ") == 1, doctor
