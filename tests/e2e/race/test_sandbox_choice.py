@@ -78,8 +78,8 @@ def test_doctor_reports_the_backend_and_why_a_better_one_is_not_used(docker: Wor
     assert not report["capabilities"]["hides_files"]
     text = docker.waggle("doctor", "--quick", "--sandbox", "container").out
     assert "run in the container sandbox" in text
-    assert "canary passed: it could write to its own tree; could run git" in text
-    assert "runs can read your other files" in text
+    assert "sandbox passed: a program in it could write to its own tree; could run git" in text
+    assert "agents and tests can read your other files" in text
 
 
 def test_doctor_fails_on_an_invalid_network_entry_and_names_its_line(workspace: Workspace) -> None:

@@ -62,7 +62,7 @@ def test_labels_are_stable_in_json_and_translated_in_text(space: LocalSpace) -> 
         "failure",
         "conflicting edits",
         "tasks claimed twice",
-        "candidates that lost a dependency",
+        "candidates that lost a change they built on",
         "effects in doubt",
     ]
 
