@@ -21,8 +21,8 @@ def test_it_starts_with_its_next_period_and_after_downtime_runs_only_the_latest(
     routine.wait(3)
     assert routine.list_states() == ["missed", "missed", "unfinished"]
     assert len(routine.list_open()) == 2
-    assert routine.messages[-1].endswith("02:30 UTC; 2 earlier periods did not run")
-    assert "2 periods missed" in "".join(format_routines(list_routine_statuses(routine.space)))
+    assert "02:30 UTC. It missed 2 earlier runs" in routine.messages[-1]
+    assert "missed 2 runs" in "".join(format_routines(list_routine_statuses(routine.space)))
 
 
 def test_a_period_behind_an_unfinished_one_is_skipped_for_good_and_notifies_once(routine):
@@ -95,7 +95,9 @@ def test_a_schedule_that_comes_back_is_new(routine):
 def test_a_broken_file_or_schedule_does_not_end_the_routine(routine):
     routine.set_schedule(text="[schedules")
     routine.set_schedule(cron="never")
-    assert "[schedules.brief] does not run: cron = 'never'" in routine.send_notices()[0]
+    notice = routine.send_notices()[0]
+    assert "[schedules.brief] does not run" in notice
+    assert "cron = 'never'" in notice
     routine.wait(1)
     routine.set_schedule()
     assert routine.list_states() == ["unfinished"]
