@@ -90,7 +90,7 @@ def test_result_says_that_the_remaining_model_agreed_with_itself(team, server, c
     server.script = lambda request: outage if request.body["model"] == "a" else ANSWER
     task = team.add_task("Which?", "--answer", "--lead=2")
     selection = ["--task", task] if command == "race" else []
-    assert "one model agreed with itself" in team.waggle(command, *selection, *AGENTS[:2]).out
+    assert "One model agreed with itself" in team.waggle(command, *selection, *AGENTS[:2]).out
     assert "only b" in team.json("choose", task)["answers"]["self_agreement"]
 
 
@@ -107,7 +107,7 @@ def test_race_names_the_endpoints_that_cannot_start_before_it_asks_any(team):
     keyless = f"{AGENTS[1]} {WITHOUT_KEY}"
     racing = team.start(*race, AGENTS[0], keyless, f"--judge=openai:c {WITHOUT_KEY}")
     for name in ("openai:b", "openai:c"):
-        assert racing.wait_for_event("warning")["message"].startswith(f"cannot start {name}")
+        assert racing.wait_for_event("warning")["message"].startswith(f"waggle cannot start {name}")
     racing.wait_for_event("started")
     assert racing.finish().status == 0
 
@@ -117,7 +117,9 @@ def test_budget_counts_a_cut_off_reply_and_names_the_endpoint_without_a_price(te
     team.add_task("Which?", "--answer", "--lead=1")
     agent = f"{AGENTS[0]} --price 0/100"
     worked = team.waggle("work", agent, "--reviewer=openai:b", "--budget=0.0003")
-    assert "no cost: openai:b; add `--price" in " ".join((worked.out + worked.err).split())
+    output = " ".join((worked.out + worked.err).split())
+    assert "no cost: openai:b. " in output
+    assert "add `--price" in output
     assert len(server.requests) == 2
     assert "$0.0004 " in team.waggle("cost").out
 
