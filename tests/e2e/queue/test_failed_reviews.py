@@ -43,7 +43,7 @@ def test_a_reviewer_that_goes_on_is_asked_for_its_final_decision(team, monkeypat
     options = ("--reviewer=claude:opus", "--land")
     ran = team.waggle("work", "--agent=claude:sonnet", *options)
     assert (team.list_changes(), team.count_marks("opus-review")) == (set(), 2)
-    assert "went on after its decision" in ran.out
+    assert "kept writing after its decision" in ran.out
 
     add_afterword(team, "The list is complete.", final="APPROVE")
     team.waggle("work", "--agent=claude:sonnet", *options)
@@ -73,7 +73,7 @@ def test_another_model_reviews_and_works_while_one_is_at_its_limit(team):
     assert (ran.status, team.list_changes()) == (0, {"first", "second"})
     roles = ("opus-review", "opus-work", "sonnet-review", "sonnet-work")
     assert [team.count_marks(role) for role in roles] == [1, 0, 2, 2]
-    assert "paused   claude:opus until" in team.waggle("status").out
+    assert "paused   The agent claude:opus gets no new work until" in team.waggle("status").out
     assert list_unreviewed(team) == []
 
     (team.marks / "opus.limit").unlink()  # the user has bought more
@@ -97,7 +97,7 @@ def test_person_can_go_without_a_review_that_has_failed(team, critic):
     for title in ("first", "second"):
         team.add_task(title)
     ran = team.work(critic.option, "--land", statuses=(EXIT_FAILED,))
-    assert "no reviewer has decided on 2 tasks" in ran["not_landed"]
+    assert "No reviewer could review the changes of 2 tasks" in ran["not_landed"]
     assert team.count_marks("review") == 6
 
     assert team.work("--no-reviewer", "--land", cwd=other)["landed"] == []
@@ -108,7 +108,7 @@ def test_person_can_go_without_a_review_that_has_failed(team, critic):
     team.work("--no-reviewer", "--land")
     assert team.list_changes() == {"first", "second"}
     assert sorted(list_unreviewed(team)) == [("first", True), ("second", True)]
-    assert "not reviewed by an agent" in team.waggle("status").out
+    assert "landed without a review by an agent" in team.waggle("status").out
 
 
 @pytest.mark.parametrize("waives", [False, True])
@@ -150,7 +150,7 @@ def test_grade_holds_a_change_only_if_the_project_says_so(team, critic):
     held = team.work("--no-reviewer", "--land")["branch"]["in_review"]
     assert team.list_changes() == {"risky", "safe"}
     reasons = {task["title"]: task["why"] for task in held}
-    assert "graded its risk as high" in reasons["risky2"]
+    assert "graded the change's risk as high" in reasons["risky2"]
     assert "no reviewer has graded" in reasons["ungraded"]
     team.json("approve", *(task["result"] for task in held))
     (line,) = [line for line in team.waggle("land").out.splitlines() if "high risk" in line]
