@@ -77,7 +77,7 @@ def test_runner_up_waits_for_its_review_after_a_rejection(project, monkeypatch):
     assert "has not seen" in project.expect_error("land", other, "--as=topic")[1]["message"]
 
     for command in (("reject", leader, "--reason=no"), ("status",), ("next",), ("land",)):
-        assert f"has not seen {other[:8]}" in project.waggle(*command).out
+        assert f"has not reviewed candidate {other[:8]}" in project.waggle(*command).out
     ran = race(project, *agents, "--no-reviewer", "--land")
     assert (ran["started"], ran["landed"]) == (0, [])
     ran = race(project, *agents, reviewer, "--land")
@@ -92,7 +92,7 @@ def test_runner_up_of_a_conflicting_leader_lands_with_a_persons_approval(project
     project.commit({f"test_{author}.py": "# taken\n"})
     assert project.json("next")["counts"] == {"waiting": 1}
     for command in ("approve", "show"):
-        assert "has not seen it" in project.waggle(command, other).out
+        assert "reviewer has not seen this change" in project.waggle(command, other).out
     assert project.json("land")["results"] == [other]
 
 
