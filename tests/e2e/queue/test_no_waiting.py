@@ -117,9 +117,9 @@ def test_tasks_get_done_and_rebased_while_the_target_outpaces_its_tests(project,
     push_during_every_run(project, monkeypatch)
     ran = project.work("--test", TEST, "--jobs=2")
     assert (ran.result["branch"]["counts"], ran.result["branch"]["tested"]) == ({"done": 2}, False)
-    assert any("main keeps moving" in event.get("message", "") for event in ran.events)
+    assert any("commits keep arriving on main" in event.get("message", "") for event in ran.events)
     error = project.expect_error("land")[1]
-    assert "landing waits until main stays unchanged" in str(error)
+    assert "main must stay unchanged" in str(error)
     assert "c.md" not in project.files("main")
     assert len(project.json("land", "--as", "proposal")["results"]) == 2
     assert "c.md" in project.files("proposal")
@@ -134,8 +134,8 @@ def test_finished_changes_are_not_shown_as_working_or_ready(project):
     assert "waiting for tests" in project.waggle("status").out
     worker.process.send_signal(signal.SIGTERM)
     worker.finish()
-    assert "queue    2 unjudged," in project.waggle("status").out
-    assert "its agent has finished" in project.waggle("next").out
+    assert ": 2 unjudged." in project.waggle("status").out
+    assert "Its agent has finished" in project.waggle("next").out
     project.unblock("go")
     project.run_queue()
     assert project.json("status")["work"]["unjudged"] == []
