@@ -173,7 +173,7 @@ def test_revision_of_a_reviewed_change_does_not_replace_it_without_a_review(proj
     reviser = project.write_agent("reviser", "open('dial.py', 'a').write('LIMIT = 10')")
     assert project.waggle("remark", original, "name the limit", "--agent", reviser).status == 0
     assert project.json("next")["results"][0]["result"] == original
-    assert "has not seen" in project.waggle("reject", original, "--reason=no").out
+    assert "has not reviewed" in project.waggle("reject", original, "--reason=no").out
     assert project.json("next")["results"] == []
     ran = project.waggle("work", *options, "--land", "--json").result
     assert (ran["started"], len(ran["landed"]), list_calls(project)) == (0, 1, ["review"] * 2)

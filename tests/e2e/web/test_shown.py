@@ -52,7 +52,7 @@ def test_land_covers_only_the_candidates_that_were_shown(web_project: WebProject
     candidate = web_project.json("choose")["winner"]["id"]
     client.submit_form(web_project, "reject", {"results": candidate, "reason": "no"})
     reverting = read_form(client, "land", "/next")
-    assert "reverted" in client.submit_form(web_project, "land", reverting)
+    assert "reverts 1 rejected change" in client.submit_form(web_project, "land", reverting)
 
 
 def test_answer_does_not_go_to_a_later_question(web_project: WebProject) -> None:
