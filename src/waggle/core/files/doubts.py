@@ -58,7 +58,7 @@ def describe_removal(removal: RemovedLines) -> str:
         return f"An edit removed most of this shared file ({count}), perhaps by accident."
     example = quote_untrusted(removal.lines[0], _LINE_BYTES)
     if removal.count > 1:
-        example = f"{example}, …"
+        example = f"{example} and {removal.count - 1} more"
     return (
         f"An edit removed {count} from this shared file that its writer may not have seen: "
         f"{example}."

@@ -549,23 +549,19 @@ _RUNNER_UP_REASONS = {
     "advice": "{}'s candidate ranks lower on a reviewer's advice.",
     "voices": "",
     "trust": "{}'s candidate ranks lower, because it is from a device that is not trusted here.",
-    "warnings": "{}'s candidate does as well in the tests, but has more warnings.",
+    "warnings": "{}'s candidate ranks lower, because it has more warnings.",
     "unflagged": "",
     "rival_tests": "{}'s candidate fails more of the tests that the other candidates added.",
     "similarity": (
-        "{}'s candidate does as well in the tests, but differs more from the changes of other "
-        "agents."
+        "{}'s candidate ranks lower, because it differs more from the changes of other agents."
     ),
-    "agreement": "{}'s candidate does as well in the tests, but other agents agree with it less.",
-    "verified": (
-        "{}'s candidate does as well in the tests, but no test proves that its change works."
-    ),
+    "agreement": "{}'s candidate ranks lower, because other agents agree with it less.",
+    "verified": ("{}'s candidate ranks lower, because no test proves that its change works."),
     "record": (
-        "{}'s candidate does as well in the tests, but its author has the weaker record on "
-        "earlier tasks."
+        "{}'s candidate ranks lower, because its author has the weaker record on earlier tasks."
     ),
     "untrusted": (
-        "{}'s candidate does as well in the tests, but has fewer votes from devices that are not "
+        "{}'s candidate ranks lower, because it has fewer votes from devices that are not "
         "trusted here, which only break ties."
     ),
     "lot": "{}'s candidate is just as good, so the tie was broken at random.",

@@ -48,5 +48,5 @@ def explain_malformed(reason: str) -> str:
         return explanation
     # The others quote a validator or a model's server.
     return end_sentence(
-        f"The problem with the reply was: {sanitize_line(reason, REASON_CHARS_MAX)}"
+        f"waggle could not use the reply. The reason was: {sanitize_line(reason, REASON_CHARS_MAX)}"
     )

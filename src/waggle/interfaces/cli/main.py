@@ -379,7 +379,10 @@ def _print_notice(event: Event) -> None:
 def _print_progress(event: Event) -> None:
     """Print a progress message to stderr, leaving stdout for output that programs read."""
     if event.event in _ALWAYS_SHOWN_EVENTS or sys.stderr.isatty():
-        sys.stderr.write(replace_control_chars(f"{event.message or ''}") + "\n")
+        message = event.message or ""
+        if event.event == "testing":  # its message only names what is tested
+            message = f"testing: {message}"
+        sys.stderr.write(replace_control_chars(message) + "\n")
 
 
 def report_error(error: WaggleError, *, as_json: bool) -> int:

@@ -2,14 +2,29 @@
 
 from __future__ import annotations
 
-import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 
 from waggle.base.utils.text import format_local_time
 
+# A function that shows a result gets only that result, and commands do not read the clock.
+_now_ms: ContextVar[int] = ContextVar("now_ms", default=0)
+
+
+@contextmanager
+def use_current_time(now_ms: int) -> Iterator[None]:
+    """Within the block, leave out the date of a time on the same day as `now_ms`."""
+    token = _now_ms.set(now_ms)
+    try:
+        yield
+    finally:
+        _now_ms.reset(token)
+
 
 def format_time(epoch_ms: int) -> str:
-    """Return `epoch_ms` as a local time for someone who reads it now."""
-    return format_local_time(epoch_ms, int(time.time() * 1000))
+    """Return `epoch_ms` as a local time. Outside `use_current_time`, it always has its date."""
+    return format_local_time(epoch_ms, _now_ms.get())
 
 
 def localize_time(utc_time: str | None) -> str:

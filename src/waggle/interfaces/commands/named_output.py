@@ -1,12 +1,12 @@
-"""Supplies the devices' names to the output that people read."""
+"""Supplies the devices' names and the current time to the output that people read."""
 
 from __future__ import annotations
 
 import functools
 import sqlite3
 import threading
-from collections.abc import Mapping
-from contextlib import AbstractContextManager
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
@@ -14,6 +14,7 @@ from msgspec import Struct
 from waggle.base.actions import format_lines
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.device_labels import show_device_names
+from waggle.interfaces.commands.local_time import use_current_time
 
 if TYPE_CHECKING:
     from waggle.interfaces.commands.context import Context
@@ -45,12 +46,15 @@ def use_current_names(context: Context) -> AbstractContextManager[None]:
     return show_device_names(load_in_owning_thread)
 
 
-def use_cached_names(context: Context) -> AbstractContextManager[None]:
-    """Show names in one report or page, and load them at most once."""
-    return show_device_names(functools.cache(lambda: load_device_names(context)))
+@contextmanager
+def prepare_report(context: Context) -> Iterator[None]:
+    """Show names in one report or page, loaded at most once, and today's times without a date."""
+    load_names = functools.cache(lambda: load_device_names(context))
+    with show_device_names(load_names), use_current_time(context.runtime.now_ms()):
+        yield
 
 
 def format_result(context: Context, operation: AnyOperation, result: Struct) -> list[str]:
     """Return the lines that show `result`. Call it before `context` is closed."""
-    with use_cached_names(context):
+    with prepare_report(context):
         return list(format_lines(operation.show(result)))

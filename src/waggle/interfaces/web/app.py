@@ -18,7 +18,7 @@ from starlette.staticfiles import StaticFiles
 from waggle.base.errors import WaggleError
 from waggle.base.unexpected import wrap_unexpected_error
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.named_output import use_cached_names
+from waggle.interfaces.commands.named_output import prepare_report
 from waggle.interfaces.web import (
     chain_page,
     compare_page,
@@ -121,7 +121,7 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
         # as finished on a page that lacks its result, and that page would not reload.
         actions = site.actions.list_running_and_recent(request.query_params.get("action", ""))
         render_page = partial(site.render_page, is_public="public_origin" in request.scope)
-        with site.open_context() as context, use_cached_names(context):
+        with site.open_context() as context, prepare_report(context):
             try:
                 attention = site.get_attention(context)
             except WaggleError as error:  # every template needs it, even that for errors

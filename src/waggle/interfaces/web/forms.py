@@ -25,7 +25,7 @@ from waggle.core.votes.answer_schemas import compact_schema
 from waggle.interfaces import system
 from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.named_output import use_cached_names
+from waggle.interfaces.commands.named_output import prepare_report
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.table_lookup import require_table
@@ -173,7 +173,7 @@ class ActionRunner:
             if passphrase:
                 self._failed_attempts = 0
             self._actions[key].is_partial = operation.status(result) != 0
-            with use_cached_names(context):
+            with prepare_report(context):
                 is_retry = has_item and name == "task edit" and "note" in fields
                 return list_result_lines(operation, result, is_retry=is_retry)
 

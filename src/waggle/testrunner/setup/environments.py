@@ -100,7 +100,9 @@ class SetupError(FailedError):
             outcome = f"was stopped after {SETUP_TIMEOUT_S:g} s (status {status})"
         output = read_last_lines(log, ERROR_LINES_MAX)[-ERROR_CHARS_MAX:].strip()
         next_step = (
-            f"Read its output in {log}, then fix the dependencies or pass another --setup CMD."
+            f"Read its output in {log}, and then fix the dependencies or the setup command. That "
+            "command comes from `setup` in .waggle.toml, or from the --setup option of the race "
+            "or the worker."
         )
         text = read_last_lines(log, OUTPUT_LINES_MAX)
         signs = (sign for key, sign in _MACHINE_SIGNS.items() if re.search(f"(?i){key}", text))

@@ -120,7 +120,8 @@ def describe_problem(name: str, problem: str) -> str:
     """Return that the schedule `name` does not run because of `problem`, and what to do."""
     return (
         f"The routine [schedules.{sanitize_line(name, 64)}] does not run, because its settings are "
-        f"invalid: {problem}. Correct them in {POLICY_FILE}."
+        f"invalid: {problem}. Correct them in {POLICY_FILE}, commit that to the branch on which "
+        "changes land, and push it if that branch has a remote."
     )
 
 
