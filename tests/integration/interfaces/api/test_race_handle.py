@@ -122,7 +122,7 @@ def wrapping(_prompt: str) -> None:
 def test_unimportable_function_is_rejected_as_agent(
     program: Workspace, agent: Callable[[str], None]
 ) -> None:
-    with pytest.raises(waggle.InvalidError, match="cannot be imported by another process"):
+    with pytest.raises(waggle.InvalidError, match="another process, which cannot import it"):
         asyncio.run(waggle.race("go", agents=agent, path=program.repo_root))
 
 
