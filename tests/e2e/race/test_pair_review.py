@@ -130,7 +130,7 @@ def test_no_reviewer_is_kept_and_a_failed_review_only_warns(workspace: Workspace
     assert not workspace.entries("ask.end")
     raced = workspace.race(*options, "--land")
     assert raced.result["landed"]
-    assert "the leader was not graded" in raced.out
+    assert "it has no risk grade" in raced.out
 
 
 def test_each_reviewer_without_a_decision_keeps_its_own_log(workspace: Workspace) -> None:
@@ -147,7 +147,7 @@ def test_a_judges_rejection_stops_the_landing_until_a_person_approves(workspace:
     install_client(workspace, f"open('calc.py', 'w').write({FIX!r})", "It is wrong.\nREJECT")
     options = ("--agent=claude", "--judge=claude", "--test", TEST, "--land")
     raced = workspace.race(*options, status=EXIT_FAILED).result
-    assert "the judge rejected" in raced["not_landed"]
+    assert "--judge rejected" in raced["not_landed"]
     workspace.json("approve", raced["winner"]["id"])
     resumed = workspace.waggle("race", "--resume", "--task", raced["task"], "--land", "--json")
     assert resumed.result["landed"]
@@ -157,7 +157,7 @@ def test_a_judge_without_a_decision_stops_the_landing(workspace: Workspace) -> N
     install_client(workspace, f"open('calc.py', 'w').write({FIX!r})", "No idea.")
     options = ("--agent=claude", "--judge=claude", "--test", TEST, "--land")
     raced = workspace.race(*options, status=EXIT_FAILED).result
-    assert "the judge has not reviewed" in raced["not_landed"]
+    assert "--judge has not reviewed" in raced["not_landed"]
     install_client(workspace, "", "APPROVE")
     resume = shlex.split(raced["not_landed"].split("`")[1])[1:]
     assert workspace.waggle(*resume, "--json").result["landed"]
