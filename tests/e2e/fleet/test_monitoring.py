@@ -44,7 +44,9 @@ def test_questions_and_reviews_are_reported_once_and_the_end_every_time(
     project = queue_project.repo_root.name
     assert first_end == {
         "event": "finished",
-        "message": f"[{project}] the worker finished: 1 needs input, 1 review",
+        "message": (
+            f"[{project}] The worker has finished. Tasks in the queue: 1 needs input, 1 review."
+        ),
         "project": project,
         "exit": 0,
         "tasks": {"needs_input": 1, "review": 1},
@@ -66,7 +68,7 @@ def test_an_expired_login_is_reported_with_its_cause_while_the_worker_runs(
     assert (notification["kind"], notification["blocks"]) == ("agent", 1)
     assert "Invalid API key" in notification["message"]
     assert "Log in" in notification["message"]
-    assert "log in" in notification["action"]
+    assert "Log in to claude" in notification["action"]
     status = queue_project.json("status")
     assert [item["id"] for item in status["attention"]] == [notification["item"]]
     assert [(actor["who"], actor["tasks"]) for actor in status["next_actors"]] == [("you", [task])]
