@@ -58,5 +58,6 @@ def run_queue(workspace: Workspace) -> dict[str, str]:
         tasks[title] = workspace.json("task", "add", title, *depends)["task"]["id"]
     agent = workspace.write_agent("agent", _AGENT)
     ran = workspace.waggle("work", "--agent", agent, "--test", TEST, "--no-join")
-    assert "on waggle/review: 2 in review, 1 held" in ran.out, ran
+    assert "1 held, 2 in review" in ran.out, ran
+    assert "The branch waggle/review has the code" in ran.out, ran
     return tasks
