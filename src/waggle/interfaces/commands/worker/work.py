@@ -16,7 +16,7 @@ from waggle.base.actions import UserAction
 from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL, InvalidError, WaggleError
 from waggle.base.utils.local_time import find_next_time, list_instants
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, format_dollars, sanitize_line
+from waggle.base.utils.text import format_count, format_dollars, join_sentences, sanitize_line
 from waggle.core.events import Event
 from waggle.core.log.space import LocalSpace
 from waggle.core.membership import enrollment
@@ -351,7 +351,7 @@ def _read_first_policy(
         raise
     config = load_forge_config(context.repository, context.environ, onto)
     if unused := config.describe_unused_settings():
-        context.emit("warning", f"{unused}. {config.advise_on_unused_settings()}")
+        context.emit("warning", join_sentences(unused, config.advise_on_unused_settings()))
     return loaded_policy
 
 
