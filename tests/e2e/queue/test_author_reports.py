@@ -65,7 +65,7 @@ def test_standard_error_is_shown_but_never_logged_however_a_run_ends(project):
     raced = project.waggle("race", "Write", "--no-box", "--test=true", "--no-reviewer", *options)
 
     for name in endings:
-        assert f"the standard error of {name} ends with: diagnostic-7" in raced.out
+        assert f"The standard error of {name} ends with: diagnostic-7" in raced.out
     assert "Edited." in [entry.get("report") for entry in project.entries("candidate.publish")]
     assert "diagnostic-7" not in str(project.json("log", "--limit=0"))
     assert sum("Tried." in end.get("note", "") for end in project.entries("run.end")) == len(agents)

@@ -37,7 +37,10 @@ def test_printed_line_releases_held_changes_without_an_agent(project):
     output = outcome.out + outcome.err
     assert "the jar is empty" in output
     assert outcome.status == 10
-    assert "not landed: the target's failing tests block 1 change" in outcome.out
+    assert (
+        "not landed: waggle is holding 1 change for approval, because some tests already"
+        in outcome.out
+    )
     assert project.git("show", "main:notes.md").strip() == "prose"
     project.waggle("check", task)
     project.waggle("land")
