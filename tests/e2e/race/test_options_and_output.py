@@ -185,7 +185,7 @@ def test_test_command_given_in_a_subdirectory_runs_there(workspace: Workspace) -
 def test_race_without_a_candidate_has_a_failing_status(workspace: Workspace) -> None:
     outcome = workspace.waggle("race", "go", "--agent", "true", "--test", TEST)
     assert outcome.status == 10
-    assert "the race produced no candidates" in outcome.out
+    assert "The race produced no candidates" in outcome.out
 
 
 def test_only_commands_of_local_tasks_are_run(workspace: Workspace) -> None:
