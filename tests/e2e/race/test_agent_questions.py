@@ -139,4 +139,4 @@ def test_an_agent_cannot_answer_a_question(workspace: Workspace) -> None:
         "subprocess.run(argv, stderr=open('refusal.txt', 'w'))\n"
     )
     raced = workspace.race("--agent", workspace.write_agent("fixer", script), "--test", TEST)
-    assert "only the operator" in workspace.content(raced.result["winner"]["commit"], "refusal.txt")
+    assert "only a person" in workspace.content(raced.result["winner"]["commit"], "refusal.txt")
