@@ -52,7 +52,7 @@ def test_a_name_is_shown_only_while_its_device_is_trusted(workspace: Workspace) 
     own = workspace.json("init", "--name", "laptop")["replica"][:8]
     other = add_device(workspace, "Laptop")
     assert f"eve@{other} 2026" in workspace.waggle("fact", "get", "db").out
-    caution = f'not trusted, and calls itself "Laptop", but is a different device from {own}'
+    caution = f'not trusted. It calls itself "Laptop", but is a different device from {own}'
     assert caution in workspace.waggle("members").out
     member = workspace.json("members")["members"][1]
     assert (member["name"], member["claimed_name"]) == (None, "Laptop")
