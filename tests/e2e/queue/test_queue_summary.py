@@ -61,9 +61,9 @@ def test_one_approve_and_one_land_finish_the_queue(queue_project: QueueProject) 
     assert "has no candidate in review" in error["message"]
     assert count_entries(queue_project) == before, "all or nothing"
 
-    (command,) = re.findall("`waggle (approve .*)`", branch)
+    (command,) = re.findall("`waggle (approve [^`]*)`", branch)
     approved = run_and_read(queue_project, *command.split())
-    assert re.findall('^approved .* "(.*)"', approved, re.MULTILINE) == [
+    assert re.findall("^Approved .* “(.*?)”", approved, re.MULTILINE) == [
         "greet with hi",
         "part with ciao",
     ]
@@ -71,7 +71,7 @@ def test_one_approve_and_one_land_finish_the_queue(queue_project: QueueProject) 
     assert count_entries(queue_project) == before + 2, "no agent and no test ran"
     run_and_read(queue_project, "answer", tasks["price the order"], "EUR")
     for text in (run_and_read(queue_project, "status"), run_and_read(queue_project, "next")):
-        assert not re.search(r"review\b|currency", text)
+        assert not re.search(r"(?<!without that )review\b|currency", text)
         assert "2 verified, 2 approved by a person" in text
     assert len(queue_project.json("land")["results"]) == 6
 
@@ -80,8 +80,8 @@ def test_rejection_reports_that_the_task_is_retried(queue_project: QueueProject)
     task = queue_project.task("open('a.txt', 'w').write('x')", "--review")
     queue_project.work(*TEST)
     rejected = run_and_read(queue_project, "reject", task, "--reason", "not so")
-    assert f"for task {task[:8]}" in rejected
-    assert "will retry the task" in rejected
+    assert f"task {task[:8]}" in rejected
+    assert "back in the queue" in rejected
     assert queue_project.json("status")["work"]["counts"] == {"ready": 1}
 
 
@@ -120,9 +120,8 @@ def test_a_question_in_a_race_is_shown_until_it_is_answered(queue_project: Queue
     script = "open('b.txt', 'w').write('x')\nprint('QUESTION: EUR or USD?')"
     agent = queue_project.write_agent("ant", script)
     task = queue_project.race("--agent", agent, *TEST, status=10).result["task"]
-    assert f"  | EUR or USD?\n  reply: `waggle answer {task[:8]} " in run_and_read(
-        queue_project, "status"
-    )
+    status = run_and_read(queue_project, "status")
+    assert re.search(rf"  \| EUR or USD\?\n  To reply.*`waggle answer {task[:8]} ", status)
     queue_project.write_agent("ant", "open('a.txt', 'w').write('x')")
     run_and_read(queue_project, "answer", task, "EUR")
     assert queue_project.json("status")["race_questions"] == []
@@ -137,18 +136,22 @@ def test_races_are_not_counted_as_queued_tasks(queue_project: QueueProject) -> N
     queue_project.json("apply", applied)
     assert "tasks:" not in run_and_read(queue_project, "status")
     queue_project.task("open('b.txt', 'w').write('x')")
-    assert "tasks: 1 open (1 ready, 0 started), 0 done" in run_and_read(queue_project, "status")
+    assert "tasks: 2 open (1 ready, 1 has a winner), 1 done" in run_and_read(
+        queue_project, "status"
+    )
 
     counts = queue_project.work(*TEST).result["branch"]["counts"]
     assert counts == {"running": 1, "done": 2}, "JSON counts every task"
     branch = run_and_read(queue_project, "next")
-    assert "all queued tasks: 1 accepted\n" in branch
-    assert f"not part of the queue: 1 open race: `waggle choose {undecided[:8]}`" in branch
+    assert "All queued tasks: 1 accepted.\n" in branch
+    assert re.search(f"1 open race.*`waggle choose {undecided[:8]}`", branch)
     assert "running" not in branch
-    assert "queue    1 accepted," in run_and_read(queue_project, "status")
+    assert re.search(
+        r"queue    1 task as of .*: 1 accepted\.", run_and_read(queue_project, "status")
+    )
 
     queue_project.json("approve", queue_project.json("choose", undecided)["winner"]["id"])
-    assert "all queued tasks: 2 accepted\n" in run_and_read(queue_project, "next")
+    assert "All queued tasks: 2 accepted.\n" in run_and_read(queue_project, "next")
 
 
 def test_worker_points_out_a_task_that_a_race_left_open(queue_project: QueueProject) -> None:
@@ -156,8 +159,8 @@ def test_worker_points_out_a_task_that_a_race_left_open(queue_project: QueueProj
     task = queue_project.race("--agent", agent, *TEST, status=10).result["task"]
     agent = queue_project.write_agent("ant", "open('a.txt', 'w').write('x')")
     output = run_and_read(queue_project, "work", "--agent", agent, *TEST)
-    assert output.count(f"so it is queued; `waggle task remove {task[:8]}`") == 1
-    assert "all queued tasks: 1 accepted\n" in output
+    assert output.count(f"`waggle task remove {task[:8]}`") == 1
+    assert "All queued tasks: 1 accepted.\n" in output
 
 
 def test_idle_worker_says_when_it_retries(
@@ -177,4 +180,4 @@ def test_idle_worker_says_when_it_retries(
     events = queue_project.work(*TEST).events
     (waiting,) = (event for event in events if event["event"] == "waiting")
     assert waiting["task"] == task
-    assert waiting["message"].startswith("the next attempt is due at ")
+    assert waiting["message"].startswith("The worker will attempt this task again at ")
