@@ -53,7 +53,7 @@ def test_a_question_waits_for_its_answer_and_is_not_retried(queue_project: Queue
     assert "`waggle answer " in queue_project.waggle("show", task).out
     answered = queue_project.waggle("answer", task, "EUR, in cents")
     shown = queue_project.waggle("show", task).out
-    assert 'its request for input got a reply: "EUR, in cents"' in shown
+    assert 'asked a question, and got a reply: "EUR, in cents"' in shown
     assert ("`waggle answer " in shown, "EUR or USD?" in shown) == (False, False)
     assert (answered.status, queue_project.count_marks("ran")) == (0, 1)
     assert "`waggle work`" in answered.out
@@ -121,7 +121,7 @@ def test_a_reviewer_that_times_out_is_billed_and_approves_nothing(
     queue_project.task("open('new.py', 'w').write('x = 1')")
     monkeypatch.setattr(availability, "QUICK_RETRIES_MS", ())
     ran = queue_project.work(*TEST, "--reviewer", str(client), status=EXIT_FAILED)
-    assert "it ran out of time" in ran.result["branch"]["notices"][0]["why"]
+    assert "It ran out of time" in ran.result["branch"]["notices"][0]["why"]
     assert len(queue_project.entries("ask.end")) == 1
     assert queue_project.entries("vote.cast") == []
 

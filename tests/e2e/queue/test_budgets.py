@@ -60,7 +60,7 @@ def test_free_agent_goes_on_and_the_worker_exits_when_only_paid_work_is_left(tea
     team.add_task("Only for money?", "--answer", "--assignee=openai:paid")
     worked = team.waggle("work", f"--agent={PAID}", f"--agent={FREE}", "--budget=0")
     assert worked.status == 0
-    assert "only free agents start" in " ".join((worked.out + worked.err).split())
+    assert "starts only agents that cost nothing" in " ".join((worked.out + worked.err).split())
     assert len(server.requests) == 2
     assert all(is_answered(team, task) for task in tasks)
 
@@ -78,7 +78,9 @@ def test_worker_asks_an_uncounted_endpoint_and_lists_it_while_it_has_a_budget(
     assert server.requests[0].body["model"] == "paid"
     titles = [item["title"] for item in team.json("status").get("attention", ())]
     assert titles == (["Agent anthropic:free", "Agent anthropic:paid"] if options else [])
-    assert ("does not count anthropic:paid" in team.waggle("status").out) == bool(options)
+    assert ("does not limit what anthropic:paid spends" in team.waggle("status").out) == bool(
+        options
+    )
     worker.process.terminate()
     worker.finish()
     assert not team.json("status").get("attention")
