@@ -34,7 +34,7 @@ def test_deployments_are_counted_outside_waggle_also_without_a_sandbox(
     result = demo_clones.run_three_clones(demo, str(EXAMPLES))
     assert [view.own_text for view in result.views] == ["crossings.py", "fares.py", "crossings.py"]
     assert [view.text for view in result.views] == ["fares.py"] * 3
-    assert result.list_failures() == ["the deployment ran 0 times"]
+    assert result.list_failures() == ["the deployment ran 0 times instead of once"]
 
 
 @pytest.mark.parametrize(
@@ -42,8 +42,8 @@ def test_deployments_are_counted_outside_waggle_also_without_a_sandbox(
     [
         ([VIEW, VIEW, replace(VIEW, winner="b" * 64)], 1, "the clones did not agree"),
         ([replace(VIEW, winner=None)] * 3, 1, "the clones did not agree"),
-        ([VIEW, VIEW, replace(VIEW, answers=2)], 1, "an answer or the vote is missing"),
-        ([replace(VIEW, votes=0)] * 3, 1, "an answer or the vote is missing"),
+        ([VIEW, VIEW, replace(VIEW, answers=2)], 1, "a clone did not receive every answer"),
+        ([replace(VIEW, votes=0)] * 3, 1, "a clone did not receive every answer"),
         ([VIEW] * 3, 2, "the deployment ran 2 times"),
     ],
 )
