@@ -43,7 +43,7 @@ def test_winner_is_applied_once_and_without_committing(workspace: Workspace) -> 
 
     before = snapshot_files(workspace.repo_root)
     assert workspace.json("apply")["paths"] == []
-    assert "wide's changes are already applied" in workspace.waggle("apply").out
+    assert "already has wide's changes" in workspace.waggle("apply").out
     assert snapshot_files(workspace.repo_root) == before
 
 
@@ -57,7 +57,7 @@ def assert_apply_refused(workspace: Workspace, path: str) -> None:
     text = workspace.waggle("apply")
     assert text.status == 6
     assert text.out == ""
-    assert text.err.startswith("waggle: the change conflicts with your working tree")
+    assert text.err.startswith("waggle: the change was not applied, because it conflicts with")
 
 
 def test_apply_refuses_only_to_overwrite_or_delete_the_users_work(workspace: Workspace) -> None:
