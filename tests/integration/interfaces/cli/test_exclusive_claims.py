@@ -67,7 +67,7 @@ def test_finished_task_cannot_be_taken_by_unsynced_device(
     workspace.json("task", "done", first)
     status, error = workspace.expect_error("task", "take", first, "--exclusive", cwd=other_clone)
     assert (status, error["happened"]) == (INVALID, "no")
-    assert "was completed by" in error["message"]
+    assert "has already completed it" in error["message"]
     assert take_exclusive(workspace, cwd=other_clone) != first
     # After syncing, the other device can reopen the task and take it.
     workspace.json("sync")
