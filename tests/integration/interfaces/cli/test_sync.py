@@ -103,9 +103,12 @@ def test_overwritten_log_ref_is_reported_and_repaired(workspace: Workspace, clon
     assert result.status == 11, "the other devices' logs could not be accepted"
     assert f"waggle members distrust {own[:8]}" in result.out
     result = workspace.waggle("doctor", cwd=clone)
-    assert "has copies of known logs that fail verification" in result.out
+    assert "has copies of devices' logs that fail verification" in result.out
     result = workspace.waggle("doctor", "--remote", "origin")
-    assert "something other than this device's log at its ref\n         `waggle sync`" in result.out
+    assert (
+        "replaced by something else\n         To restore the log there, run `waggle sync`"
+        in result.out
+    )
     hook = hub / "hooks" / "pre-receive"
     hook.write_text("#!/bin/sh\nexit 1\n")
     hook.chmod(0o755)
