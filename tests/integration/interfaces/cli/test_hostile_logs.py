@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from random import Random
 
 import pytest
@@ -160,9 +161,11 @@ def test_no_entry_breaks_a_read_command(scene: Scene, seed: int) -> None:
     listed = user.json("tasks", "--limit", "0")["tasks"]
     assert "honest" in {task["title"] for task in listed}
     error_reasons = {
-        item["reason"][:8]
+        item["reason"]
         for item in user.json("verify", status=8)["report"]["problems"]
         if item["harm"] == "error"
     }
-    assert error_reasons <= {"its comm", "its file"}, "candidates whose commits were not attached"
-    print(f"forged entries: {len(lines)}, commands that kept working: {len(READ_COMMANDS)}")  # noqa: T201 - for `pytest -rP`
+    # Only candidates whose commits or files were not attached are errors.
+    unattached = re.compile(r"This candidate.* its (commit|file) .* is missing")
+    assert [reason for reason in error_reasons if not unattached.match(reason)] == []
+    print((f"forged entries: {len(lines)}, commands that kept working: {len(READ_COMMANDS)}"))  # noqa: T201 - for `pytest -rP`
