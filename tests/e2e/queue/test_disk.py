@@ -48,13 +48,13 @@ def test_directories_go_when_a_task_ends_and_transcripts_once_it_has_landed(
     assert snapshots == [ideas.parents[2]]
     assert list(ideas.parent.iterdir()) == [ideas]
     kept = project.json("clean", "--yes")["races"]
-    assert [task["stays"] for task in kept] == ["it has not landed"] * 2
+    assert ["has not landed" in task["stays"] for task in kept] == [True, True]
     project.json("land")
     unsaved, freed = project.json("clean", "--yes")["races"]
     assert "ideas.txt" in unsaved["stays"]
     assert ideas.exists()
     assert not (project.repo_root / ".git/waggle/runs" / freed["task"][:16]).exists()
-    assert "`waggle clean` removed it" in project.waggle("transcript", freed["task"]).out
+    assert "`waggle clean` has deleted" in project.waggle("transcript", freed["task"]).out
 
 
 def test_notes_are_capped_and_cleaned_unless_a_runner_may_need_them(
