@@ -28,7 +28,7 @@ def test_an_edited_task_is_counted_and_gives_its_answer_to_its_dependent(team):
     task = team.add_task("Which port?", "--test", "false")
     team.add_task("Use it", "--depends", task)
     assert edit(team, task, "--answer", "--lead", "2") == (True, 8, 2)
-    assert "(answer) (lead 2 in at most 8)" in team.waggle("task", "list").out
+    assert "(answer) (needs a lead of 2 in at most 8 attempts)" in team.waggle("task", "list").out
 
     assert team.waggle("work", AGENT, "--no-join").status == 0
     assert team.json("task", "show", task)["task"]["candidates"] == 2
@@ -45,7 +45,8 @@ def test_an_edit_obeys_the_rules_of_a_new_task(team):
     assert edit(team, task, "--answer", "--lead", "2") == (True, 3, 2)
     assert edit(team, task, "--no-answer") == (False, 1, 0)
     (note,) = team.json("task", "show", task)["task"]["notes"]
-    assert note.endswith("lowered its terms from --answer --attempts 3 --lead 2")
+    assert "lowered the requirements" in note
+    assert "`--answer --attempts 3 --lead 2`" in note
 
     team.json("task", "take", task)
     team.follow_advice(refuse(team, task, "--answer"))

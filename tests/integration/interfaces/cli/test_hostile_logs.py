@@ -168,4 +168,4 @@ def test_no_entry_breaks_a_read_command(scene: Scene, seed: int) -> None:
     # Only candidates whose commits or files were not attached are errors.
     unattached = re.compile(r"This candidate.* its (commit|file) .* is missing")
     assert [reason for reason in error_reasons if not unattached.match(reason)] == []
-    print((f"forged entries: {len(lines)}, commands that kept working: {len(READ_COMMANDS)}"))  # noqa: T201 - for `pytest -rP`
+    print(f"forged entries: {len(lines)}, commands that kept working: {len(READ_COMMANDS)}")  # noqa: T201 - for `pytest -rP`
