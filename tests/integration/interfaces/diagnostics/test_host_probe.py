@@ -97,7 +97,8 @@ def test_faulty_host_is_detected(fault: str, tmpfs_path: Path) -> None:
         for item in report.diagnoses
         if item.code == "trial" and item.severity in FAILURE_SEVERITIES
     ]
-    assert fault in errors[-1], format_diagnoses(report)
+    phrase = "still returned older data" if fault == "were stale" else fault
+    assert phrase in errors[-1], format_diagnoses(report)
     assert len(errors) == 1 or fault == "disappeared", (
         errors
     )  # if the ref vanishes, both writers can succeed
