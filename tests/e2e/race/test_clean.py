@@ -27,7 +27,7 @@ def test_finished_race_usage_is_shown_and_freed_on_request(workspace: Workspace)
     assert (race["task"], race["stays"], shown["given"]) == (task, None, 0)
     assert 100_000 <= shown["free"] == race["size"]
     assert list_race_dirs(workspace) != []
-    assert "`waggle clean --yes` frees" in workspace.waggle("clean").out
+    assert "run `waggle clean --yes`" in workspace.waggle("clean").out
     assert workspace.json("clean", "--older", "1", "--yes")["races"] == [], "the race is too recent"
     cleaned = workspace.json("clean", "--yes")
     assert (cleaned["given"], cleaned["free"]) == (shown["free"], 0)
@@ -67,11 +67,11 @@ def test_running_or_killed_race_is_kept(workspace: Workspace) -> None:
     )
     race.wait_for_event("checkpoint")
     before = list_race_dirs(workspace)
-    assert workspace.json("clean", "--yes")["races"][0]["stays"] == "it is running"
+    assert workspace.json("clean", "--yes")["races"][0]["stays"] == "Its race is still running."
     race.process.send_signal(signal.SIGKILL)
     race.finish()
     keep_reason = workspace.json("clean", "--yes")["races"][0]["stays"]
-    assert keep_reason == "slow is not finished: `waggle race --resume`"
+    assert keep_reason == "slow has not finished. To let it continue, run `waggle race --resume`."
     assert list_race_dirs(workspace) == before
     workspace.unblock("go")
     resumed = workspace.waggle("race", "--resume")
@@ -100,7 +100,9 @@ def test_race_reported_as_resumable_can_be_resumed(workspace: Workspace) -> None
     (tree,) = workspace.worktrees.glob("*/*/run-1/tree")
     (tree / "more.txt").write_text("x")
     keep_reason = workspace.json("clean", "--yes")["races"][0]["stays"]
-    assert keep_reason == f"slow is not finished: `waggle race --resume --task {task[:8]}`"
+    assert keep_reason == (
+        f"slow has not finished. To let it continue, run `waggle race --resume --task {task[:8]}`."
+    )
     workspace.unblock("go")
     resumed = workspace.waggle(*keep_reason.split("`")[1].split()[1:])
     assert resumed.status == 0, resumed
@@ -113,4 +115,4 @@ def test_show_says_that_the_output_of_a_failure_is_gone(workspace: Workspace) ->
     task = raced.result["task"]
     assert "full output" in workspace.waggle("show", task).out
     workspace.json("clean", "--yes")
-    assert "logs are gone" in workspace.waggle("show", task).out
+    assert "logs were deleted" in workspace.waggle("show", task).out

@@ -45,9 +45,15 @@ def test_a_long_prompt_reaches_other_devices(workspace: Workspace, reader: str) 
 def test_overlong_input_is_rejected_with_a_clear_message(workspace: Workspace) -> None:
     workspace.json("init")
     _, error = workspace.expect_error("task", "add", "x" * 2000)
-    assert error["message"] == "title has more than 1,024 characters"
+    assert (
+        error["message"]
+        == "a value is not valid, so nothing was recorded: title has more than 1,024 characters"
+    )
     _, error = workspace.expect_error("task", "add", "one", "--label", "x", "--label", "y" * 65)
-    assert error["message"] == "labels[1] has more than 64 characters"
+    assert (
+        error["message"]
+        == "a value is not valid, so nothing was recorded: labels[1] has more than 64 characters"
+    )
     (workspace.directory / "long.md").write_text("x" * 11 * 1024 * 1024)
     for args in (("task", "add", "one", "--prompt"), ("race", "--agent", "true")):
         status, error = workspace.expect_error(*args, "@../long.md")
