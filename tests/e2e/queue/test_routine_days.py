@@ -39,7 +39,7 @@ def test_a_reply_is_sent_after_a_failed_send_and_nothing_is_after_a_removal(team
     team.json("import", "--routine", "chore")
     ran = work(team, "ANSWER: Nothing on Monday.")
     assert ran.status == 10, ran
-    assert "found nothing to change: Nothing on Monday." in ran.out + ran.err
+    assert "found nothing to change. It said: Nothing on Monday." in ran.out + ran.err
 
     (team.marks / "down").unlink()
     team.json("import", "--routine", "chore")
@@ -53,7 +53,8 @@ def test_a_reply_is_sent_after_a_failed_send_and_nothing_is_after_a_removal(team
     team.json("import", "--routine", "chore")
     team.commit({".waggle.toml": SETTINGS})
     ran = work(team, "ANSWER: Nothing on Wednesday.")
-    assert "chore: dropped 2 unfinished tasks, because its routine was removed" in ran.out + ran.err
+    dropped = "“chore”, with 2 unfinished tasks, because its routine was removed"
+    assert dropped in ran.out + ran.err
     assert "started 0 agent runs" in ran.out
     assert (read_sent(team), team.json("task", "list")["tasks"]) == (["Nothing on Tuesday."], [])
     assert [item["kind"] for item in team.json("status")["attention"]] == ["in doubt"]
@@ -63,7 +64,7 @@ def test_a_reply_is_sent_after_a_failed_send_and_nothing_is_after_a_removal(team
     ("files", "code", "reason"),
     [
         ({"warnings": "1"}, "print('ANSWER: None.')", "made no changes, but the task's test fails"),
-        ({}, "print('ANSWER: None.'); raise SystemExit(1)", "made no changes; last message"),
+        ({}, "print('ANSWER: None.'); raise SystemExit(1)", "made no changes. Its last message"),
         ({}, "pass", "made no changes"),
     ],
 )
