@@ -82,7 +82,8 @@ def test_a_review_shows_its_diff_and_says_what_is_cut(web_project: WebProject, p
     page.keyboard.press("j")
     page.keyboard.press("a")
     confirm_open_form(page)
-    expect_action_result(page, "Approved ann's change for “Raise the price”. Ready to land: 1")
+    expect_action_result(page, "Approved ann's change for “Raise the price”")
+    expect_action_result(page, "1 change is ready to land.")
     expect(page.locator(".notice.done")).not_to_contain_text("waggle")
     assert page.goto(url).status == 404
     expect(page.locator("h1")).to_have_text("This link matches no item")
