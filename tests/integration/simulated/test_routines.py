@@ -95,7 +95,7 @@ def test_a_send_waits_for_approval_if_a_decision_was_removed_with_the_other_set(
     assert not world.oracle.list_briefs()
     (effect,) = world.get_space("a").effects().tasks
     assert effect.state == "needs approval"
-    assert f"your decision on task {tasks['b'][1][:8]} does not apply" in effect.why
+    assert f"({tasks['b'][1][:8]}). That decision does not carry over" in effect.why
     world.get_space("a").effects.approve(effect.request)
     actors.run_worker(world, "a")
     assert world.oracle.list_briefs() == [FIRST_BRIEF]

@@ -33,9 +33,9 @@ async def run_met_goal_test(tests: QueueTests, goal: Goal, commit: str) -> GoalR
     if run.machine_sign:
         raise WaggleError(
             "environment",
-            "waggle cannot tell whether the waiting changes break the goal "
-            f"{shorten_id(goal.question)}, which was already met. Its test fails on this device, "
-            f"and the cause seems to be the machine: {run.machine_sign}",
+            f"waggle cannot tell whether the goal {shorten_id(goal.question)}, which was already "
+            "met, is still met with the latest changes. Its test fails on this device, and the "
+            f"cause seems to be the machine: {run.machine_sign}",
             "Provide what the test needs, and then run the command again. "
             f"{describe_waiver(goal.question)}",
         )

@@ -348,7 +348,7 @@ async def _explain_empty_pass(runner: SuiteRunner, base: str, mixed: str, run: S
             f"run on commit {base[:12]}, from before the work, and that run failed because "
             f"{baseline.setup_error}",
             "Run `waggle work` again. If that commit can no longer be set up, a person has to "
-            "check the result and close the goal with `waggle task done`.",
+            "check the result and close the goal with `waggle task done GOAL`.",
         )
     if evasion := explain_evasion(baseline, run):
         return evasion

@@ -163,11 +163,14 @@ class QueueTests:
     def _describe_unexcused_failures(self, tested: TestedTree) -> list[str]:
         """Return the lines that show the error and the way out."""
         names = sorted(self.unexcused)
-        error = "no error message was recorded"
+        error = ""
         for test_run in tested.test_runs:
             if test_run.results and names[0] in test_run.results.failing:
                 error = test_run.results.messages.get(names[0], "")
                 error = error or parse_run_output(test_run).error_line
+        first_failure = "The first of these tests left no error message."
+        if error:
+            first_failure = f"The first of these tests fails with: {error}"
         return [
             (
                 "Every change to anything but prose will wait for your approval, because the "
@@ -176,7 +179,7 @@ class QueueTests:
                 "already fails cannot check a change. The cause may be the test setup on this "
                 "machine."
             ),
-            f"The first of these tests fails with: {error}",
+            first_failure,
             (
                 "To find out what the setup lacks, run `waggle doctor`. To accept changes that "
                 "these tests cannot check instead, commit this line at the top of .waggle.toml "
@@ -194,8 +197,8 @@ class QueueTests:
             )
         except SetupError as error:
             message = (
-                "no agent was started, because waggle could not prepare the branch that the "
-                f"agents build on: {error.message}"
+                "waggle cannot start agents or test changes, because it could not prepare the "
+                f"branch that the agents build on: {error.message}"
             )
             raise WaggleError("failed", message, error.next_step) from error
 
@@ -381,12 +384,12 @@ def _build_collapse_error(previous_count: int, tested: TestedTree) -> WaggleErro
     logs = [test_run.log for test_run in tested.test_runs if test_run.ended.exit]
     return WaggleError(
         "environment",
-        "no more agents were started, because the branch that they build on now runs only "
-        f"{tested.suite.count_tests()} of its previous {previous_count} tests, even after a fresh "
-        "setup",
-        f"Read the output in {logs[0] if logs else 'the test logs'}. Then fix the branch, or use "
-        "`--setup CMD` to install what its tests need. If the tests were removed on purpose, run "
-        "the command again.",
+        "waggle cannot start agents or test changes, because the branch that the agents build on "
+        f"now runs only {tested.suite.count_tests()} of its previous {previous_count} tests, even "
+        "after a fresh setup",
+        f"Read the output in {logs[0] if logs else 'the test logs'}. Then fix the branch, or run "
+        "`waggle work --setup CMD` with a command that installs what its tests need. If the "
+        "tests were removed on purpose, run the command again.",
     )
 
 

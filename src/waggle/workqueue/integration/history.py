@@ -17,6 +17,7 @@ from waggle.workqueue.integration.branch import parse_trailers
 from waggle.workqueue.integration.commit_message import CANDIDATE_TRAILER
 from waggle.workqueue.integration.model import QueueState
 from waggle.workqueue.integration.target import Target
+from waggle.workqueue.integration.task_targets import format_onto_option
 
 DEEPEN_COMMITS_MIN = 64
 """The first step in deepening a shallow clone. Each further step doubles it."""
@@ -65,7 +66,8 @@ def read_history(
                 "environment",
                 f"waggle cannot tell what has landed on {target.name}, because this is a shallow "
                 "clone without enough of its history",
-                "To fetch more of the history, run `waggle next`.",
+                "To fetch more of the history, run `waggle "
+                f"next{format_onto_option(target.selector)}`.",
             )
         if target.remote:
             option = f"--deepen={depth}"
@@ -73,7 +75,7 @@ def read_history(
         if cut_off <= list_shallow_commits(repository):
             raise WaggleError(
                 "environment",
-                f"nothing landed, because waggle cannot tell what is already on {target.name}. "
+                f"waggle cannot tell what is already on {target.name}, so nothing can land on it. "
                 "This is a shallow clone, and git could not fetch more of its history",
                 "Run `git fetch --unshallow`, then run the command again.",
             )

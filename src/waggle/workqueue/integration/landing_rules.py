@@ -92,17 +92,17 @@ class LandingRules:
         if self._policy is None:
             return (
                 f"Every change waits for approval, because {POLICY_FILE} is invalid on the branch "
-                "that the changes are for. To see the mistake, run `waggle next`. Then correct it "
-                "on that branch."
+                "that the changes are for. To see the mistake, run `waggle next`. Then commit a "
+                "correction to that branch, and push it if there is a remote."
             )
         failures = [self._list_unexcused_failures(item, self._policy) for item in in_review]
         if held := [names for names in failures if names]:
             return (
-                f"waggle is holding {format_count(len(held), 'change')} for approval, because some "
-                "tests already fail on the branch that the changes are for, and so cannot check "
-                f"them: {format_test_names(held[0], 3)}. To see why they fail, run `waggle "
+                f"waggle is holding {format_count(len(held), 'change')} for approval, because "
+                "some tests already fail on the branch that the changes are for, and so cannot "
+                f"check them: {format_test_names(held[0], 3)}. To see why they fail, run `waggle "
                 "doctor`. Either correct the test setup, or commit the `known_failures` line "
-                "that it prints. Then run the command again."
+                f"that it prints to {POLICY_FILE} on that branch. Then run the command again."
             )
         # One change that no test saw may be unusual. If all are like that, the tests are blind.
         verdicts = [item.verdict for item in in_review if item.verdict]

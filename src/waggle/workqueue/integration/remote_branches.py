@@ -171,7 +171,7 @@ def make_branch_gone_error(
         )
     return WaggleError(
         "not_found",
-        f"nothing landed, because the branch {name} no longer exists on {remote}. It was renamed "
-        "or deleted",
+        f"the branch {name} no longer exists on {remote}, so nothing can land on it. It was "
+        "renamed or deleted",
         next_step,
     )

@@ -71,8 +71,9 @@ def describe_decided_copy(task: str) -> str:
     """Return the warning about a person's decision on the `task` of a set that has given way."""
     return (
         "The same tasks were created twice, for example by two devices that had not synced yet, "
-        "and waggle removed the duplicates. You had made a decision on one of the removed tasks "
-        f"({shorten_id(task)}). That decision does not carry over, so please decide again here."
+        "and waggle removed the duplicates. You or someone else had made a decision on one of "
+        f"the removed tasks ({shorten_id(task)}). That decision does not carry over, so please "
+        "decide again here."
     )
 
 

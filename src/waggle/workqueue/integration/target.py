@@ -416,7 +416,7 @@ def _move_local_branch(repository: Repository, target: Target, tip: str) -> None
     except GitFailedError as error:
         raise WaggleError(
             "would_lose",
-            f"{target.name} is checked out in {directory}, and updating it would overwrite "
-            "uncommitted changes there",
+            f"{target.name} is checked out in {directory}, and git could not update it there, "
+            "probably because that would overwrite uncommitted changes",
             "Nothing landed. Commit or stash those changes, then run the command again.",
         ) from error

@@ -349,7 +349,8 @@ class BranchTester:
             return False
         if snapshot.trees[-1] in snapshot.queue.failing:
             are_in_doubt = bool(snapshot.queue.in_doubt)
-            reason = progress_text.describe_missing_changes(are_in_doubt=are_in_doubt)
+            selector = snapshot.target.selector
+            reason = progress_text.describe_missing_changes(selector, are_in_doubt=are_in_doubt)
             self._report_cannot_land(snapshot, reason)
             return False
         if not snapshot.is_cleared_to_land:

@@ -238,8 +238,9 @@ class GoalChecker:
             await due.start()
         except WaggleError as error:
             problem = (
-                f"waggle could not run the test of goal {shorten_id(due.goal.question)}, and will "
-                f"try again in an hour: {error.message}. {error.next_step}"
+                f"waggle could not check the goal {shorten_id(due.goal.question)}: "
+                f"{error.message}. {error.next_step} If the worker is still running in an hour, "
+                "it will try again by itself."
             )
             self._errors[due.key] = problem
             self._worker.context.notify("warning", problem, "")

@@ -67,7 +67,8 @@ async def run_owed_review(context: DeliveryContext, queue: QueueState, candidate
         record_verdict(space, candidate_id, replace(candidate.verdict, is_review_owed=False))
         message = (
             "The change will not be reviewed, because its review failed and this worker runs with "
-            "--no-reviewer. Its test results alone now decide whether it is accepted."
+            "--no-reviewer. Its test results now decide whether it can land, unless it also needs "
+            "your approval."
         )
         context.listen(Event(event="warning", task=candidate.task, message=message))
         return True

@@ -12,6 +12,7 @@ from waggle.core.votes.skipped_tests import format_skipped_count
 from waggle.core.votes.stored_reasons import describe_failing_tests, explain_reason, explain_verdict
 from waggle.core.votes.verdicts import Verdict, format_verdict, format_verdict_label
 from waggle.workqueue.integration.model import AttemptPlan
+from waggle.workqueue.integration.task_targets import format_onto_option
 
 END_TIME_IS_NEAR = (
     "The worker's end time (`--until`) is near, so it runs no more agents, and uses the remaining "
@@ -90,7 +91,7 @@ def build_unstartable_tests_error(start_error: str) -> WaggleError:
     """Return the error of a worker whose target's tests cannot start, because of `start_error`."""
     return WaggleError(
         "environment",
-        f"the worker started no agent, because {start_error}",
+        f"the worker cannot start agents, because {start_error}",
         "Correct the settings in .waggle.toml, check them with `waggle doctor`, and commit them to "
         "the branch that the changes land on. If one of the tasks is meant to fix this, repeat "
         "this command with --allow-failing-target.",
@@ -133,12 +134,13 @@ def describe_failing_revert(reverted: Sequence[str]) -> str:
     )
 
 
-def describe_missing_changes(*, are_in_doubt: bool) -> str:
+def describe_missing_changes(selector: str, *, are_in_doubt: bool) -> str:
     """Return why changes cannot land that fail without others, which a worker may not land."""
     if are_in_doubt:
         return (
             "The worker cannot land the finished changes, because their tests fail without other "
-            "changes that it will not land by itself. To land them all, run `waggle land`."
+            "changes that it will not land by itself. To land them all, run `waggle "
+            f"land{format_onto_option(selector)}`."
         )
     return (
         "The worker cannot land the finished changes yet, because their tests fail without the "

@@ -269,7 +269,7 @@ class TaskStarter:
         while scheduled := self._find_next_task(snapshot, tried):
             if not self._worker.has_free_slot(snapshot):
                 if joined and not any(attempt.stopped for attempt in self._running):
-                    self._running.stop(joined[-1], "another task needs the agent")
+                    self._running.stop(joined[-1], "Another task needs the agent.")
                 return
             task = snapshot.queue.tasks[scheduled.task]
             if scheduled.round:
