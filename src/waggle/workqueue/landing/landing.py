@@ -36,7 +36,7 @@ from waggle.workqueue.settings.git_policy import find_required_signoff_trailer, 
 
 SIGNING_TIMEOUT_S = 120.0
 """For one commit; long enough to type a PIN or touch a hardware key."""
-_SKIP_HOOKS = "To land without running your commit hooks, run `waggle land --no-verify`."
+_SKIP_HOOKS = "To skip your commit hooks, add --no-verify to your `waggle land` command."
 
 
 class HookRejectedError(FailedError):
@@ -108,7 +108,8 @@ def announce_skipped_push_hook(
         warn(
             "waggle pushes without running your pre-push hook, because the hook could run "
             "agents' code outside the sandbox. To have the hook's checks run before changes "
-            "land, add them to `tests` or `slow_tests` in .waggle.toml."
+            "land, add them to `tests` or `slow_tests` in .waggle.toml. Commit that file to the "
+            "branch that the changes land on, and push it."
         )
 
 
@@ -246,7 +247,7 @@ async def _run_hooks_and_get_message(
             "failed",
             f"nothing landed, because your commit hooks did not accept the change {change}: "
             f"{outcome.rejection}",
-            f"Run `waggle reject {candidate} --reason {shlex.quote(reason)}`. The other changes "
+            f"Run `waggle reject {candidate} --reason {shlex.quote(reason)}`. Any other changes "
             "can then land, and `waggle work` has an agent try this change's task again.",
         )
         rejected.candidate, rejected.rejection = candidates[0], outcome.rejection
@@ -280,17 +281,13 @@ async def _write_commit(
     cause = " / ".join(filter(None, map(str.strip, result.stderr.splitlines())))[-400:]
     if result.status is None:
         cause = f"signing timed out after {SIGNING_TIMEOUT_S:g} s"
-    next_step = (
-        "Check `git config user.name` and `git config user.email`, and then run `waggle land` "
-        "again."
-    )
+    next_step = "Check `git config user.name` and `git config user.email`, and then try again."
     problem = "git could not write the commits"
     if sign:
         problem = "git could not sign the commits, which your setting commit.gpgsign requires"
         next_step = (
             "Check the git settings user.signingkey, user.name and user.email. Unlock the key in "
-            "ssh-agent or gpg-agent, because waggle cannot ask for a passphrase. Then run `waggle "
-            "land` again."
+            "ssh-agent or gpg-agent, because waggle cannot ask for a passphrase. Then try again."
         )
     raise WaggleError(
         "environment",

@@ -55,8 +55,8 @@ def accept_stale_log(space: LocalSpace, failed_fetch: str, *, is_allowed: bool) 
     if not is_allowed:
         require_fetched_log(
             failed_fetch,
-            "If you know that nobody has rejected these changes, run `waggle land "
-            "--allow-stale-log`.",
+            "If you know that nobody has rejected these changes, add --allow-stale-log to your "
+            "`waggle land` command.",
         )
     return join_sentences(
         "waggle could not sync first, and continued because of --allow-stale-log.",

@@ -20,7 +20,7 @@ from waggle.base.utils.text import (
 )
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes.skipped_tests import SkippedTests
-from waggle.core.votes.stored_reasons import describe_failing_tests
+from waggle.core.votes.stored_reasons import describe_failing_tests, explain_reason
 from waggle.isolation.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
 from waggle.isolation.worktree import commits
 from waggle.workqueue.integration.blame import explain_test_count_shortfall, list_unpassed_goals
@@ -182,6 +182,7 @@ def merge_race_candidate(
     reason = LandingRules(repository, queue, head).explain_required_review(winner, paths)
     if reason and not winner.approved:
         name = shorten_id(candidate)
+        reason = explain_reason(reason)
         raise WaggleError(
             "failed",
             f"the change {name} needs your review before it can land. "

@@ -22,6 +22,7 @@ from waggle.workqueue.integration.target import (
     find_separate_push_url,
     push_refs,
 )
+from waggle.workqueue.integration.task_targets import format_onto_option
 
 _COMMITS_MAX = 20
 """How many of a branch's past commits are remembered: a push may have failed, or seemed to."""
@@ -75,8 +76,8 @@ def require_overwritable_branch(
             "would_lose",
             "nothing was pushed, because --as needs a separate branch for the pull request, and "
             f"{name} is the branch that the changes are meant for",
-            f"Choose another name with --as. To land the changes directly on {name}, run `waggle "
-            "land`.",
+            f"Choose another name with --as. To land all accepted changes directly on {name}, run "
+            f"`waggle land{format_onto_option(target.selector)}`.",
         )
     ref, pushed = f"refs/heads/{name}", refs.read_pull_request_commits(repository).get(name, [])
     local = "" if name in _DERIVED_BRANCHES else open_common_git(repository).find_commit(ref)
@@ -142,9 +143,9 @@ def update_and_push_branch(
             next_step = push_errors.advise_on_refused_push(
                 repository, failure, branch.base, commit, _OTHER_NAME_STEP
             )
+        push = f"the branch {branch.name} was updated locally, but the push"
+        if branch.name in _DERIVED_BRANCHES:
+            push = f"the push of the branch {branch.name}"
         raise WaggleError(
-            "unreachable",
-            f"the branch {branch.name} was updated locally, but the push to {branch.remote} "
-            f"{outcome}: {failure.text}",
-            next_step,
+            "unreachable", f"{push} to {branch.remote} {outcome}: {failure.text}", next_step
         )

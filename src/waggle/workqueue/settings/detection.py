@@ -46,8 +46,8 @@ def detect_test_commands(
     packages = [package for package in find_packages(checkout, near, setup) if package.is_run]
     if root is None or not packages:
         message = (
-            "waggle found no tests in this project, so the agents' changes will not be tested. To "
-            "have them tested, give a test command with --test."
+            "waggle found no tests in this project to run on the agents' changes. To have the "
+            "changes tested, give a test command to `waggle race` or `waggle work` with --test."
         )
         checkout.warn(message)
         return ()
@@ -58,7 +58,8 @@ def detect_test_commands(
         if build := suggest_build_options(project, command):
             checkout.warn(
                 "The tests use the compiled code that you have already built, so they will not "
-                "notice an agent's changes to its source. To rebuild it for each change, pass "
+                "notice an agent's changes to its source. To rebuild it for each change, give "
+                "these options to `waggle race` or `waggle work`: "
                 f"{build}"
             )
     return tuple(checkout.make_command_portable(package.command) for package in packages)

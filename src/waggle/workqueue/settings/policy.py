@@ -560,7 +560,7 @@ def require_allowed_agent(policy: WorkPolicy, agent: str) -> None:
             f"the agent {agent!r} may not work on this project, because the setting `agents` in "
             f"{POLICY_FILE} allows only {', '.join(policy.agents)}",
             "Use one of those agents, or add this one to `agents` and commit the file to the "
-            "branch that the changes land on.",
+            "branch that the changes land on. If that branch has a remote, push it too.",
         )
 
 

@@ -197,7 +197,8 @@ def reuse_saved_options(
         saved = replace(saved, sandbox=None, no_box=False)
     elif is_unconfined:
         message = (
-            "This command runs the agents' code without a sandbox, because the earlier race or "
+            "This command uses no sandbox for any agents' code that it runs, because the earlier "
+            "race or "
             "worker had the sandbox disabled. To use the sandbox, set the environment variable "
             "WAGGLE_SANDBOX=auto."
         )

@@ -49,8 +49,11 @@ def propose_services(checkout: Checkout) -> tuple[ProposedServices | None, set[s
         if item.extension and item.kind in list_service_keys(proposed)
     ]
     notes += [
-        f"Remove {port} from `ports` in .waggle.toml. A service now gives each run its own "
-        "server, so agents no longer need to reach yours."
+        (
+            f"Remove {port} from `ports` in .waggle.toml once that file has the [services] table "
+            "for this port. Each run then gets its own server, so agents no longer need to reach "
+            "yours."
+        )
         for port in current.ports
         if port in keys
     ]

@@ -71,7 +71,8 @@ FIXED_TAGS_REASON = (
     "[attempts:...] cannot be changed on an existing task by editing its line"
 )
 TERMS_EDIT_HINT = (
-    "Until the task has started, you can also change it with a command such as `waggle task edit "
+    "Until the task has started, you can also change [answer], [lead:...] and [attempts:...] with "
+    "a command such as `waggle task edit "
     "{task} --answer`"
 )
 NO_BULLET_REASON = "it has no bullet, so it is kept as a note; start it with `- ` to make it a task"

@@ -25,6 +25,7 @@ from waggle.workqueue.taskfile.diff import EditedLine, NewLine, QueueEdits
 from waggle.workqueue.taskfile.document import TaskEntry
 from waggle.workqueue.taskfile.formats.checklist import (
     NO_CHECKBOX_REASON,
+    NOTES_HEADING_REASON,
     PLACEHOLDER_REASON,
     list_unread_blocks,
 )
@@ -93,7 +94,12 @@ def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
             )
     skipped = list_unread_blocks(existing.layout.blocks)
     for note in changes.notes:
-        reason = PLACEHOLDER_REASON if note.is_placeholder else NO_CHECKBOX_REASON
+        if note.is_placeholder:
+            reason = PLACEHOLDER_REASON
+        elif note.is_under_notes:
+            reason = NOTES_HEADING_REASON
+        else:
+            reason = NO_CHECKBOX_REASON
         skipped.append(UnimportedPart(note.number, note.item.text, reason))
     return ImportOutcome(
         format="queue",

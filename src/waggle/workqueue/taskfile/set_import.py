@@ -16,6 +16,7 @@ from waggle.core.log.format.line import validate_name
 from waggle.core.log.space import Draft, build_draft_id
 from waggle.core.state import prompts
 from waggle.core.state.task_entries import TaskAdd
+from waggle.workqueue.taskfile.file_errors import TaskFileError
 from waggle.workqueue.taskfile.line import get_bullet_prefix, starts_with_attribute
 from waggle.workqueue.taskfile.line_keys import build_line_key
 from waggle.workqueue.taskfile.list_plan import ImportStep, plan_import
@@ -38,9 +39,7 @@ def read_set_steps(text: str, *, refuses_notes: bool = True) -> list[ImportStep]
     try:
         task_list = Source(path=_LIST_NAME, text="\n".join(lines)).read_tasks(None, ())
     except WaggleError as error:
-        raise _refuse(
-            "the list has no tasks, because no line starts with `- ` or with a tag such as [seq:1]"
-        ) from error
+        raise _refuse(_explain_unread_list(lines, error)) from error
     plan = plan_import(task_list, (), origin=_LIST_NAME, statuses={}, keeps_items=True)
     for part in plan.outcome.refused:
         raise _refuse(f"line {part.line}: {part.reason}")
@@ -69,6 +68,12 @@ def read_set_steps(text: str, *, refuses_notes: bool = True) -> list[ImportStep]
     if not plan.steps:
         raise _refuse("the list has no task")
     return plan.steps
+
+
+def _explain_unread_list(lines: Sequence[str], error: WaggleError) -> str:
+    if isinstance(error, TaskFileError) and any(map(get_bullet_prefix, lines)):
+        return f"the text {error.predicate}"
+    return "the list has no tasks, because no line starts with `- ` or with a tag such as [seq:1]"
 
 
 def _mark_task_line(number: int, line: str) -> str:

@@ -205,7 +205,7 @@ def test_the_queue_can_have_a_file_of_any_name(workspace: Workspace, name: str) 
     workspace.json("init")
     path = workspace.repo_root / name
     path.write_text("# Status\n\n- feed the bees\n")
-    assert f"waggle import {name} --rewrite" in workspace.expect_error("render", name)[1]["next"]
+    assert f"waggle import {path} --rewrite" in workspace.expect_error("render", name)[1]["next"]
     workspace.json("import", name, "--rewrite")
     workspace.json("task", "add", "count the bees")
     assert [item["written"] for item in workspace.json("render", name)["pages"]] == [True]

@@ -121,7 +121,7 @@ def _format_planned(result: Planned) -> Iterator[str]:
     for invalid in result.not_read:
         yield join_sentences(
             f"waggle skipped this line of the plan: {sanitize_line(invalid.text, 100)}",
-            sanitize_line(invalid.reason, len(invalid.reason)),
+            f"Reason: {sanitize_line(invalid.reason, len(invalid.reason))}",
         )
     if result.left_out:
         yield (

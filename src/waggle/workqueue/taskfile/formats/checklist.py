@@ -28,6 +28,14 @@ from waggle.workqueue.taskfile.tag_spellings import iter_tags
 NO_CHECKBOX_REASON = (
     "In this file, a bullet without a checkbox is a note. To make it a task, start it with `- [ ]`."
 )
+_PLAN_NOTE_REASON = (
+    "In this plan, a bullet without a checkbox is a note. To make it a task, write it like the "
+    "plan's other tasks."
+)
+NOTES_HEADING_REASON = (
+    "Items under a heading such as `Notes` are not tasks. To import one, move it under another "
+    "heading."
+)
 PLACEHOLDER_REASON = "A placeholder such as `(none)` or `Nothing yet` is not a task."
 MARKS: Mapping[str, Status] = {
     "": "open", "x": "done", "✓": "done", "✔": "done", "✅": "done", "/": "started",
@@ -118,7 +126,7 @@ def list_skipped_items(
         if entry.line in task_lines:
             covered = entry.item.stop
         elif entry.text:
-            reason = NO_CHECKBOX_REASON if entry.mark is None else checkbox_reason
+            reason = _PLAN_NOTE_REASON if entry.mark is None else checkbox_reason
             yield UnimportedPart(entry.line, entry.item.text, reason)
 
 

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from waggle.workqueue.taskfile.document import ParsedDocument, TaskEntry
 from waggle.workqueue.taskfile.formats.checklist import (
     NO_CHECKBOX_REASON,
+    NOTES_HEADING_REASON,
     PLACEHOLDER_REASON,
     list_unread_blocks,
     refuse_unread_dependencies,
@@ -75,11 +76,9 @@ def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) 
             result.skipped.append(UnimportedPart(entry.number, entry.item.text, PLACEHOLDER_REASON))
             continue
         elif entry.is_under_notes and task.title not in known_titles:
-            reason = (
-                "Items under a heading such as `Notes` are not tasks. To import one, move it "
-                "under another heading."
+            result.skipped.append(
+                UnimportedPart(entry.number, entry.item.text, NOTES_HEADING_REASON)
             )
-            result.skipped.append(UnimportedPart(entry.number, entry.item.text, reason))
             continue
         elif entry.is_plain and entry.number <= board_start and task.title not in known_titles:
             reason = (

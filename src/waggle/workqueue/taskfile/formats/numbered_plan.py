@@ -48,10 +48,7 @@ def read_numbered_plan(
     numbers = [task.id for task in tasks]
     checklist.resolve_stated_dependencies(tasks, _ID)
     _link_steps(steps, numbers, chosen)
-    reason = (
-        "Items under a heading such as `Notes` are not tasks. To import one, move it under "
-        "another heading."
-    )
+    reason = checklist.NOTES_HEADING_REASON
     skipped = checklist.list_skipped_items(items, {entry.line for entry in chosen}, reason)
     return ParsedTaskList(
         format="kiro" if is_kiro else "openspec", tasks=tasks, skipped=list(skipped)
