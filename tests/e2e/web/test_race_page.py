@@ -74,19 +74,19 @@ def test_one_agent_and_then_the_race_are_stopped(web_project: WebProject, page: 
     page.goto(f"{web_project.start_web_ui()}race/{task}")
     card = page.locator(".working section").filter(has=page.get_by_role("heading", name="ann"))
     card.get_by_role("button", name="Stop").click()
-    expect_action_result(page, "ann was stopped")
+    expect_action_result(page, "Stopped ann")
     expect(find_lane(page, "ann").locator(".state")).to_have_text("stopped")
     expect(find_lane(page, "ben").locator(".state")).to_have_text("working")
     page.get_by_role("button", name="Stop the race").click()
     race.finish()
-    expect_action_result(page, "the agents' work was saved")
+    expect_action_result(page, "work so far was saved")
     page.reload()
     expect(page.locator("[data-number=race-state]")).to_have_text("stopped")
     expect(find_lane(page, "ben").locator(".state")).to_have_text("unfinished")
     expect(page.locator(".headline h2")).to_contain_text("stopped before it finished")
     expect(page.get_by_text("Continue the race or give it up")).to_be_visible()
     page.goto(web_project.start_web_ui())
-    expect(page.locator("main")).to_contain_text("its race ended early")
+    expect(page.locator("main")).to_contain_text("was interrupted before it finished")
     expect(page.locator("main")).not_to_contain_text("under way")
 
 
@@ -132,7 +132,10 @@ def test_changes_so_far_are_those_of_the_last_checkpoint(
     wait_until(shows_added_line, "a checkpoint has the new line")
     expect(page.locator(".file .new").first).to_have_text("y = 1")
     assert "+y = 1" in web_project.waggle("diff", task, "ben").out
-    assert f"for another, run `waggle diff {task[:8]} ann`" in web_project.waggle("diff", task).out
+    assert (
+        f"another agent's work, run `waggle diff {task[:8]} ann`"
+        in web_project.waggle("diff", task).out
+    )
     web_project.unblock("more")
     web_project.unblock("end")
     race.finish()
