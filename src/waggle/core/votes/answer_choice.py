@@ -339,8 +339,8 @@ def _find_conflict(
         other = shorten_id(differing[0].id)
         cause = (
             "Two devices chose different answers to this question before they had synced. Answer "
-            f"{name} applies, because it was chosen first. A program on the other device may "
-            f"already have used answer {other}."
+            f"{name} applies, because it was chosen first. A program may already have used answer "
+            f"{other} on the device that chose it."
         )
     else:
         return None

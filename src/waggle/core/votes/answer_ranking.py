@@ -23,7 +23,10 @@ Exclusion = Literal["not an answer", "out of date", "untrusted", "rejected", "ma
 _LEAD_REASONS = {
     "support": "The votes favor it.",
     "threshold": "It has the number of approvals that the task requires.",
-    "agreement": "More agents gave it than any other answer.",
+    "agreement": (
+        "More agents gave it than the next answer, if agents of the same model family count for "
+        "less."
+    ),
     "confidence": "Its author stated a higher confidence.",
     "lot": "It was tied with a different answer, and waggle broke the tie at random.",
 }
@@ -155,8 +158,8 @@ def _explain_count(decision: AnswerDecision) -> str:
     if proposal.action is QuestionAction.CHOOSE:
         leader = proposal.conclusions[0].first
         return (
-            f"{leader.name}'s answer has won the vote, but waggle has not recorded it as chosen "
-            f"yet: {proposal.grounds}."
+            f"{leader.name}'s answer has won: {proposal.grounds}. waggle has not recorded it as "
+            "chosen yet."
         )
     return join_sentences("No answer is chosen yet.", proposal.reason)
 
@@ -193,8 +196,8 @@ def _explain_ranking(
         )
     if all(place.candidate.id != chosen.id for place in places if _agree(place, first)):
         return (
-            f"{chosen.name}'s answer was chosen. {leader.name}'s answer has since moved ahead, "
-            "but later votes do not change a choice."
+            f"{chosen.name}'s answer was chosen. {leader.name}'s answer ranks higher, but the "
+            "ranking and later votes do not change a choice."
         )
     if leader.is_chosen_by_operator:
         return f"A person chose {chosen.name}'s answer."
@@ -211,7 +214,7 @@ def _explain_lead(places: Sequence[Place], decision: AnswerDecision, *, has_excl
             if reason := _LEAD_REASONS.get(place.by.partition("(")[0]):
                 return reason
             if label := outcome.get_rule_label(place.by):
-                return f"It ranks above the other answers on {label}."
+                return f"It ranks above the next answer on {label}."
             return f"It ranks first: {place.reason}"
     if len(places) < len(decision.answers):
         return "Every other answer was voted down."

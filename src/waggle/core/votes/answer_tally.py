@@ -257,7 +257,7 @@ def explain_self_agreement(tally: Tally, chosen: BallotCandidate | None) -> str:
     if name := find_self_agreeing_model(tally, chosen):
         return (
             f"One model agreed with itself: only {name} gave the chosen answer, in several "
-            "attempts. No other model has confirmed that answer, so check it if it matters."
+            "attempts. A model can repeat its own mistake, so check that answer if it matters."
         )
     return ""
 

@@ -388,8 +388,8 @@ def _add_review(finding: RankingFinding, pair: Comparison, passing: Passing) -> 
     reviewer = sanitize_line(pair.reviewed_by, TEST_CHARS_SHOWN)
     if favored := passing.get(pair.favored or ""):
         answer = (
-            f"The reviewer {reviewer} preferred {favored.name}'s change, whichever of the two it "
-            "saw first."
+            f"The reviewer {reviewer} preferred {favored.name}'s change, in both orders in which "
+            "it was shown the two changes."
         )
     elif pair.prefers_neither:
         answer = f"The reviewer {reviewer} compared two of the changes and preferred neither."

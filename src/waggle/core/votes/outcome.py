@@ -52,9 +52,8 @@ REJECTED = "rejected"
 NEXT_REJECTED = "left"
 ON_BRANCH = "branch"
 LISTED_NAMES_MAX = 6
-_ON_BRANCH_REASON = (
-    "ranks first because it is already in the merge queue, where other changes may build on it"
-)
+_IN_MERGE_QUEUE = "it is already in the merge queue, where other changes may build on it"
+_ON_BRANCH_REASON = f"ranks first because {_IN_MERGE_QUEUE}"
 _DECIDED_REASON = "the voters that the task names have approved it"
 _TRUST_REASON = "the next candidate is from a device that this device does not trust"
 _STAGE = re.compile(r"([a-z_]+)(?:\(([0-9]{1,6})\))?")
@@ -309,7 +308,7 @@ _TIE_BREAK_REASONS = {
     "similarity": "{} ranks first because its change is closer to those of other agents.",
     "agreement": "{} ranks first because other agents agree with it more.",
     "verified": "{} ranks first because a test proves that its change works.",
-    "record": "{} ranks first because it has the better record on earlier tasks.",
+    "record": "{} ranks first because of how often each author was right on earlier tasks.",
     "untrusted": "{} ranks first only because devices that are not trusted here favor it.",
     "lot": "{} was picked at random to break the tie.",
 }
@@ -452,13 +451,14 @@ def _explain_first_rank(
         return f"{candidate.name} ranks first: {first.reason}"
     if status == "failing":
         return _explain_why_no_winner(places)
+    reason = _IN_MERGE_QUEUE if first.by == ON_BRANCH else first.reason
     if status == "decided":
-        return f"{candidate.name}'s candidate has won: {first.reason or _DECIDED_REASON}"
+        return f"{candidate.name}'s candidate has won: {reason or _DECIDED_REASON}"
     if status == "contested":
         return (
             "The winner is contested. Either people or voters have chosen different candidates, "
             "or one of the devices involved has two conflicting versions of its log. For now, "
-            f"{candidate.name} ranks first: {first.reason or _DECIDED_REASON}"
+            f"{candidate.name} ranks first: {reason or _DECIDED_REASON}"
         )
     if template := _UNCONTESTED_SENTENCES.get(first.by):
         return template.format(name=candidate.name, tests=format_test_summary(candidate))
@@ -558,7 +558,7 @@ _RUNNER_UP_REASONS = {
     "agreement": "{}'s candidate ranks lower, because other agents agree with it less.",
     "verified": ("{}'s candidate ranks lower, because no test proves that its change works."),
     "record": (
-        "{}'s candidate ranks lower, because its author has the weaker record on earlier tasks."
+        "{}'s candidate ranks lower because of how often each author was right on earlier tasks."
     ),
     "untrusted": (
         "{}'s candidate ranks lower, because it has fewer votes from devices that are not "

@@ -121,9 +121,9 @@ _VERDICT_REASONS = {
         "again with wrong expected values, and that run did not finish."
     ),
     "the tests use build output from your checkout that was not rebuilt ({})": (
-        "The tests may not have run the changed code, because they use old build output from "
-        "your checkout ({0}). To rebuild it for each change, put the build command into `setup` "
-        "in .waggle.toml."
+        "The tests may not have run the changed code, because they use old build output from your "
+        "checkout ({0}). To rebuild it for each change, put the build command into `setup` in "
+        ".waggle.toml, and commit that on the branch where changes land."
     ),
     "no test was seen to read {}, and the tests use ignored code from your checkout that may "
     "be generated from it ({}). {}": (
@@ -133,7 +133,8 @@ _VERDICT_REASONS = {
     ),
     "no test command read the tests in {}": (
         "The change may be untested, because no test command ran the tests in {0}. Add a command "
-        "that runs them to `tests` in .waggle.toml, or pass it with --test CMD."
+        "that runs them to `tests` in .waggle.toml, and commit that on the branch where changes "
+        "land. You can also give `waggle work` or `waggle race` each test command with --test CMD."
     ),
     "no test command reported the tests in {} or failed with its source files emptied": (
         "The change may be untested, because the tests in {0} do not seem to run. No test "

@@ -182,6 +182,16 @@ def format_approval(verdict: Verdict) -> str:
     return f"approved by: {verdict.approved_by} (an agent)"
 
 
+def explain_approval(verdict: Verdict) -> str:
+    """Return the line of `format_approval` as people read it."""
+    if verdict.approved_by == OPENED_BY_TASK:
+        return (
+            f"the task allows this change's edits to tests or test settings (`{OPENED_BY_TASK}`), "
+            "so they were accepted without anyone having to look at them"
+        )
+    return format_approval(verdict)
+
+
 def _format_stored_names(names: tuple[str, ...], names_max: int) -> str:
     """List `names` without claiming a total if the verdict could not store all of them."""
     if len(names) < NAMES_MAX:

@@ -166,8 +166,8 @@ def explain_dispute(
         cause = _describe_dissent(name, dissent)
     elif 0 < decision.approved_ms < premises_lapsed_ms:
         cause = (
-            f"Answer {name} was approved, but a person has since changed or removed an earlier "
-            "step that it builds on."
+            f"Answer {name} was approved, but a person has since dropped or removed an earlier "
+            "step that it builds on, or overruled that step's answer."
         )
     else:
         return None

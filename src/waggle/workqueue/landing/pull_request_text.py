@@ -405,11 +405,17 @@ def list_candidate_facts(
     return [*filter(None, facts)]
 
 
+def _describe_approver(approver: str) -> str:
+    if approver == OPENED_BY_TASK:
+        return f"its edits to tests needed no review because the task allows them ({approver})"
+    return f"approved by {approver}"
+
+
 def _summarize_candidate(space: LocalSpace, candidate: QueuedCandidate) -> str:
     verdict = candidate.verdict
     notes = (
         format_verdict_label(verdict) if verdict else "no verdict",
-        f"approved by {verdict.approved_by}" if verdict and verdict.approved_by else "",
+        _describe_approver(verdict.approved_by) if verdict and verdict.approved_by else "",
         "replaced by a revision" if candidate.is_superseded else "",
         "rejected" if candidate.rejected else "",
         "still awaiting review" if candidate.awaits_review else "",

@@ -57,7 +57,7 @@ CASES: list[tuple[list[Comparison], Changes, str, bool, str]] = [
         {"b": VERIFIED},
         "disagree",
         False,
-        f"{BOTH_FAIL}. The reviewer r preferred a's change, whichever",
+        f"{BOTH_FAIL}. The reviewer r preferred a's change, in both orders",
     ),
     (
         [compare("ab", adviser="r", suggested="b")],

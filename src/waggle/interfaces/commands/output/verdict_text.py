@@ -26,6 +26,7 @@ from waggle.core.votes.verdicts import (
     NO_PROOF_REASON,
     OPENED_BY_TASK,
     Verdict,
+    explain_approval,
     format_verdict_label,
     iter_evidence_lines,
 )
@@ -151,7 +152,11 @@ def format_evidence(
         return
     if brief:
         verdict = replace(_drop_named(verdict, reason), already_failing=(), skipped_tests=None)
-    for line in iter_evidence_lines(explain_caveats(verdict), NAMES_SHOWN if brief else NAMES_MAX):
+    shown = replace(explain_caveats(verdict), approved_by="")
+    lines = list(iter_evidence_lines(shown, NAMES_SHOWN if brief else NAMES_MAX))
+    if verdict.approved_by:
+        lines.append(explain_approval(verdict))
+    for line in lines:
         yield sanitize_line(line, len(line))
     if verdict.is_review_owed:
         yield "the reviewer has not seen this change yet"

@@ -114,7 +114,7 @@ def build_ranking_model(
     show=output.format_ranking,
     reads=True,
     tool=Tool(
-        "Show the winner, why, and who disagreed.",
+        "Show winner, why and who disagreed.",
         arguments=(TASK, Arg("rule", "try another rule"), Arg("top", "how many")),
     ),
     in_race="results",
@@ -194,7 +194,7 @@ def _record_final_ruling(context: Context, task: Task, winner: BallotCandidate |
         raise WaggleError(
             "not_found",
             "nothing was made final, because the task has no winner",
-            "To see why, run `waggle choose`.",
+            f"To see why, run `waggle choose {shorten_id(task.id)}`.",
         )
     from waggle.core.ledger.final_choices import finalize_winner  # slow to import
 

@@ -44,7 +44,7 @@ from waggle.core.votes.rules import (
     format_fixed_point,
 )
 from waggle.core.votes.track_records import UNTRUSTED_GROUP
-from waggle.core.votes.verdicts import Verdict, format_approval
+from waggle.core.votes.verdicts import Verdict, explain_approval
 from waggle.core.winners.answer_shapes import TaskAnswers
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output.answer_text import (
@@ -179,7 +179,7 @@ def format_candidate_verdict(candidate: CandidateShape, *, brief: bool = True) -
         if (
             candidate.verdict
             and candidate.briefing.review
-            and line == format_approval(candidate.verdict)
+            and line == explain_approval(candidate.verdict)
         ):
             continue  # The briefing says so.
         is_overruled = number == 0 and candidate.decision == "rejected"

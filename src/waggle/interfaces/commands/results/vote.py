@@ -53,12 +53,12 @@ def _format_vote(result: Voted) -> Iterator[str]:
     show=_format_vote,
     writes=True,
     tool=Tool(
-        "Vote on another's candidate. Your last vote counts.",
+        "Vote on another's candidate; last counts.",
         arguments=(
             CANDIDATE,
             Arg("score", "0 reject to 100 approve", required=True),
             Arg("reason", "why"),
-            Arg("blind", "author, model and votes unseen"),
+            Arg("blind", "you declare author/model/votes unseen; hides nothing"),
         ),
     ),
     in_race="results",
@@ -72,7 +72,11 @@ def vote(
     score: Annotated[int | None, opt("a score from 0 to 100", "N", minimum=0, maximum=100)] = None,
     reason: Annotated[str | None, opt("the reason for your vote", "TEXT")] = None,
     blind: Annotated[
-        bool, opt("declare that you have not seen the author, model or other votes")
+        bool,
+        opt(
+            "state that you have not seen the author, the model or the other votes; this hides "
+            "nothing, and waggle only records your statement"
+        ),
     ] = False,
 ) -> Voted:
     """Vote on a candidate, as evidence for its ranking.

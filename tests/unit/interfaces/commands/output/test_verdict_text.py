@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from waggle.core.votes.verdicts import Verdict
+from waggle.core.votes.verdicts import OPENED_BY_TASK, Verdict, iter_evidence_lines
 from waggle.interfaces.commands.output import verdict_text
 
 REVIEWED = Verdict(kind="needs_review", reason="weakens tests: skips a", approved_by="codex")
@@ -32,6 +32,13 @@ def test_failing_tests_are_counted_and_then_named_once(names: tuple[str, ...]) -
     verdict = Verdict(kind="failed", reason=f"{listed} fail", failing_tests=names)
     lines = list(verdict_text.format_verdict_lines(verdict, brief=True))
     assert lines == [f"failed: 3 tests fail: {listed}."]
+
+
+def test_test_edits_that_the_task_allows_are_explained_only_to_people() -> None:
+    verdict = Verdict(kind="verified", approved_by=OPENED_BY_TASK)
+    [line] = verdict_text.format_evidence(verdict)
+    assert "without anyone having to look" in line
+    assert list(iter_evidence_lines(verdict)) == ["approved by: --work (an option of the task)"]
 
 
 def test_an_agents_question_is_not_reworded() -> None:
