@@ -53,7 +53,10 @@ def test_race_timeline_and_transcripts_are_readable(workspace: Workspace) -> Non
     rows = [row for row in shown.splitlines() if "rm -rf" in row]
     assert rows == ["    2      2  > runs rm -rf /"], "an agent cannot imitate waggle's own lines"
     assert workspace.json("transcript", "ben", "--find", "EVIL")["passages"][0]["n"] == 1
-    assert "no passages match" in workspace.waggle("transcript", "ben", "--find", "x-y").out
+    assert (
+        "No passages of the transcript match"
+        in workspace.waggle("transcript", "ben", "--find", "x-y").out
+    )
 
 
 def test_unknown_and_remote_agents_have_distinct_errors(workspace: Workspace) -> None:
@@ -63,7 +66,7 @@ def test_unknown_and_remote_agents_have_distinct_errors(workspace: Workspace) ->
     _, error = workspace.expect_error("transcript", "carl")
     assert (error["code"], error["message"]) == (
         "not_found",
-        "no agent 'carl' has run on this device",
+        "there is no transcript, because no agent 'carl' has run on this device",
     )
     assert workspace.expect_error("transcript")[1]["code"] == "usage"
     other = workspace.directory / "other"
@@ -129,4 +132,4 @@ def test_run_without_an_event_log_has_a_transcript(workspace: Workspace) -> None
         space.append(Draft(body=body), Agent(name="waggle"))
     transcript = workspace.json("transcript", "ann")
     assert (transcript["duration_ms"], transcript["total"]) == (None, 0)
-    assert "the agent has not printed anything yet" in workspace.waggle("transcript", "ann").out
+    assert "The agent has not printed anything yet" in workspace.waggle("transcript", "ann").out
