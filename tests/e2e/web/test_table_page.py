@@ -32,7 +32,7 @@ def test_rapid_keys_settle_rows_in_order_and_can_be_corrected(
     expect(page.locator("h1")).to_have_text("A table needs you")
     page.locator("#tables").get_by_role("link").click()
     expect(page.locator("#rows > li")).to_have_count(ROWS_PER_PAGE)
-    expect(page.locator("#scores")).to_contain_text("which is not accuracy")
+    expect(page.locator("#scores")).to_contain_text("does not show whether it was right")
     expect(page.locator("#row-1")).to_have_attribute("aria-current", "true")
 
     page.keyboard.press("a")
