@@ -180,8 +180,9 @@ def test_a_failure_of_the_machine_stops_the_queue_until_it_is_listed(
 ) -> None:
     suite_runner = project.open_runner({"test_cart.py": write_tests(machine=body)})
     assert option in project.check(suite_runner, in_queue=False)
-    with pytest.raises(WaggleError, match="no agent was started") as raised:
+    with pytest.raises(WaggleError, match="cannot run here, so waggle cannot check") as raised:
         project.check(suite_runner)
+    assert "`waggle work`" in raised.value.next_step, "a landing shows this, and lacks the option"
     assert option in raised.value.next_step
     (line,) = re.findall("known_failures = .*", raised.value.next_step)
     excuses = Excuses(known_failures=tuple(tomllib.loads(line)["known_failures"]))

@@ -91,7 +91,7 @@ def _list_resume_methods(capabilities: object) -> list[str]:
 async def _resume_session(agent: Connection, init_response: object, methods: list[str]) -> object:
     """Resume the agent's session with the first of `methods` that works."""
     params = {"sessionId": agent.session, "cwd": os.getcwd(), "mcpServers": []}
-    reason = "the agent cannot resume a conversation"
+    reason = "the agent cannot resume its earlier conversation, so waggle will start a new one"
     for method in methods:
         try:
             return await _request_with_auth(agent, init_response, method, **params)

@@ -199,7 +199,7 @@ def _check_tests(
                 raise
             problem = error
             if isinstance(error.__cause__, (SetupError, BaselineProblemError)):
-                problem = error.__cause__  # the queue's version says that no agent was started
+                problem = error.__cause__  # the queue's version speaks of agents and changes
         if history:
             history.record(tests, commit, log_dir, problem)
         yield from baseline.report_baseline(tests, problem)

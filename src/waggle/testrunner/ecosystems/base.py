@@ -339,8 +339,7 @@ def format_setup_hint(setup: str | None, test: str = "") -> str:
     """Return the hint to pass `setup`, with the `test` command that uses its environment."""
     test_option = f" --test {shlex.quote(test)}" if test else ""
     return (
-        "To let waggle install what the tests need, run the command again with --setup "
-        f"{shlex.quote(setup)}{test_option}"
+        f"To let waggle install what the tests need, pass --setup {shlex.quote(setup)}{test_option}"
         if setup
         else INSTALL_HINT
     )

@@ -46,6 +46,14 @@ _FIX_TESTS_HINT = (
 )
 
 
+_TEST_RUN_OPTION = re.compile(r"--(?:test|setup|timeout|port|readable|writable|env|network) ")
+_OPTIONS_NOTE = (
+    "Give such an option to `waggle work` or `waggle race`; later commands such as `waggle land` "
+    "reuse it. A worker cannot replace the test and setup commands in .waggle.toml with an "
+    "option. To change those, commit that file on the branch where changes land."
+)
+
+
 class UnexplainedFailure(Blocker, frozen=True, kw_only=True):
     """Tests that do not load or start, with nothing that points to the machine."""
 
@@ -122,6 +130,13 @@ def find_machine_cause(command: str, output: str, project: Project) -> Blocker |
         or _find_refused_connection_blocker(run)
         or _PERMISSION.match_blocker(run)
     )
+
+
+def explain_options(advice: str) -> str:
+    """Return `advice`, and which commands take its options. The one that shows it may not."""
+    if _TEST_RUN_OPTION.search(advice):
+        return f"{advice}\n{_OPTIONS_NOTE}"
+    return advice
 
 
 def select_error_lines(output: str) -> str:
@@ -235,8 +250,10 @@ def _find_timeout_blocker(run: _ParsedRun) -> Blocker | None:
         return None
     return Blocker(
         message="the tests timed out",
-        next_step="Raise the limit with --timeout S or `test_timeout` in .waggle.toml, or choose "
-        "faster tests with --test CMD.",
+        next_step=(
+            "Raise the limit with --timeout S, or commit a higher `test_timeout` to .waggle.toml. "
+            "Or choose faster tests with --test CMD."
+        ),
         is_fatal=False,
     )
 
@@ -386,9 +403,9 @@ def format_port_hint(port: str = "", environ: Mapping[str, str] = MappingProxyTy
     """Return the hint for a local service that the tests cannot reach, at `port` if it is known."""
     lead = (
         "If the tests need a server, there are two ways to provide it. To give each test run its "
-        "own server, add a [services] table to .waggle.toml; `waggle init` proposes one from a "
-        "compose file or CI workflow. Or start the server yourself and share its port, which lets "
-        f"agents and tests change its data. For that, set `ports = [{port or 'N'}]` in "
+        "own server, commit a [services] table to .waggle.toml; `waggle init` proposes one from "
+        "a compose file or CI workflow. Or start the server yourself and share its port, which "
+        f"lets agents and tests change its data. For that, commit `ports = [{port or 'N'}]` to "
         ".waggle.toml, or pass"
     )
     return advise_access(lead, Grant("port", port), environ=environ)

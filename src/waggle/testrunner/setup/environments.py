@@ -101,8 +101,9 @@ class SetupError(FailedError):
         output = read_last_lines(log, ERROR_LINES_MAX)[-ERROR_CHARS_MAX:].strip()
         next_step = (
             f"Read its output in {log}, and then fix the dependencies or the setup command. That "
-            "command comes from `setup` in .waggle.toml, or from the --setup option of the race "
-            "or the worker."
+            "command comes from `setup` in the committed .waggle.toml, or from the --setup "
+            "option of the race or the worker. Without either, waggle chooses it from the "
+            "project's dependency files."
         )
         text = read_last_lines(log, OUTPUT_LINES_MAX)
         signs = (sign for key, sign in _MACHINE_SIGNS.items() if re.search(f"(?i){key}", text))

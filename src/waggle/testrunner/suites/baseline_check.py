@@ -19,7 +19,7 @@ from waggle.testrunner.ecosystems.base import Blocker
 from waggle.testrunner.ecosystems.inspection.runners import is_static_check
 from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.runs import runner
-from waggle.testrunner.runs.environment_errors import UnexplainedFailure
+from waggle.testrunner.runs.environment_errors import UnexplainedFailure, explain_options
 from waggle.testrunner.runs.missing_files import describe_hidden_dependencies
 from waggle.testrunner.runs.protections import list_missing_protections
 from waggle.testrunner.runs.runner import TestRun
@@ -106,11 +106,13 @@ async def check_baseline(
             raise _refuse_unrunnable_tests(
                 "environment",
                 _describe_fatal_blocker(test_run, blocker),
-                f"{hidden}\n{blocker.next_step}{override}".lstrip(),
+                f"{hidden}\n{blocker.next_step}".lstrip(),
+                override,
+                is_race=not excuses_failures,
             )
         has_sign[test_run.command] = isinstance(blocker, machine_failures.FailedConnections)
         if blocker:
-            warnings.append(_describe_blocker(blocker))
+            warnings.append(_describe_blocker(blocker, is_race=not excuses_failures))
         warnings.append(machine_failures.describe_skipped_tests(test_run))
     if not suite_runner.settings.allows_placeholder_tests:
         warnings += await _require_tests_of_checkout(
@@ -137,10 +139,11 @@ async def check_baseline(
     )
 
 
-def _describe_blocker(blocker: Blocker) -> str:
+def _describe_blocker(blocker: Blocker, *, is_race: bool) -> str:
+    advice = blocker.next_step if is_race else explain_options(blocker.next_step)
     return (
         f"The tests have a problem even before any change is made: {blocker.message}. While that "
-        f"lasts, they may not check the agents' work properly. {blocker.next_step}"
+        f"lasts, they may not check the agents' work properly. {advice}"
     )
 
 
@@ -148,9 +151,16 @@ def _describe_fatal_blocker(test_run: TestRun, blocker: Blocker) -> str:
     return f"{blocker.message}\n`{test_run.command}` printed:\n{read_last_lines(test_run.log)}"
 
 
-def _refuse_unrunnable_tests(code: str, reason: str, next_step: str) -> WaggleError:
-    message = f"the tests cannot run here, so no agent was started: {reason}"
-    error = WaggleError(code, message, next_step)
+def _refuse_unrunnable_tests(
+    code: str, reason: str, advice: str, override: str = "", *, is_race: bool
+) -> WaggleError:
+    next_step = advice + override
+    if is_race:
+        message = f"the tests cannot run here, so no agent was started: {reason}"
+        error = WaggleError(code, message, next_step)
+    else:  # a landing gets here too, and so does a worker whose agents have already run
+        message = f"the tests cannot run here, so waggle cannot check any change: {reason}"
+        error = WaggleError(code, message, explain_options(advice) + override)
     error.__cause__ = BaselineProblemError(f"the tests cannot run here: {reason}", next_step)
     return error
 
@@ -169,6 +179,7 @@ async def _install_locked_dependencies(
             f"waggle then tried to install the locked dependencies, but {error.message}",
             f"{hidden}\n{blocker.next_step}\n"
             f"If the tests need that install: {error.next_step}".lstrip(),
+            is_race=False,
         )
 
 
@@ -275,10 +286,13 @@ async def _require_tests_of_checkout(
     blind = await visibility.find_blind_command(suite_runner, commit, tested.suite, commands)
     if blind and blind.is_fatal:
         suite_runner.forget_result(commit)
-        message = f"no agent was started, because {blind.message}"
         problem = BaselineProblemError(blind.message, blind.next_step)
+        if excuses_failures:
+            message = f"waggle cannot check any change, because {blind.message}"
+            raise WaggleError("environment", message, explain_options(blind.next_step)) from problem
+        message = f"no agent was started, because {blind.message}"
         raise WaggleError("environment", message, blind.next_step) from problem
-    return [_describe_blocker(blind)] if blind else []
+    return [_describe_blocker(blind, is_race=not excuses_failures)] if blind else []
 
 
 def _suggest_known_failures(suite_runner: SuiteRunner, baseline: SuiteRun) -> str:
@@ -304,7 +318,7 @@ def _list_protection_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> 
                 f"waggle does not check that `{sanitize_line(command)}` tests the changed code, "
                 "because .waggle.toml sets `reads_source = false` for it. Only its exit status "
                 "and output count. If the command is meant to test your code, remove that "
-                "setting."
+                "setting, and commit the file."
             )
         else:
             caveats = list_missing_protections(command, result.reporting_mode, result.results)
@@ -322,7 +336,7 @@ def _list_race_warnings(suite_runner: SuiteRunner, baseline: SuiteRun) -> list[s
         warnings.append(
             f"A candidate can pass this race without fixing {names}, because `known_failures` in "
             ".waggle.toml lists that as already failing. To require a fix, remove it from that "
-            "list."
+            "list, commit the file, and start a new race."
         )
     if required:
         warnings.append(

@@ -105,7 +105,7 @@ def _warn_of_ignored_code(runner: SuiteRunner, obstacle: str) -> None:
         "waggle tests changes with the git-ignored code from your checkout, such as installed "
         "packages and generated files. That code can be out of date, so the tests can miss a "
         f"bug. waggle tried to test without it, but {obstacle}. To fix that, make `setup` in "
-        ".waggle.toml install and generate everything that the tests need."
+        ".waggle.toml install and generate everything that the tests need, and commit the file."
     )
 
 

@@ -194,9 +194,11 @@ async def list_visibility_warnings(
         return []
     reads = _merge_test_reads(_get_reads(baseline)) or FileReads(is_assumed=True)
     warnings = [
-        f"Some changes will need review, because {reason}, which leaves the code there untested. "
-        "Add a command that runs those tests to `tests` in .waggle.toml, or pass it with --test "
-        "CMD."
+        (
+            f"Some changes will need review, because {reason}, which leaves the code there "
+            "untested. Add a command that runs those tests to `tests` in .waggle.toml and commit "
+            "the file, or pass the command with --test CMD."
+        )
         for reason in await asyncio.to_thread(tree.describe_unread_tests, reads, sources)
         if not is_branch_only
     ]
@@ -227,7 +229,7 @@ async def list_visibility_warnings(
             f"The tests run with git-ignored code from your checkout ({names}), which waggle does "
             "not regenerate for each change. If the tests use that code, a change to a file that "
             "no test reads will need review, because the code may be generated from that file. "
-            f"{_SETUP_HINT}."
+            f"{_SETUP_HINT}, and commit the file."
         )
     return warnings
 

@@ -24,7 +24,7 @@ from waggle.testrunner.changes.mutated_tests import MutatedTests
 from waggle.testrunner.changes.path_classifier import SOURCE_SUFFIXES, is_prose
 from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.ecosystems.base import Blocker
-from waggle.testrunner.runs.environment_errors import UnexplainedFailure
+from waggle.testrunner.runs.environment_errors import UnexplainedFailure, explain_options
 from waggle.testrunner.runs.protections import list_missing_protections
 from waggle.testrunner.runs.run_cache import Reuse
 from waggle.testrunner.runs.runner import TestRun, append_log_message, find_run_blocker
@@ -400,7 +400,7 @@ async def require_runnable_tests(suite_runner: SuiteRunner, base: str, tested: T
                 "environment",
                 "waggle cannot tell whether the change works, because the tests cannot run on "
                 f"this machine, even without the change: {blocker.message}",
-                blocker.next_step,
+                explain_options(blocker.next_step),
             )
 
 

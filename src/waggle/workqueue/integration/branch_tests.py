@@ -15,6 +15,7 @@ from waggle.base.utils.text import end_sentence, format_count, format_test_names
 from waggle.core.log.space import LocalSpace
 from waggle.isolation.worktree import commits
 from waggle.testrunner.changes.commit_files import CommitFiles
+from waggle.testrunner.runs.environment_errors import explain_options
 from waggle.testrunner.runs.runner import TestEnvironment, parse_run_output
 from waggle.testrunner.runs.settings import Excuses, TestSettings
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
@@ -200,7 +201,7 @@ class QueueTests:
                 "waggle cannot start agents or test changes, because it could not prepare the "
                 f"branch that the agents build on: {error.message}"
             )
-            raise WaggleError("failed", message, error.next_step) from error
+            raise WaggleError("failed", message, explain_options(error.next_step)) from error
 
     def describe_full_runs(self) -> str:
         """Return why a change needs several full runs and how many, or "" if it needs one."""

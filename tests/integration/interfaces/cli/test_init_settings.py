@@ -199,7 +199,7 @@ def test_failed_setup_verifies_no_step_and_rounds_can_be_limited(workspace: Work
     agent = workspace.write_agent("drafter", script)
     _, error = workspace.expect_error("init", "--draft", agent, "--rounds", "2")
     assert "2 drafts, but none passed" in error["message"]
-    assert "no agent was started" not in error["message"]
+    assert "cannot check any change" not in error["message"]
 
 
 @pytest.mark.parametrize(

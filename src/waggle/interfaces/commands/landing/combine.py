@@ -67,6 +67,9 @@ def _describe_tests(result: Combined) -> str:
         return f"Its tests fail when waggle runs {format_test_names(result.failing, 3)}."
     if result.passed:
         return "It passes its tests."
+    verdict = result.verdict
+    if verdict is not None and (verdict.is_untested or verdict.kind != "failed"):
+        return "It was not tested."
     return "It did not pass waggle's checks."
 
 

@@ -343,7 +343,10 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
     if branch.results or branch.taken_back:
         yield _format_headline(branch)
     elif not branch.stuck and not branch.has_only_answers:
-        yield f"Nothing to land: {branch.onto} already has every accepted change."
+        if branch.unfit or branch.held:
+            yield f"Nothing to land: no change is ready to land on {branch.onto}."
+        else:
+            yield f"Nothing to land: {branch.onto} already has every accepted change."
     # Always list unproven changes, which could otherwise be mistaken for finished features.
     shown = [
         ChangeRow(task, _list_warnings_and_links(task))

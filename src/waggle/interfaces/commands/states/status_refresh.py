@@ -70,7 +70,7 @@ def _rebuild_or_warn(context: Context, name: str, tasks: Collection[str] = ()) -
     except WaggleError as error:
         context.emit(
             "warning",
-            "Your decision is recorded, but waggle could not update the merge queue's branches: "
-            f"{error.message}. The next worker or landing updates them.",
+            "This command has taken effect, but waggle could not update the merge queue's "
+            f"branches afterwards: {error.message}. The next worker or landing updates them.",
         )
         return None

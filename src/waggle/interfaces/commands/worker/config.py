@@ -52,7 +52,12 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
         tuple[str, ...],
         opt(f"{AGENT_HELP}; repeatable", "CMD"),
     ] = ()
-    test: Annotated[tuple[str, ...], opt("a test command; default: the project's own", "CMD")] = ()
+    test: Annotated[
+        tuple[str, ...],
+        opt(
+            "a test command to run besides those in .waggle.toml; default: the project's own", "CMD"
+        ),
+    ] = ()
     setup: Annotated[
         str | None,
         opt("a command that installs dependencies; waggle runs it again when they change", "CMD"),
@@ -212,7 +217,7 @@ def resolve_policy(
     if not (effective_policy.agents or offers_effects or may_get_agents):
         raise WaggleError(
             "usage",
-            "no worker was started, because no agent was specified",
+            "the worker cannot run, because no agent was specified",
             "Name one with --agent, as in `waggle work --agent claude`. To list other agents, run "
             "`waggle race --list-agents`.",
         )

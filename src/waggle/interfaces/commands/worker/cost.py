@@ -61,7 +61,7 @@ def _format_costs(result: Costs) -> Iterator[str]:
     if result.total.runs or result.total.answers:
         yield from _format_cost_table(result)
     elif not result.tables:
-        yield "No agent has run yet, so there are no costs."
+        yield "waggle found no runs of agents to count, so there are no costs to show."
     for table in result.tables:
         usage = format_usage(table.tokens, table.cost_microusd) or "no cost was reported"
         details = f"waggle cost --space {table.name}"

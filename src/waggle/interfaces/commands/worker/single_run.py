@@ -16,6 +16,7 @@ from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.client_sandbox import create_login_manager
 from waggle.agents.runs.run_context import RunContext, RunOptions
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import shorten_id
 from waggle.core.events import Event
 from waggle.core.state.tasks import Task
 from waggle.core.winners.leaderboard import load_briefing
@@ -52,7 +53,8 @@ def run_single_attempt(context: Context, task: Task, previous_candidate: str, sl
             "interrupted",
             "the agent was stopped before it had finished its revision. The previous candidate is "
             "unchanged",
-            "Run the command again to restart the agent.",
+            "To restart the agent, send your comments again with `waggle remark "
+            f"{shorten_id(previous_candidate)} TEXT`.",
         ) from error
     finally:
         (run,) = race_status.select_runs(context.space, task, [slot])
