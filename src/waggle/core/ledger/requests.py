@@ -15,7 +15,7 @@ import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from typing import IO, TYPE_CHECKING, Protocol
 
@@ -258,6 +258,17 @@ def is_approved(space: LocalSpace, request_id: str) -> bool | None:
     return not approval.refused
 
 
+def was_approved_before(space: LocalSpace, decision: EffectApproval) -> bool:
+    """Return whether the request of `decision` was approved when that decision was made."""
+    earlier = (
+        approval
+        for approval in _iter_valid_approvals(space, decision.request)
+        if approval.made < decision.made
+    )
+    latest = _select_latest(earlier)
+    return latest is not None and not latest.refused
+
+
 def is_approved_unread(space: LocalSpace, request: RecordedRequest) -> bool:
     """Return whether `request` has answers, and was approved on a device that did not show them."""
     approval = _find_latest_approval(space, request.id)
@@ -286,18 +297,23 @@ def name_denier(space: LocalSpace, request_id: str) -> str:
 
 
 def _find_latest_approval(space: LocalSpace, request_id: str) -> EffectApproval | None:
+    return _select_latest(_iter_valid_approvals(space, request_id))
+
+
+def _select_latest(approvals: Iterable[EffectApproval]) -> EffectApproval | None:
+    return max(approvals, key=lambda approval: (approval.made, approval.refused), default=None)
+
+
+def _iter_valid_approvals(space: LocalSpace, request_id: str) -> Iterator[EffectApproval]:
     db = space.refresh_view()
     approvals = list_unverified_decisions(db, request_id)
     operators = get_effective_operators(db, frozenset(space.config.operators))
     # An approval that was forged in an operator's name has a rejection reason.
-    valid_approvals = (
+    return (
         approval
         for approval in approvals
         if find_rejection_reason(approval, approval.get_bytes_to_sign(space.name), operators)
         is None
-    )
-    return max(
-        valid_approvals, key=lambda approval: (approval.made, approval.refused), default=None
     )
 
 

@@ -119,13 +119,23 @@ def test_repeated_call_returns_first_result_and_different_call_is_refused(
         assert count_entries(workspace) == before, name
         status, error = workspace.expect_error(*other, *key)
         assert (status, error["code"], error["happened"]) == (2, "invalid", "no"), name
-        wrote = error["message"].partition("a different write, ")[2].partition(";")[0]
+        wrote = error["message"].partition("a different write (")[2].partition(")")[0]
         assert wrote in {entry["id"] for entry in workspace.json("log", "--limit", "0")["entries"]}
         assert "new key" in error["next"]
         assert workspace.expect_error("fact", "add", "k", name, "x", *key)[0] == 2, (
             "another operation"
         )
         assert count_entries(workspace) == before, name
+
+
+def test_repeated_denial_still_reports_the_earlier_approval(
+    workspace: Workspace, ids: dict[str, str]
+) -> None:
+    workspace.json("effects", "approve", ids["request"])
+    deny = ("effects", "approve", ids["request"], "--refuse", "--key", "deny")
+    first = workspace.json(*deny)
+    assert first["was_approved"]
+    assert workspace.json(*deny) == first
 
 
 def test_two_agents_can_use_the_same_key(workspace: Workspace, ids: dict[str, str]) -> None:

@@ -444,7 +444,12 @@ def approve(
     """
     if context.earlier_write_with_same_key is not None:  # An approved request is no longer open.
         recorded = context.read_recorded_body(context.earlier_write_with_same_key, EffectApproval)
-        return Approved(request=recorded.request, allowed=not recorded.refused)
+        return Approved(
+            request=recorded.request,
+            allowed=not recorded.refused,
+            title=_find_request_title(context.space, recorded.request),
+            was_approved=requests.was_approved_before(context.space, recorded),
+        )
     space = context.space
     found = requests.find_open_request(space, request)
     answers: tuple[CoveredAnswer, ...] = ()
@@ -471,6 +476,17 @@ def approve(
         was_approved=was_approved,
         has_worker=needs_sync and _has_worker(space),
     )
+
+
+def _find_request_title(space: LocalSpace, request_id: str) -> str:
+    """Return the title of a request's task, or else its key, or "" if the request has expired."""
+    for row in list_effect_tasks(space):
+        if row.request == request_id:
+            return row.title
+    for request in requests.iter_open_requests(space):
+        if request.id == request_id:
+            return request.body.effect
+    return ""
 
 
 def _has_worker(space: LocalSpace) -> bool:
