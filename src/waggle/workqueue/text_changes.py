@@ -52,7 +52,7 @@ def explain_text_change(space: LocalSpace, task: Task, holders: Sequence[claims.
     if any(run.status is None for run in runs):
         return f"An agent is working on task {name}, and its work will continue with the new text."
     outdated = [*find_outdated_candidates(space, task)]
-    is_closed = find_task(db, task.id).state != "open"  # the refresh may have reopened it
+    state = find_task(db, task.id).state  # the refresh may have reopened it
     # Only the device that made a worker's candidate reopens its task, and that may be another.
     result = get_task_state_candidate(read_task_fields(db, task.id))
     will_reopen = (
@@ -60,8 +60,9 @@ def explain_text_change(space: LocalSpace, task: Task, holders: Sequence[claims.
         and result in outdated
         and candidates.get_origin(db, result).is_from_worker
     )
-    if is_closed and not will_reopen:
-        return f"Task {name} is already done, so its new text has no effect."
+    if state != "open" and not will_reopen:
+        fate = "was dropped" if state == "dropped" else "is already done"
+        return f"Task {name} {fate}, so its new text has no effect."
     if outdated:
         hint = format_revision_hint(space, task.id, outdated[-1])
         outcome = "be chosen" if task.body.wants_answer else "land"

@@ -195,7 +195,7 @@ def _require_usable_numbers(request: TableRequest) -> None:
             f"no row could be decided, because an answer must be {step.lead} votes ahead to win "
             f"(`--lead {step.lead}`), and the {count} models have only one vote each",
             "Add a model with --agent, lower --lead, or let the models vote more than once with "
-            "--attempts.",
+            "--attempts. With either of the last two, a single model may decide a row alone.",
         )
 
 

@@ -394,7 +394,8 @@ class TableRun:
                 "the budget cannot be enforced, because waggle does not know the price of "
                 f"{', '.join(names)}; no model was asked",
                 "Add `--price INPUT/OUTPUT`, in dollars per million tokens, inside the quoted "
-                "--agent value of each such model, or `--price 0/0` if it is free. Or omit "
+                "--agent or --judge value of each such model, or `--price 0/0` if it is free. Or "
+                "omit "
                 "--budget.",
             )
 

@@ -100,7 +100,11 @@ def _find_agent_item(agent: ClientBackoff) -> AttentionItem | None:
     remedy = advise_on_pause(name, agent.error_kind, lasted_ms, has_named_end=bool(agent.until))
     if remedy is None:
         return None
-    action = join_sentences(remedy, "A running worker then tries the agent again within minutes.")
+    action = join_sentences(
+        remedy,
+        "Do that on the same device. A running worker then tries the agent again within minutes.",
+        "If you change an environment variable or an --agent value, restart the worker.",
+    )
     subject = f"{agent.device}/{agent.name.rpartition('/')[2]}"
     cause = (
         f"The agent {name} cannot work on device {format_device(agent.device)}, so the worker "

@@ -35,7 +35,8 @@ def list_stopped_pulls(pulls: Iterable[StoredPull]) -> list[ForgeWait]:
             label=(
                 f"To have the agent try again instead, remove the label {NEEDS_HUMAN_LABEL} from "
                 "the pull request. If the limit is 0 revisions, first raise ci_rounds or "
-                "review_rounds in .waggle.toml"
+                "review_rounds in .waggle.toml, and push that change to the branch on which "
+                "changes land"
             )
         ),
     )

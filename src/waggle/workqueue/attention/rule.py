@@ -244,7 +244,9 @@ def _build_skipped_routine_item(
         _build_task_show_action(task, "see what that run is waiting for"),
     )
     if causes:
-        obstacle = f"That run is held up by {quote_title(causes[0].title)}."
+        # A problem with an agent, a worker or a landing need not concern this run.
+        verb = "is" if causes[0].task in open_tasks else "may be"
+        obstacle = f"That run {verb} held up by {quote_title(causes[0].title)}."
         cause = join_sentences(cause, obstacle, causes[0].cause)
         actions = causes[0].actions
     item = build_item("routine", routine.name, routine.name, Reason(cause, actions))

@@ -88,7 +88,7 @@ def iter_lost_worker_items(
         label = format_device(device)
         restart = UserAction(label=f"Start the worker again on device {label}")
         reason = Reason(
-            f"{cause} No other worker is known to be running, so {waiting} will have to wait.",
+            f"{cause} No other worker is known to be taking over, so {waiting} may have to wait.",
             (restart,),
         )
         item = build_item("no worker", device, f"The worker on device {label}", reason)

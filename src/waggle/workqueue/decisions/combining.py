@@ -108,7 +108,7 @@ def publish_merge(
         raise WaggleError(
             "invalid",
             "the merge is identical to your latest candidate",
-            "Nothing was added, and you do not need to do anything. To see that candidate, run "
-            "`waggle show`.",
+            "Nothing was added, and you do not need to do anything. To see the task's candidates, "
+            f"run `waggle show {shorten_id(task.id)}`.",
         )
     return written

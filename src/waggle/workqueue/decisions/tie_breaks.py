@@ -14,6 +14,7 @@ from waggle.agents.reviews.judge import Judgment, ask_judge
 from waggle.agents.runs.task_text import list_answer_files, load_prompt_with_answers
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import read_cache_file, write_cache_file
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.format import statements
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
@@ -45,9 +46,8 @@ def compare_tied_candidates(
     if len(tied) <= 1 or not task.body.base:
         raise WaggleError(
             "not_found",
-            "there is no tie to break, because no two different candidates have the same test "
-            "results",
-            "Run `waggle choose` to see the ranking.",
+            "there is no tie to break, because no two different changes are tied for first place",
+            f"Run `waggle choose {shorten_id(task.id)}` to see the ranking.",
         )
 
     with ScratchDir(worktrees_dir).use_temporarily() as directory:
@@ -87,7 +87,7 @@ def load_last_question(space: LocalSpace, task: Task) -> OpenQuestion:
             "usage",
             "your answer was not recorded, because waggle has not asked a question to break the "
             "tie yet",
-            "Run `waggle question` first to see the numbered values.",
+            f"Run `waggle question {shorten_id(task.id)}` first to see the numbered values.",
         )
     return pending
 

@@ -115,7 +115,10 @@ class RoutineKeeper:
             schedules = self._read_schedules(target.commit)
         except InvalidError as error:
             if self._space.read_snapshot().has_entries(ROUTINE_FOLD.name):
-                self._warn(f"No routine runs until you correct this error: {error.message}.")
+                self._warn(
+                    f"No routine runs until you correct this error: {error.message}. Commit the "
+                    f"correction to {target.name}, and push it if that branch has a remote."
+                )
             return None
         if self._space.is_enrolled:
             if schedules.valid:

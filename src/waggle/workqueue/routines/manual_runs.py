@@ -36,7 +36,8 @@ def require_schedule(schedules: Schedules, target: Target, name: str) -> Schedul
         raise WaggleError(
             "invalid",
             f"{_NOT_RUN}, because its schedule is invalid: {schedules.problems[name]}",
-            f"Correct {POLICY_FILE} on {target.name}.",
+            f"Correct {POLICY_FILE}, commit that to {target.name}, and push it if that branch has "
+            "a remote.",
         )
     next_step = f"To define it, add that table to {POLICY_FILE} and commit it to {target.name}."
     if target.remote:

@@ -100,6 +100,8 @@ def list_agent_notes(table: TableSummary, agent: AgentScore) -> list[str]:
         return notes
     if table.scored and not (agent.unanswered or agent.unusable):
         notes.append("no longer asked because it is clearly worse than the best model")
+    elif agent.right + agent.unanswered + agent.unusable < table.scored:  # some were wrong
+        notes.append("no longer asked because too few of its replies were both usable and right")
     else:
         notes.append("no longer asked because it gave too few usable replies")
     return notes

@@ -264,7 +264,8 @@ def _iter_warnings(table: DecidedTable) -> Iterator[str]:
                 f"waggle could not use {format_count(agent.unusable_replies, 'reply')} from "
                 f"{agent.name}, and did not count such replies as votes.",
                 agent.problem,
-                "To have that model asked again, change one of its options, such as "
+                "If that is a model that waggle calls directly, such as openai:MODEL, you can "
+                "have it asked again: change one of its options, such as "
                 "`--max-tokens`, and run the command again. It is then asked only about the rows "
                 "that still need its vote.",
             )

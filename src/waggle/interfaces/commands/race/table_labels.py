@@ -327,7 +327,7 @@ class TableOutput:
             if not (taken or labels.refused or labels.present or source.found.absent):
                 self._warn(
                     f"waggle took no labels from {sanitize_line(source.name)}, because it found "
-                    "no answer there that a person typed or approved. If you expected labels, "
+                    "no new answer there that a person typed or approved. If you expected labels, "
                     "check that this is the right file or table."
                 )
 

@@ -85,7 +85,8 @@ def _explain_rows(table: TableSummary) -> Iterator[str]:
         )
         yield (
             "To also ask the models that did reply, allow more answers for each row with "
-            "`--attempts N`. A model can then vote more than once, so it may decide a row alone."
+            "`--attempts N`. That has a risk: a single model can then vote more than once, so it "
+            "may decide a row alone, without any other model confirming its answer."
         )
         yield (
             "To answer a row yourself, run `waggle approve ID --text ANSWER`, where ID is in the "
@@ -126,6 +127,7 @@ def _format_next_steps(table: TableSummary) -> Iterator[str]:
             )
         yield cost
     yield from _describe_files(table)
+    has_answers = table.counts["open"] or table.counts["decided"]
     if table.labels_offered:
         source = sanitize_line(table.labels_offered)
         yield (
@@ -133,13 +135,15 @@ def _format_next_steps(table: TableSummary) -> Iterator[str]:
             "its output. To use them, run the command again with "
             f"`{format_labels_option(source)}`."
         )
-    elif table.counts["open"] or table.counts["decided"]:
+    elif has_answers and not table.out:
+        yield "To review the doubtful rows, run `waggle web`."
+    elif has_answers:
         yield (
             "To review the doubtful rows, run `waggle web`, or correct the answers in the output "
             "file. Then run this command again to update the table and its output."
         )
     if table.not_shared:
-        yield f"This run's results are saved here, but were not shared: {table.not_shared}"
+        yield f"This run's results are saved here, but were not shared. {table.not_shared}"
     if table.shared_with:
         yield (
             f"Shared the table with the remote {sanitize_line(table.shared_with)}. Anyone who can "

@@ -71,16 +71,18 @@ def refuse_unknown_devices(space: LocalSpace) -> None:
     """Raise `not_allowed` if a device has worked on the table, and nobody has said whose it is."""
     view = space.read_snapshot()
     decided = trust.load_device_decisions(view.db).effective
-    unknown = " ".join(replica for replica in view.list_untrusted() if replica not in decided)
+    unknown = [replica for replica in view.list_untrusted() if replica not in decided]
     if unknown:
-        options = f"{unknown} --space {space.name} --reason TEXT"
+        options = f"--space {space.name} --reason TEXT"
+        # Unlike `members trust`, it takes only one device.
+        distrust = " and ".join(f"`waggle members distrust {item} {options}`" for item in unknown)
         raise WaggleError(
             "not_allowed",
             "no model was asked, because another computer has worked on this shared table, and "
             "you have not said whether you trust it. waggle ignores its answers until you do, so "
             "you would pay for the same rows again",
             "If that computer is yours or a colleague's, and its answers and approvals should "
-            f"count, run `waggle members trust --operator {options}`. If you do not know it, run "
-            f"`waggle members distrust {options}`. Replace TEXT with your reason. Then repeat "
-            "this command.",
+            f"count, run `waggle members trust --operator {' '.join(unknown)} {options}`. If you "
+            f"do not know it, run {distrust}. Replace TEXT with your reason. Then repeat this "
+            "command.",
         )
