@@ -65,13 +65,15 @@ def test_running_or_killed_race_is_kept(workspace: Workspace) -> None:
     race = workspace.start(
         "race", "x", "--agent", agent, "--test", "true", "--checkpoint-every", "0.1"
     )
-    race.wait_for_event("checkpoint")
+    task = race.wait_for_event("checkpoint")["task"]
     before = list_race_dirs(workspace)
     assert workspace.json("clean", "--yes")["races"][0]["stays"] == "Its race is still running."
     race.process.send_signal(signal.SIGKILL)
     race.finish()
     keep_reason = workspace.json("clean", "--yes")["races"][0]["stays"]
-    assert keep_reason == "slow has not finished. To let it continue, run `waggle race --resume`."
+    assert keep_reason == (
+        f"slow has not finished. To let it continue, run `waggle race --resume --task {task[:8]}`."
+    )
     assert list_race_dirs(workspace) == before
     workspace.unblock("go")
     resumed = workspace.waggle("race", "--resume")

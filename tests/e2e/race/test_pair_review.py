@@ -130,7 +130,7 @@ def test_no_reviewer_is_kept_and_a_failed_review_only_warns(workspace: Workspace
     assert not workspace.entries("ask.end")
     raced = workspace.race(*options, "--land")
     assert raced.result["landed"]
-    assert "it has no risk grade" in raced.out
+    assert "may have no risk grade" in raced.out
 
 
 def test_each_reviewer_without_a_decision_keeps_its_own_log(workspace: Workspace) -> None:

@@ -50,7 +50,7 @@ def test_agent_that_cannot_start_leaves_no_task(workspace: Workspace) -> None:
     for args in (("--agent", "claud"), ("--agent", "true", "--judge", "claud")):
         status, error = workspace.expect_error("race", "go", *args)
         assert (status, error["code"]) == (7, "environment")
-        assert "Did you mean --agent claude?" in error["next"]
+        assert "Did you mean claude?" in error["next"]
     assert len(workspace.json("tasks")["tasks"]) == 1
 
 

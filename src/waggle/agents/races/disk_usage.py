@@ -218,8 +218,8 @@ def _describe_use(
         return "An agent has claimed this task, and may still need these files."
     if is_queued(task):  # a rebase or a revision resumes its author's conversation
         return (
-            "Its change has not landed yet, and an agent needs these files if it has to revise "
-            "the change."
+            "The task is unfinished or has not landed yet, as far as waggle can tell. An agent "
+            "needs these files if it has to continue or revise its work."
         )
     return None
 
@@ -228,18 +228,15 @@ def _describe_resumable_run(space: LocalSpace, task: Task, directory: str) -> st
     """Return how to resume a run of the race in `directory`, or None if all have ended."""
     # The task of a race that started no agent is removed too.
     was_removed = is_removed_by(space.refresh_view(), task, [space.replica])
+    resume = f"waggle race --resume --task {shorten_id(task.id)}"
     for run in list_runs(space.refresh_view(), task.id, space.replica):
         tree = Worktree(run_dir=os.path.join(directory, run.label), base=task.body.base or "")
         if run.status is None and (
             not was_removed or not _is_fully_checkpointed(space, task, run, tree)
         ):
-            task_option = f" --task {shorten_id(task.id)}" if was_removed else ""
-            return (
-                f"{run.name} has not finished. To let it continue, run `waggle race "
-                f"--resume{task_option}`."
-            )
+            return f"{run.name} has not finished. To let it continue, run `{resume}`."
         if run.status == "paused" and task.state == "open":
-            return f"{run.name} is paused. To let it continue, run `waggle race --resume`."
+            return f"{run.name} is paused. To let it continue, run `{resume}`."
     return None
 
 

@@ -70,7 +70,7 @@ def check_agent_programs(specs: Sequence[str], search: ProgramSearch) -> list[st
         for match in get_close_matches(item, client_names, 1)
         if match != item
     ]
-    suggestion = f"Did you mean --agent {similar[0]}? " if similar else ""
+    suggestion = f"Did you mean {similar[0]}? " if similar else ""
     raise WaggleError(
         "environment",
         f"no agent can start: {', '.join(programs)} not found on this machine",

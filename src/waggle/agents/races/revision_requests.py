@@ -7,6 +7,7 @@ import re
 
 from waggle.agents import command_lines
 from waggle.agents.races import feedback
+from waggle.agents.records.runs import list_race_tasks
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.ids import get_writer_replica
@@ -25,11 +26,13 @@ def require_revisable(
 ) -> None:
     """Raise `invalid` or `not_allowed` unless a local agent may continue from the candidate."""
     if task.body.wants_answer:
+        is_raced = task.id in list_race_tasks(space.refresh_view())  # workers leave those alone
+        command = f"race --resume --task {shorten_id(task.id)}" if is_raced else "work"
         raise WaggleError(
             "invalid",
             "an answer cannot be sent back to its agent; nothing was started",
             f"To ask again with your comment, run `waggle task edit {shorten_id(task.id)} --note "
-            "TEXT`, and then `waggle work`.",
+            f"TEXT`, and then `waggle {command}`.",
         )
     if origin.commit is None:
         raise WaggleError(

@@ -80,9 +80,9 @@ def _format_cleaned(result: Cleaned) -> Iterator[str]:
         yield f"{size:>10}  recent test logs  kept: a running waggle command may need them"
     if result.free:
         yield (
-            f"Nothing was deleted. To free {format_size(result.free)}, run `waggle clean --yes`. "
-            "That deletes working directories, transcripts and test logs, and keeps candidates "
-            "and votes."
+            f"Nothing was deleted. To free {format_size(result.free)}, run `waggle clean --yes`, "
+            "with the same --older if you gave one. That deletes working directories, "
+            "transcripts and test logs, and keeps candidates and votes."
         )
 
 

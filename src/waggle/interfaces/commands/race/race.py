@@ -319,12 +319,12 @@ def _land_winner(
     outcome = leaderboard.rank_candidates(context.space, task.id, with_advice=False)
     open_choice = describe_open_choice(outcome)
     review = result.winner.briefing.review if result.winner else None
+    resume = f"waggle race --resume --task {shorten_id(task.id)} --land"
     if outcome.finding.needs_person:
         reason = open_choice
     elif result.winner is None or not result.passed:
-        reason = "No candidate passed all tests."
+        reason = _explain_missing_pass(result)
     elif list_uncompared_pairs(context.space, task.id):
-        resume = f"waggle race --resume --task {shorten_id(task.id)} --land"
         reason = (
             "The candidates were not compared with each other, so another one may be better. To "
             f"try the comparison again, run `{resume}`."
@@ -335,7 +335,7 @@ def _land_winner(
         approve = f"waggle approve {shorten_id(result.winner.id)}"
         reason = (
             "The agent that you named with --judge rejected it. To overrule the judge, run "
-            f"`{approve}`."
+            f"`{approve}`, and then `{resume}`."
         )
     elif race.judge and (owed := explain_owed_judgment(context.space, outcome)):
         reason = owed
@@ -362,6 +362,15 @@ def _land_winner(
     return msgspec.structs.replace(result, not_landed=reason)
 
 
+def _explain_missing_pass(result: RaceResult) -> str:
+    """Return why `result` does not count as passed."""
+    if result.winner is None or result.winner.checks["failed"]:
+        return "No candidate passed all tests."
+    if result.unfinished:
+        return "Part of the race is unfinished."
+    return "No test has shown that the change works."
+
+
 def _discard_unstarted_race(context: Context, task: Task, directory: str) -> None:
     """Remove the task and directory of a race that started no agent."""
     if not has_baseline(context.space, task.id):
@@ -384,12 +393,15 @@ def _ask_questions_and_review(
         if len(leaderboard.rank_candidates(context.space, task.id).equals) > 1:
             questions.extend(ask_questions(context, task, race.test_env, request.judge))
     except WaggleError as error:
-        message = f"Several candidates pass the same tests, and they stay tied: {error.message}."
+        message = (
+            f"Several candidates pass the same tests, and they stay tied for now: {error.message}."
+        )
         context.emit("warning", message, task.id)
     except (KeyboardInterrupt, asyncio.CancelledError):
         message = (
             "The tie is unresolved, because you stopped waggle while it looked for differences "
-            "between the candidates. To continue that, run `waggle question`."
+            "between the candidates. To continue that, run `waggle question "
+            f"{shorten_id(task.id)}`."
         )
         context.emit("warning", message, task.id)
         return questions

@@ -257,8 +257,9 @@ def _plan_agent_commands(context: Context, body: TaskAdd, request: RaceRequest) 
         changed = list_unseen_changes(context.cwd_repository, context.cwd, specs)
     if changed:
         examples = format_truncated_list(changed, 3)
+        start = "the task's base commit" if request.task or request.resume else "your last commit"
         message = (
-            "The agents start from your last commit, so they will not see your uncommitted "
+            f"The agents start from {start}, so they will not see your uncommitted "
             f"changes to {examples}. If they need those, commit them and start a new race."
         )
         context.emit("warning", message)

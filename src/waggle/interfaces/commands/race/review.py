@@ -43,8 +43,8 @@ def review_race(context: Context, race: Race, request: RaceRequest) -> None:
             _ask_reviewer(context, race, request, spec)
         except WaggleError as error:
             message = (
-                f"The best change was not reviewed, so it has no risk grade: {error.message}. "
-                f"{error.next_step} {retry}"
+                "The review did not finish, so the best change may have no risk grade. The error "
+                f"was: {error.message}. {error.next_step} {retry}"
             )
             context.emit("warning", message, task.id)
             continue

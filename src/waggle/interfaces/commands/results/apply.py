@@ -246,7 +246,7 @@ def _format_applied(result: AppliedShape) -> Iterator[str | UserAction]:
     if result.paths:
         yield f"Applied {changes} to your working tree: {_format_paths(result.paths)}."
     elif result.submodules:
-        yield f"None of {changes} could be applied to your working tree."
+        yield f"Applying {changes} did not change any file in your working tree."
     elif result.shared:
         yield f"Your working tree already has {changes}."
     else:
@@ -270,9 +270,9 @@ def _format_applied(result: AppliedShape) -> Iterator[str | UserAction]:
         f"This is candidate {shorten_id(result.candidate)} of task {shorten_id(result.task)}. "
         "Nothing was committed, so review the files with `git status`, and commit them yourself."
     )
-    yield UserAction(
-        label="Undo", command="apply", options=(("undo", ""),), outcome="take the changes out again"
-    )
+    if result.paths:  # otherwise nothing was recorded, and --undo would revert an earlier apply
+        purpose = "take the changes out again"
+        yield UserAction(label="Undo", command="apply", options=(("undo", ""),), outcome=purpose)
 
 
 def _format_undone(result: AppliedShape, changes: str) -> Iterator[str]:

@@ -78,13 +78,14 @@ def _format_checks(result: Checked) -> Iterator[str]:
         yield result.question
     if result.own:
         yield (
-            "This is your own candidate, so this test run does not affect its rank. It would if "
-            "another agent ran it."
+            "This is your own candidate, so this test run does not affect its rank. The task's "
+            "own tests would if another agent ran them."
         )
     elif not result.counts:
         yield (
             "This test run is advisory only, and does not affect the ranking. Only the task's own "
-            "tests with their usual time limit do. To run those, omit --test and --timeout."
+            "tests with their usual time limit do. If the task has any, omit --test and --timeout "
+            "to run them."
         )
 
 

@@ -78,7 +78,7 @@ def _format_published(result: Published) -> Iterator[str]:
             "It leaves out changes that were already published for other tasks: "
             f"{format_truncated_list(result.left_out, 5)}"
         )
-        yield "To include them, publish again with `--path .`."
+        yield "To include them, publish again with `--path .` in the repository's root."
     if result.malformed:
         yield f"This answer is malformed, so it cannot win. {explain_malformed(result.malformed)}"
     yield result.next
@@ -336,7 +336,8 @@ def _capture_work_tree(context: Context, base: str | None, path: str | None = No
             "invalid",
             "nothing was saved or published, because this is a bare repository, which has no "
             "working tree",
-            "Specify a commit with --commit.",
+            "Run the command in a working tree. To publish a commit from here, run `waggle "
+            "publish --commit COMMIT`.",
         )
     tree = context.snapshot_work_tree(base or EMPTY_TREE)
     if path is not None:
