@@ -95,7 +95,7 @@ def test_all_files_are_declared_and_no_result_needs_a_disposable_one(team, monke
         return statuses, marks, output, team.git("rev-parse", "waggle/next", "waggle/review")
 
     outcomes = repeat_commands()
-    assert notices.read_text().count("In review: plums") == 1
+    assert notices.read_text().count("In review: “plums”") == 1
     for file in local_files.list_local_files():
         if file.loss is not Loss.NOTHING or file in TESTED_ELSEWHERE:
             continue
