@@ -55,7 +55,7 @@ def test_another_device_asks_for_an_ambiguous_target_and_names_the_older_device(
     assert (team.list_changes(), team.list_changes(RELEASE)) == ({*LANDED, "waiting"}, set())
 
     for command in (["status"], ["doctor", "--quick"]):
-        assert f"({older[:8]})" in team.waggle(*command).out
+        assert f"{older[:8]} last ran the queue with an older" in team.waggle(*command).out
     team.work(cwd=older_clone)
     team.json("sync")
     assert team.json("status")["older_devices"] == []
