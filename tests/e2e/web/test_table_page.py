@@ -93,7 +93,7 @@ def test_typed_answers_untrusted_text_and_errors_at_their_rows(
     elsewhere = {"table": table.name, "result": table.rows[1].task, "text": "legal"}
     assert "Approved" in web_project.submit_form("approve", passphrase=PASSPHRASE, **elsewhere)
     page.keyboard.press("a")
-    expect(page.locator("#row-2 .note")).to_contain_text("it was settled elsewhere")
+    expect(page.locator("#row-2 .note")).to_contain_text("It was decided elsewhere")
 
     def lose_reply(route: Route) -> None:
         route.fetch()
