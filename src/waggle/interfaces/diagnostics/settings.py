@@ -109,7 +109,8 @@ def _check_schedules(settings: WorkPolicy) -> Diagnoses:
         yield make_error(
             "settings",
             message,
-            f"Correct it in {POLICY_FILE}. The other routines and settings still work.",
+            f"Correct it in {POLICY_FILE}, and commit that. The other routines and settings still "
+            "work.",
         )
 
 

@@ -192,8 +192,8 @@ def _iter_invalid_routines(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for name, problem in problems.items():
         correct = UserAction(
             label=(
-                "Commit the corrected .waggle.toml to the branch on which changes land, and push "
-                "it if that branch has a remote"
+                "Before you commit the corrected .waggle.toml, you can check it with `waggle "
+                "doctor`"
             )
         )
         item = build_item("routine", name, name, Reason(problem, (correct,)))
