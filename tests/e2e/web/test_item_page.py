@@ -105,7 +105,7 @@ def test_a_failed_task_shows_the_assertion_and_the_last_words(
     expect(page.locator("blockquote")).to_have_text("The task names no price.")
     assert_readable(page)
     press_button(page, "Give up")
-    expect_action_result(page, "Gave up “Change the price”.")
+    expect_action_result(page, "Gave up “Change the price”")
 
 
 def test_a_candidate_that_fails_its_own_test_has_no_full_count(
@@ -133,7 +133,9 @@ def test_a_deployment_shows_its_command_and_what_is_new(
     open_item(web_project, page, "effect")
     expect(page.locator(".box pre")).to_contain_text("true production")
     assert "hunter2" not in page.content()
-    expect(page.locator(".item")).to_contain_text("no earlier successful run")
+    expect(page.locator(".item")).to_contain_text(
+        "no record that this effect has ever run successfully"
+    )
     expect(page.locator(".item")).to_contain_text("No test run is recorded")
     press_button(page, "Approve")
     expect_action_result(page, "“Deploy” is approved")
