@@ -105,7 +105,7 @@ def test_email_is_approved_from_a_notification_and_sent_once(
         assert phone.evaluate("document.documentElement.scrollWidth") <= WIDTH_PX
         phone.locator("details[open]").get_by_label("Your passphrase").fill("wrong")
         phone.get_by_role("button", name="Approve", exact=True).tap()
-        expect(phone.get_by_role("alert")).to_contain_text("Wrong passphrase")
+        expect(phone.get_by_role("alert")).to_contain_text("wrong passphrase")
         assert not mail_server.received
         phone.get_by_label("Your passphrase").fill(PASSPHRASE)
         phone.get_by_role("button", name="Try again").tap()

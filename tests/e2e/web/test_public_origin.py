@@ -61,7 +61,7 @@ def test_nothing_is_read_without_the_cookie_and_no_read_writes(web_project: WebP
 
     stranger = PublicClient(client.port)
     refusal = stranger.get("/")
-    assert (refusal.status, "missing" in refusal.text) == (401, True)
+    assert (refusal.status, "has no sign-in" in refusal.text) == (401, True)
     assert web_project.repo_root.name not in refusal.text.replace("in the project", "")
     others = ["/live", "/static/page.css", "/nowhere", "/tasks/", "/do/pause", "/sign-out"]
     loopback = f"127.0.0.1:{client.port}"  # the Host that nginx sends by default
@@ -113,7 +113,8 @@ def test_nothing_is_written_without_the_passphrase_or_from_another_origin(
 
     for _ in range(FAILURES_BEFORE_DELAY):
         response = client.post("/do/task add", {**fields, "passphrase": "a bad guess"})
-        assert (response.status, "Wrong passphrase" in response.text) == (403, True)
+        assert response.status == 403
+        assert "Nothing was done: wrong passphrase" in response.text
     assert f'value="{fields["title"]}"' in response.text  # for the next try
     assert "a bad guess" not in response.text
     assert client.post("/do/task add", fields).status == 429
@@ -121,7 +122,7 @@ def test_nothing_is_written_without_the_passphrase_or_from_another_origin(
     remove_passphrase(web_project)
     for passphrase in ("", PASSPHRASE):
         response = client.post("/do/task add", {**fields, "passphrase": passphrase})
-        assert (response.status, "has no passphrase" in response.text) == (403, True)
+        assert (response.status, "requires a passphrase" in response.text) == (403, True)
     assert read_log(web_project) == before
 
 
@@ -178,7 +179,7 @@ def test_unsafe_or_incomplete_options_are_refused(web_project: WebProject) -> No
     remove_passphrase(web_project)
     refused = web_project.waggle("web", *public)
     assert refused.status != 0
-    assert "did not start: the operator key has no passphrase" in refused.err
+    assert "did not start: a public URL requires a passphrase" in refused.err
     assert not list(Path(get_store_dir(web_project)).glob("page.*"))
     advice = re.findall(r"`(.*?)`", refused.err)[0]
     subprocess.run([*shlex.split(advice), "-q", "-N", PASSPHRASE], check=True)
