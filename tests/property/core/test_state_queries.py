@@ -67,7 +67,7 @@ def test_claims_are_found_by_task_writer_and_id(
             assert (item.task, item.by, item.at) == (body.task, entry.writer, entry.at)
             assert item.taken_over == ((body.task, entry.id) in over)
             assert item.ends_ms == kept.get(entry.id, item.ends_ms)
-        with pytest.raises(WaggleError, match="is not accepted"):
+        with pytest.raises(WaggleError, match="ignores the claim"):
             claims.find_claim(view.db, UNKNOWN_ID)
 
 
