@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from datetime import datetime
 
 import pytest
 from tests.conftest import World
@@ -11,7 +12,7 @@ from tests.support.race.workspace import Workspace
 
 from waggle.base.git.remote import Remote
 from waggle.base.git.transport import Transport
-from waggle.base.utils.text import format_epoch_ms
+from waggle.base.utils.text import format_epoch_ms, format_local_time
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal.wakeup import hold_daemon_lock
 from waggle.core.log.space import Draft, LocalSpace
@@ -52,10 +53,12 @@ def test_every_view_ends_with_the_last_sync(workspace: Workspace) -> None:
     hub = str(workspace.directory / "hub.git")
     workspace.git("init", "-q", "--bare", hub)
     workspace.git("remote", "add", "origin", hub)
-    assert list_last_lines() == {"not synced yet"}
+    (line,) = list_last_lines()
+    assert "has not synced yet" in line
     workspace.waggle("sync")
     at = workspace.waggle("members", "--json").object["last_sync"]["at"]
-    assert list_last_lines() == {f"last synced {at}"}
+    at_ms = round(datetime.fromisoformat(at).timestamp() * 1000)
+    assert list_last_lines() == {f"This device last synced at {format_local_time(at_ms)}."}
 
 
 def read_header(context: Context) -> str:
