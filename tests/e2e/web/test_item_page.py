@@ -138,7 +138,8 @@ def test_a_deployment_shows_its_command_and_what_is_new(
     )
     expect(page.locator(".item")).to_contain_text("No test run is recorded")
     press_button(page, "Approve")
-    expect_action_result(page, "“Deploy” is approved")
+    expect_action_result(page, "“Deploy” (request ")
+    expect_action_result(page, "is approved")
     web_project.stop_web_ui()
     web_project.run_in_subprocess("work")
 
