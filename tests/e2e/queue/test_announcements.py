@@ -34,7 +34,7 @@ def test_land_announces_its_pushes_and_its_advice_works(queue_project: QueueProj
     landed = project.waggle("land", "main")
     assert "your prompts" in landed.err
     assert "local_only = true" in landed.err
-    assert "pushed to origin/main" in landed.out
+    assert "pushed to origin.\norigin/main moved" in landed.out
     advice = landed.out.partition("To update it, run `")[2].partition("`")[0]
     subprocess.run(["sh", "-c", advice], cwd=project.repo_root, check=True)
     assert {"a", "mine"} <= project.files("main")
