@@ -85,5 +85,5 @@ def test_nothing_is_sent_before_trust_or_by_a_read_and_being_offline_is_reported
     clones.run("a", "choose")
     assert not clones.git("for-each-ref", "refs/waggle", cwd=clones.hub)
     clones.hub.rename(clones.directory / "gone")
-    assert "added but not sent" in clones.run("a", *add).err
+    assert "was added. Other devices may not see this yet" in clones.run("a", *add).err
     assert "attempts may be missing" in clones.run("a", "choose").out
