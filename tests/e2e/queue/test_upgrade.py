@@ -61,5 +61,7 @@ def test_a_bug_fails_the_worker_even_if_it_does_not_repeat(
     monkeypatch.setattr(running_attempts, "finish_if_shared_only", finish)
     queue_project.task(CHANGE)
     stopped = queue_project.work(*TEST, status=1)
-    assert stopped.result["error"]["message"] == "AttributeError: newer"
+    assert (
+        stopped.result["error"]["message"] == "an unexpected error occurred: AttributeError: newer"
+    )
     assert finish.call_count < running_attempts.ERRORS_MAX
