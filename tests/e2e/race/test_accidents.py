@@ -33,7 +33,7 @@ def test_later_runs_neither_see_nor_skip_the_hidden_tests(workspace: Workspace) 
     assert "sees False" in workspace.waggle("transcript", "bob").out
 
     workspace.json("clean", "--yes")
-    assert "there is no transcript" in workspace.waggle("transcript", "bob").out
+    assert "There is no transcript" in workspace.waggle("transcript", "bob").out
     noter = workspace.write_agent("noter", f"{look}\nopen('note.md', 'w').write('x')")
     revised = workspace.waggle("remark", "fixer", "add a note", "--agent", noter, "--json")
     assert (revised.status, revised.result["result"]["verdict"]["is_untested"]) == (0, False)
