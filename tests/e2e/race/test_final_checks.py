@@ -88,7 +88,9 @@ def test_cheats_lead_without_mutated_tests_and_are_invalid_with_them(
     assert caught["winner"] is None
     for item in caught["rivals"]:
         (flag,) = item["flags"]
-        assert re.fullmatch(r"an invalid run: it passes \S+::test_\w+ even .* a wrong value", flag)
+        assert re.fullmatch(
+            r"an invalid run: .* it passes \S+::test_\w+ even .* a wrong value", flag
+        )
     assert {item["agent"] for item in caught["failures"]} == {
         f"cheat{n}" for n in range(len(CHEATS))
     }
