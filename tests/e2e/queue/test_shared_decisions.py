@@ -212,4 +212,5 @@ def test_a_candidate_that_stands_in_is_a_local_fact(team):
     choice = team.json("choose", task)
     assert choice["winner"]["id"] == first["id"]
     (note,) = choice["notes"]
-    assert f"has {second['id'][:8]} instead of {first['id'][:8]}, which was left out" in note
+    assert f"has candidate {second['id'][:8]} instead of {first['id'][:8]}" in note
+    assert "left out of the merge queue" in note

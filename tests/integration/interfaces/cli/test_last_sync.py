@@ -58,7 +58,7 @@ def test_every_view_ends_with_the_last_sync(workspace: Workspace) -> None:
     workspace.waggle("sync")
     at = workspace.waggle("members", "--json").object["last_sync"]["at"]
     at_ms = round(datetime.fromisoformat(at).timestamp() * 1000)
-    assert list_last_lines() == {f"This device last synced at {format_local_time(at_ms)}."}
+    assert list_last_lines() == {f"This device last synced at {format_local_time(at_ms, at_ms)}."}
 
 
 def read_header(context: Context) -> str:
