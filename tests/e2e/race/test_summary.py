@@ -57,7 +57,7 @@ def test_untested_files_are_named_before_and_after_the_race(workspace: Workspace
     )
     assert outcome.result["untested"] == ["the 6 .ts files in web/"]
     warnings = [event["message"] for event in outcome.events if event["event"] == "warning"]
-    assert any("no test covers the 6 .ts files in web/" in warning for warning in warnings)
+    assert any("No test covers the 6 .ts files in web/" in warning for warning in warnings)
 
 
 def test_summary_fits_an_80_by_24_screen(workspace: Workspace) -> None:
