@@ -65,7 +65,7 @@ def test_a_race_has_one_state(web_project: WebProject) -> None:
     project.start_web_ui()
     wrong = project.write_agent("wrong", project.write_script("calc.py", "add = max\n"))
     failed = project.race("--agent", wrong, "--test", TEST, status=10).result["task"]
-    assert_stage(project, failed, "failed", summary="0 ready, 0 started, 1 failed")
+    assert_stage(project, failed, "failed", summary="1 open (1 failed), 0 done")
 
     script = project.wait_script("go") + project.write_script("calc.py", FIX)
     slow = project.write_agent("slow", script)
@@ -108,7 +108,7 @@ def test_a_task_of_the_queue_has_one_state(web_project: WebProject) -> None:
     assert '"Fix the sum" [in review]' in project.waggle("prime").out
     approve(project, project.json("choose", task)["winner"]["id"])
     assert_stage(project, task, "accepted", summary="1 ready, 1 accepted")
-    assert "all queued tasks: 1 ready, 1 accepted" in project.waggle("next").out
+    assert "All queued tasks: 1 ready, 1 accepted" in project.waggle("next").out
     project.json("land")
     assert_stage(project, task, "landed", summary="1 ready, 1 landed")
     assert_stage(project, later, "ready")
