@@ -37,7 +37,7 @@ def test_from_asking_to_voting_and_choosing(web_project: WebProject, page: Page)
         candidate = card.locator("h2 code").inner_text()
         card.get_by_label("Reason for your vote").fill(f"too small {MARKUP}")
         card.get_by_role("button", name="Vote against").click()
-        expect_action_result(page, f": 0 for candidate {candidate}")
+        expect_action_result(page, f"score of 0 out of 100 for candidate {candidate}")
     assert not any(word in page.content() for word in ("anke", "cyril", "leading", "too small"))
 
     page.goto(url)
