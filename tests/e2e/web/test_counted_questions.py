@@ -89,7 +89,7 @@ def test_terms_are_corrected_in_the_form_and_decide_the_question(
     assert first == pytest.approx(2 * second, abs=1)
     assert second > 50
     expect(page.locator(".terms")).to_contain_text(CHECK)
-    page.get_by_text("1 more answer reaches this conclusion").click()
+    page.get_by_text("1 more answer reaches the same final answer").click()
     expect(page.locator(".reply").get_by_text("I counted.")).to_be_visible()
     expect(page.locator(".reply").get_by_text("I looked.")).to_be_visible()
     malformed = page.locator(".reply", has_text="malformed")
@@ -110,7 +110,8 @@ def test_a_chain_is_one_row_whose_page_shows_the_margins(
     for path in ("", "tasks"):
         text = web_project.get(path).text
         assert text.count("3 steps decided") == 1
-        assert "no answer can lead by 2" in text
+        assert "must be 2 votes ahead" in text
+        assert "none can get there" in text
         assert "sum 1" not in text
     for path in ("agents", "log"):
         response = web_project.get(path)
@@ -141,7 +142,7 @@ def test_a_check_that_cannot_start_is_explained(web_project: WebProject) -> None
     agent = web_project.write_agent("ann", "print('ANSWER: 42')")
     web_project.waggle("race", "--task", task, "--agent", agent)
     web_project.start_web_ui()
-    notice = web_project.get(f"task/{task}").text.partition("has given no verdict")[2]
+    notice = web_project.get(f"task/{task}").text.partition('class="notice unchecked"')[2]
     assert "No such file" in notice.partition("</div>")[0]
 
 
