@@ -36,7 +36,7 @@ def test_a_function_in_the_home_directory_runs_and_its_refused_port_is_recorded(
         del sys.modules["script_at_home"]
         race = workspace.race("--agent", agent, "--test", TEST, "--network", "defaults")
     assert race.result["winner"]["denied_hosts"] == [f"localhost:{server.port}"]
-    assert f"cannot see {home}" in race.out
+    assert f"names {home}, but the sandbox hides that directory" in race.out
 
 
 def test_the_demo_project_ignores_git_defaults(
