@@ -77,7 +77,7 @@ def test_a_rejection_says_what_it_cannot_undo() -> None:
     )  # fmt: skip
     text, commands = split_lines(reject.show(result))
     assert text.startswith("Rejected ann's change for “Tax”")
-    assert all(part in text for part in ("no attempts left", "will revert 1", "It ran."))
+    assert all(part in text for part in ("task has failed", "will revert 1", "It ran."))
     assert commands == ["waggle task edit t --note TEXT", "waggle land", "waggle approve c"]
 
 

@@ -38,7 +38,7 @@ def test_a_rejection_says_what_it_cannot_undo() -> None:
     )
     text = describe("reject", result)
     assert text.startswith("Rejected ann's change for “Tax”")
-    assert "no attempts left" in text
+    assert "task has failed" in text
     assert "revert 1 rejected change" in text
     assert "it ran" in text
 

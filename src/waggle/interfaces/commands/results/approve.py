@@ -449,7 +449,7 @@ def _format_task_after_rejection(
 ) -> Iterator[str | UserAction]:
     """Yield what happens to the task of a rejected candidate. `leader` now ranks first."""
     if decision.state == "failed":
-        yield "The task has no attempts left, so no agent will try it again unless you ask."
+        yield "The task has failed, so no agent will try it again unless you ask."
         purpose = "allow new attempts, with a note for the next agent"
         yield build_note_action(decision.task, "Retry with a note", purpose)
     elif decision.due_review:
