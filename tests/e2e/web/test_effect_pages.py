@@ -23,8 +23,8 @@ def test_an_approval_can_be_withdrawn_until_the_effect_starts(web_project: WebPr
 
     approve_in_inbox()
     page = client.get(f"/task/{task}").text
-    assert "it is approved, and waits for" in page
-    assert "it is approved, and waits for" in client.get("/tasks").text
+    assert "is approved, and is waiting for" in page
+    assert "is approved, and is waiting for" in client.get("/tasks").text
     denial = find_form(page, "effects approve")
     assert "is denied" in decide(denial)
     assert "already denied" in decide({**denial, "refuse": "false"})
@@ -35,7 +35,7 @@ def test_an_approval_can_be_withdrawn_until_the_effect_starts(web_project: WebPr
 
     approve_in_inbox()
     web_project.waggle("work")
-    assert "its effect has already run" in decide(denial)
+    assert "The effect has already run" in decide(denial)
 
 
 def test_a_doubt_shows_the_text_that_the_attempt_got(web_project: WebProject) -> None:
