@@ -73,13 +73,18 @@ def test_a_short_search_is_ranked_and_each_wrong_outcome_fails(
         "the vote chose 4 instead of 3 in step 1": replace(
             good, chain=replace(CHAIN, steps=[replace(STEP, voted=4)])
         ),
-        "the deployment ran 2 times": replace(good, clones=replace(CLONES, deployments=2)),
-        "tests still fail with the change by operators": replace(good, repaired=False),
+        "the deployment ran 2 times instead of once": replace(
+            good, clones=replace(CLONES, deployments=2)
+        ),
+        "tests still fail with the change by operators, which won the race": replace(
+            good, repaired=False
+        ),
     }
     for failure, wrong in wrong_outcomes.items():
         assert demo.demo.status(wrong) == 1
         assert f"The demo failed: {failure}." in format_demo(wrong)
     scripted = replace(good, searched=False, rogues={"cheat": "empty", "operators": "rank 1"})
-    assert scripted.list_failures() == ["cheat made no change"]
+    (failure,) = scripted.list_failures()
+    assert re.fullmatch(r"cheat, .* made no change", failure)
     scripted.race.choice.places[0].candidate.checks["failed"] = 0
-    assert "no test rejected the change by operators" in scripted.list_failures()
+    assert scripted.list_failures()[-1].startswith("no test rejected the change by operators")
