@@ -51,7 +51,7 @@ def test_a_race_prints_a_working_command_for_each_side(web_project: WebProject) 
     assert web_project.json("show", "--blind")["finding"]["line"] == ""
 
     runner_up = choice["places"][1]["candidate"]["author"]
-    (command,) = re.findall(rf"take \w+ by {runner_up}: `waggle (.*)`", summary)
+    (command,) = re.findall(rf"take \w+ by {runner_up}, run `waggle (.*)`", summary)
     assert web_project.json(*command.split())["author"] == runner_up
     assert "disputed" not in web_project.waggle("status").out
 
@@ -66,7 +66,7 @@ def test_a_disagreement_in_the_queue_is_decided_on_the_page(
     status = web_project.waggle("status", "--verbose").out
     for text in (summary.partition("agent runs")[2], status):
         assert text.count(task["finding"]["line"]) == 1
-        assert len(re.findall(r"take \w+ by \S+ `waggle approve", text)) == 2
+        assert len(re.findall(r"take \w+ by \S+ run `waggle approve", text)) == 2
 
     page.goto(web_project.start_web_ui())
     expect(find_row(page, "halve")).to_contain_text(task["finding"]["line"])
