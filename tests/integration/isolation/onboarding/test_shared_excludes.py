@@ -58,4 +58,4 @@ def test_a_read_only_exclude_file_is_left_alone_with_a_warning(
     )
     ran = project.waggle("share", "MEMORY.md")
     assert (ran.status, exclude.read_text()) == (0, "/mine.md\n")
-    assert "exclude was not updated" in ran.err
+    assert f"could not update {exclude}" in ran.err
