@@ -136,7 +136,7 @@ def test_two_devices_take_each_kind_of_issue_to_its_outcome(forge_project: Forge
         name: len(maintainer.driver.find_pull_requests(branch, "main"))
         for branch, name in maintainer.names.items()
     }
-    assert str(maintainer.list_bot_comments("outside")).count("has not taken the current") == 1
+    assert str(maintainer.list_bot_comments("outside")).count("does not give the current text") == 1
     assert str(maintainer.list_bot_comments("currency")).count("Which currency") == 1
     for device in devices:
         output += str(project.json("forge", "sync", cwd=device))
