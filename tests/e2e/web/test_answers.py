@@ -105,7 +105,7 @@ def test_an_answer_to_a_coding_task_is_accepted_from_the_inbox(
 ) -> None:
     web_project.waggle("race", "Fix it", f"--agent=ann=echo 'ANSWER: {MARKUP}'", "--test=true")
     page.goto(web_project.start_web_ui())
-    expect(page.locator("#inbox .entry-line")).to_contain_text(f"changing files: {MARKUP}")
+    expect(page.locator("#inbox .entry-line")).to_contain_text(f"changing any files: {MARKUP}")
     expect(page.locator(".question")).to_have_text(MARKUP)
     expect(page.locator("summary", has_text="Insist on a change")).to_have_count(1)
     assert Axe().run(page).violations_count == 0
