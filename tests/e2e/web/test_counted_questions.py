@@ -158,7 +158,7 @@ def test_an_explained_record_is_asked_in_the_form_and_shown_before_its_reasoning
     page.get_by_label("--schema").fill('{"properties": {"team": {}, "due": {}, "why": {}}}')
     page.get_by_label("--vote-on").fill("tema")
     page.get_by_role("button", name="Add task").click()
-    expect(page.locator(".notice.failed")).to_contain_text("it has 'team', 'due', 'why'")
+    expect(page.locator(".notice.failed")).to_contain_text("schema has 'team', 'due', 'why'")
     expect(page.locator(".notice.failed")).not_to_contain_text("terminal")
     page.get_by_label("--vote-on").fill("team\n due\n")
     page.get_by_role("button", name="Add task").click()
