@@ -90,7 +90,8 @@ def adopt_finished_work(
             attempt.save_process_end()
             flag = (
                 f"This change was made by an agent on device {replica[:DEVICE_CHARS]}, whose "
-                "worker stopped before it had tested it. No agent ran on the device that took it "
+                "worker stopped before it had finished checking it. No agent ran on the device "
+                "that took it "
                 "over."
             )
             return replace(work, flags=(*work.flags, flag)), replace(plan, agent=command)
