@@ -79,7 +79,7 @@ class TeamHistory:
         def run():
             options = ("--onto", self.branch, *args)
             result = self.team.work(*options, cwd=self.device, statuses=(0, EXIT_FAILED))
-            assert not result["not_landed"] or "outcome is unknown" in result["not_landed"]
+            assert not result["not_landed"] or "has no recorded result" in result["not_landed"]
 
         self.check_pushes(run)
 
