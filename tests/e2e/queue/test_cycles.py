@@ -10,11 +10,11 @@ def test_status_and_work_name_a_cycle_and_a_command_that_ends_it(team):
     team.json("task", "edit", first, "--depends", second)
     team.json("task", "edit", second, "--depends", first, "--depends", base, cwd=other)
     team.sync_all()
-    assert f"dependency cycle: {second[:8]} → {first[:8]}" in team.waggle("status").out
+    assert f"so none of them can start: {second[:8]} → {first[:8]}" in team.waggle("status").out
 
     ran = team.waggle("work", "--agent", team.agent)
     assert ran.status == 10
-    line = next(line for line in ran.out.splitlines() if "dependency cycle" in line)
+    line = next(line for line in ran.out.splitlines() if "each other in a cycle" in line)
     edited = team.json(*line.split("`")[1].split()[1:])
     assert (edited["cycle"], edited["conflicts"]) == ([], [])
     assert base[:8] in line

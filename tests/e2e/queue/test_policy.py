@@ -25,7 +25,8 @@ def test_work_and_land_enforce_the_policy(workspace: Workspace) -> None:
     agent = workspace.write_agent("writer", WRITING_AGENT)
     done = workspace.waggle("work", "--agent", agent, "--test", "true", "--json").result["branch"]
     assert done["counts"] == {"done": 1, "review": 1}
-    assert [task["why"] for task in done["in_review"]] == ["it changes secrets"]
+    (in_review,) = done["in_review"]
+    assert "edits secrets," in in_review["why"]
     assert workspace.git("diff", "--name-only", "main", "waggle/next") == "page"
     # The target's current policy applies to what is about to land.
     before = workspace.commit({POLICY_FILE: 'tests = ["test ! -e bad", "test ! -e page"]\n'})
