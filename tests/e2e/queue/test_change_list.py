@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 
-from tests.support.queue.gate_project import APP, PROJECT, TEST, Project, project
+from tests.support.queue.gate_project import APP, CHECK, PROJECT, TEST, Project, project, write_test
 
 __all__ = ["project"]
 
@@ -32,7 +32,7 @@ def test_both_agents_words_lead_and_stay_text(project: Project) -> None:
         assert fact in prompt
     for command in ("status", "next"):
         headline, row, check, *rest = project.waggle(command).out.splitlines()
-        assert headline.startswith("1 change is ready to land, tested together")
+        assert headline.startswith("1 change is ready to land, and has been tested")
         assert row.startswith("  high  change app.py tests/test_app.py [1 follow-up]  +5 -0")
         assert check.strip() == "| Check: Old invoices change too."
         assert "test_double" not in "".join(rest)
@@ -50,3 +50,20 @@ def test_both_agents_words_lead_and_stay_text(project: Project) -> None:
     assert project.waggle(*shlex.split(command)[1:]).status == 0
     assert project.entries("task.add")[1]["title"] == "-f isn't $(safe)"
     assert project.waggle("land").status == 0
+
+
+def test_every_list_names_the_approval_of_a_person_and_not_that_of_the_reviewer(
+    project: Project,
+) -> None:
+    changed = {
+        "app.py": APP.replace("sum(items)", "sum(items) + 1"),
+        "tests/test_app.py": write_test(CHECK.replace("3", "4")),
+    }
+    task = project.change(changed, "--review")
+    reviewer = project.write_agent("critic", REVIEWER.format(marks=project.marks))
+    project.run_queue("--reviewer", reviewer)
+    project.json("approve", task)
+    for command in ("status", "next"):
+        text = project.waggle(command).out
+        assert "[approved by a person" in text
+        assert "approved by an agent" not in text
