@@ -168,7 +168,7 @@ def test_an_explained_record_is_asked_in_the_form_and_shown_before_its_reasoning
 
     note = web_project.json("task", "take", task["id"])["note"]
     assert "a short explanation" in note
-    assert "counted: due, team" in note
+    assert "count in the vote: due, team" in note
     record = '{"team": "ops", "due": 3}'
     web_project.json("publish", task["id"], "--text", f"A disk is full.\n\nANSWER: {record}")
     page.goto(f"{url}task/{task['id']}")
