@@ -129,7 +129,7 @@ def test_requested_deployment_happens_once_despite_kills(devices: Devices) -> No
     devices.waggle("main", "effects", "approve", "deploy-1.4")
 
     first = devices.start("main", "up")
-    read_until(first, "evil: not run: version: not allowed by effects.toml")
+    assert "not allowed by effects.toml: version" in read_until(first, "evil was not run")
     deadline = time.monotonic() + TIMEOUT_S
     while not os.path.exists(f"{devices.deployed}.first"):
         assert first.poll() is None, first.communicate()
@@ -147,7 +147,7 @@ def test_requested_deployment_happens_once_despite_kills(devices: Devices) -> No
     devices.offer_deploy("backup", after=1)
     assert "may have happened" in read_until(backup, "deploy-1.4 was started by")
     devices.waggle("agent", "effects", "resolve", "deploy-1.4", "--not-done")
-    read_until(backup, "deploy-1.4: done")
+    read_until(backup, "deploy-1.4 is done")
     backup.terminate()
     assert "stopped" in backup.communicate(timeout=TIMEOUT_S)[0]
     assert devices.deployed.read_text() == "1.4\n"
