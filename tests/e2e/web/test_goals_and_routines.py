@@ -27,7 +27,7 @@ def assert_goal_state(project: WebProject, question: str, expected: str) -> None
     """Check that every view of the goal that `question` checks has the same word for its state."""
     row = rf"^{question[:8]} .*\(goal: (\w+)\)"
     views = {
-        "status": (r"(?:^|: |  )goal +(\w+) in round", project.waggle("status").out),
+        "status": (r"(?:^goal +|Work on it was )(\w+) in round", project.waggle("status").out),
         "task list": (row, project.waggle("task", "list", "--all").out),
         "task show": (row, project.waggle("task", "show", question).out),
         "overview": (r'(?s)id="goals".*?class="aside">(\w+)<', project.get().text.lower()),
@@ -57,7 +57,8 @@ def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
     page.goto(url)
     expect(page.get_by_role("heading", level=1)).to_contain_text("2 things need you")
     goal = find_row(page, "Name two fruits")
-    expect(goal).to_contain_text("no round is left; the answer is no")
+    expect(goal).to_contain_text("reached its limit of 1 round")
+    expect(goal).to_contain_text("the answer was no")
     expect(goal).to_contain_text(f"Name {MARKUP} pears")
     unfold_rest(page)
     expect(page.locator("#routines")).to_contain_text("07:00 UTC")
