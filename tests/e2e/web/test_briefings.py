@@ -73,7 +73,7 @@ def test_the_riskiest_change_is_rejected_and_the_rest_lands(
     assert main.inner_text().count("T.test_is_doubled") == 1
     ran = re.findall(r"(\d+)/\d+ passed", web_project.waggle("show", candidate).out)[0]
     expect(page.locator(".scores .big")).to_have_text(f"{ran}/{ran}")
-    expect(page.locator(".scores")).to_contain_text("For a suite this large")
+    expect(page.locator(".scores")).to_contain_text("too many tests to draw")
     assert Axe().run(page).violations_count == 0
     decision = page.locator("#decision")
     decision.get_by_label("Your passphrase").fill(PASSPHRASE)
