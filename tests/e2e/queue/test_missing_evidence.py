@@ -81,11 +81,13 @@ class Night:
 
     def fail_reviewer(self):
         task = self.team.add_task("reviewed")
-        self.run_trial(task, self.break_critic("review"), self.critic.option, owed="still owed")
+        self.run_trial(
+            task, self.break_critic("review"), self.critic.option, owed="could not review candidate"
+        )
 
     def fail_comparison(self):
         task, failure = self.team.add_task("compared"), self.break_critic("compare")
-        self.run_trial(task, failure, self.critic.option, "--race=2", owed="owes the comparison")
+        self.run_trial(task, failure, self.critic.option, "--race=2", owed="could not compare")
 
     def fail_judge(self):
         task = self.team.add_task("judged", "--answer", "--attempts=2")
@@ -101,7 +103,7 @@ class Night:
             script.write_text('test "$(cat)" = sound')
 
         task = self.team.add_task("checked", "--answer", "--check", f"sh {script}")
-        self.run_trial(task, break_check(), owed="the check decided nothing")
+        self.run_trial(task, break_check(), owed="neither passed nor failed")
 
     def reject_on_laptop(self, title):
         """Return a task whose finished change the operator has rejected, unseen by the worker."""

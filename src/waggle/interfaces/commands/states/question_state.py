@@ -91,7 +91,8 @@ def _find_check_error(space: LocalSpace, decision: AnswerDecision) -> Reason | N
     correct = UserAction(
         label="Fix this problem. The next worker or race then runs the check again"
     )
-    return Reason(error, (correct, build_drop_action(decision.task)))
+    cause = f"No answer can be chosen yet: {error}"
+    return Reason(cause, (correct, build_drop_action(decision.task)))
 
 
 def _is_being_judged(space: LocalSpace, task: Task, decision: AnswerDecision) -> bool:
