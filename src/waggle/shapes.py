@@ -217,7 +217,7 @@ from waggle.interfaces.commands.taskfile.import_tasks import Imported
 from waggle.interfaces.commands.taskfile.render import PageShape, Rendered
 from waggle.interfaces.commands.tasks.add import TaskAdded
 from waggle.interfaces.commands.tasks.claims import Released, Taken
-from waggle.interfaces.commands.tasks.edit import TaskList, TaskWritten
+from waggle.interfaces.commands.tasks.edit_text import TaskList, TaskWritten
 from waggle.interfaces.commands.tasks.given_answers import DependencyAnswer
 from waggle.interfaces.commands.tasks.goal_trial import GoalTrial
 from waggle.interfaces.commands.tasks.listing import ClaimShape, TaskDetail, TaskRows

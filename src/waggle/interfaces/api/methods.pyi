@@ -79,7 +79,7 @@ from waggle.interfaces.commands.taskfile.import_tasks import Imported
 from waggle.interfaces.commands.taskfile.render import Rendered
 from waggle.interfaces.commands.tasks.add import TaskAdded
 from waggle.interfaces.commands.tasks.claims import Released, Taken
-from waggle.interfaces.commands.tasks.edit import TaskList, TaskWritten
+from waggle.interfaces.commands.tasks.edit_text import TaskList, TaskWritten
 from waggle.interfaces.commands.tasks.listing import TaskDetail, TaskRows
 from waggle.interfaces.commands.worker.answer import Answered
 from waggle.interfaces.commands.worker.cost import Costs

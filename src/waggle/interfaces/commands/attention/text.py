@@ -44,6 +44,7 @@ _LABELS = {
 }
 """The word that starts an item's line, where that is not its kind."""
 _OPERAND_NOUNS = {"effects approve": "request", "approve": "candidate"}
+_OPTION_NOUNS = {"depends": "prerequisite"}
 _COMMAND_PATTERN = r"`[^`]*`"
 _SHORT_ID_PATTERN = r"\b[0-9a-f]{8}\b"
 _READ_IN_FULL = UserAction(
@@ -253,7 +254,10 @@ def _name_argument(action: UserAction, name: str) -> str:
             return _OPERAND_NOUNS[action.command]
         if action.command.startswith("task "):
             return "task"
-    return next((option for option, value in action.options if name in value), "")
+    for option, value in action.options:
+        if name in value:
+            return _OPTION_NOUNS.get(option, option)
+    return ""
 
 
 # --- in full -------------------------------------------------------------------------------------
