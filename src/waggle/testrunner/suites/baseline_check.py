@@ -127,10 +127,8 @@ async def check_baseline(
             suite_runner, commit, command, tested.suite, has_machine_sign=has_sign[command]
         )
     unexcused = pass_history.find_unexcused_failures(suite_runner, commit, tested.suite)
-    if excuses_failures:
-        warnings += _list_excuse_warnings(suite_runner, tested.suite)
-    else:
-        warnings += _list_race_warnings(suite_runner, tested.suite)
+    list_warnings = _list_excuse_warnings if excuses_failures else _list_race_warnings
+    warnings += list_warnings(suite_runner, tested.suite)
     return CheckedBaseline(
         tested=tested,
         warnings=tuple(filter(None, warnings)),
