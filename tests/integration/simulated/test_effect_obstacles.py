@@ -44,7 +44,7 @@ def test_a_remedy_removes_a_hold_before_its_device_has_seen_it(start_world):
 
     assert list_items(world) == ()
     (waiting,) = world.get_space("a").status().effects
-    assert f"on device {world.devices['b'].replicas[-1][:8]} checks it again" in waiting.why
+    assert f"on device {world.devices['b'].replicas[-1][:8]} to check it again" in waiting.why
 
 
 def test_a_hold_that_an_edit_has_not_removed_is_reported_again(start_world):
@@ -72,7 +72,7 @@ def test_the_text_of_a_report_never_becomes_an_action(start_world, obstacle):
 
     (item,) = list_items(world)
 
-    assert item.cause == f"effect mail: {text}"
+    assert item.cause == f"The effect “mail” is on hold. {text}."
     assert [action.command for action in item.actions] == ["", "task edit"]
     assert "trust" not in item.action
 

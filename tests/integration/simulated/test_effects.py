@@ -28,7 +28,7 @@ def test_an_attempt_that_only_a_log_knows_is_in_doubt(start_world, is_killed):
     faults.sync_everyone(world)
     faults.restore_remote(world, "a", Random(0))
     space = world.get_space("b")
-    with pytest.raises(waggle.UndecidedError, match="ledger has lost") as doubt:
+    with pytest.raises(waggle.UndecidedError, match="ledger has no record of it") as doubt:
         space.once("pay", pytest.fail)
     assert ("asleep" in doubt.value.next_step) == is_killed
 
@@ -132,8 +132,9 @@ def test_an_entry_that_must_be_understood_stops_effects_and_landings(start_world
     faults.write_unknown_entry(world, "a", world.get_space("a"), Random(0))
     faults.sync_everyone(world)
     target = world.read_target()
-    with pytest.raises(waggle.NotRunError, match=r"future\.hold.*upgrade waggle"):
+    with pytest.raises(waggle.NotRunError, match=r"future\.hold") as refusal:
         space.once("pay", pytest.fail)
+    assert "upgrade waggle" in refusal.value.next_step.lower()
     with pytest.raises(waggle.WaggleError, match=r"future\.hold"):
         space.land()
     space.task.add("write good to f1.py")
@@ -170,4 +171,4 @@ def test_the_advice_of_a_failed_effect_names_the_device_that_can_follow_it(start
     (item,) = world.get_space("a").status().attention
 
     assert "`waggle ledger restore`" in item.cause
-    assert f"that cause on device {world.devices['b'].replicas[-1][:8]}" in item.action
+    assert f"this problem on device {world.devices['b'].replicas[-1][:8]}" in item.action

@@ -57,8 +57,8 @@ def test_each_window_has_its_budget_and_says_when_that_is_used_up(start_month, c
     assert work(world) == 2
     stages = sorted(task.stage for task in world.get_space("a").task.list(all=True).tasks)
     assert stages == ["answered", "answered", "ready"]
-    assert count_messages(caplog, "the budget is used up until 12:00") == 2
-    assert not count_messages(caplog, "the budget starts again")
+    assert count_messages(caplog, "The budget starts again at 12:00") == 2
+    assert not count_messages(caplog, "before the worker ends")
 
 
 def test_goal_that_has_stopped_at_the_budget_goes_on_at_noon(start_month):
@@ -88,7 +88,8 @@ def test_worker_whose_end_is_after_noon_says_that_it_has_two_budgets(
     start_month, caplog, until, warnings
 ):
     work(start_month(until=until))
-    assert count_messages(caplog, "at 12:00, so this worker can spend $5.00 again") == warnings
+    assert count_messages(caplog, "The daily budget starts again at 12:00") == warnings
+    assert count_messages(caplog, "it can then spend another $5.00") == warnings
 
 
 def test_policy_is_loaded_again_once_its_missing_program_is_back(start_month):

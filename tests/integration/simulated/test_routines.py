@@ -108,7 +108,7 @@ def test_status_says_that_a_correction_came_after_the_other_set_was_sent(world):
     world.get_space("b").approve(tasks["b"][0], text="My own brief")
     reunite(world)
     (period,) = world.get_space("b").status().routines[0].periods
-    assert (period.state, "does not apply" in period.reason) == ("done", True)
+    assert (period.state, "does not carry over" in period.reason) == ("done", True)
 
 
 def test_a_refusal_keeps_its_set_against_an_earlier_one(world):
@@ -214,8 +214,11 @@ def test_after_three_days_without_the_remote_only_the_newest_brief_is_sent(world
 
     held = list_held_effects(world, "b")
     assert len(held) == 2
-    assert all("has gone on to a later period" in item.why for item in held)
-    assert "may then run it" in world.get_space("b").remark(held[0].task, "Send it anyway.").waiting
+    assert all("has since started a newer run" in item.why for item in held)
+    assert (
+        "may then run the effect"
+        in world.get_space("b").remark(held[0].task, "Send it anyway.").waiting
+    )
     actors.run_worker(world, "b")
     assert len(world.oracle.list_briefs()) == 2
 

@@ -63,7 +63,7 @@ def test_the_steps_after_a_dropped_one_stand_until_it_is_decided_otherwise(start
 
     assert list_values(program.run([5, 1])) == [5, 6]
     assert read_stages(space, [first, second, third]) == ["dropped", "replaced", "replaced"]
-    with pytest.raises(waggle.FailedError, match="builds on has changed"):
+    with pytest.raises(waggle.FailedError, match="that answer has changed"):
         program.run([1], after=third)
 
     space.task.edit(first.task, state="open")
@@ -110,9 +110,9 @@ def test_a_lost_chain_is_replaced_and_returns_unpaid_if_a_person_prefers_it(star
     won, lost = decide_apart(world, [1, 1, 1], [1, 100, 1])
     space = world.get_space("b")
     assert read_stages(space, lost) == ["answered", "conflict", "replaced"]
-    assert "replaced" in space.choose(lost[2].task).answers.why
+    assert "no longer in use" in space.choose(lost[2].task).answers.why
     program = CountingChain(world, "b")
-    with pytest.raises(waggle.FailedError, match="builds on has changed"):
+    with pytest.raises(waggle.FailedError, match="that answer has changed"):
         program.run([1], after=lost[2])
     steps = program.run([9, 9, 9])
     assert [(step.value, bool(step.conflict)) for step in steps] == [
@@ -162,7 +162,7 @@ def test_the_answer_that_an_effect_has_sent_stands_against_an_earlier_choice(sta
     faults.sync_everyone(world)
     (step,) = CountingChain(world, "a").run([9])
     assert step.value == 2
-    assert "relied on it" in step.conflict
+    assert "has already used it" in step.conflict
 
 
 def test_an_ordinary_question_names_the_choice_that_has_lost(start_world):

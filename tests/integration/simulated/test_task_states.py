@@ -39,7 +39,10 @@ def test_a_laptop_shows_the_states_of_the_worker(start_world):
 
     live.send_between_all(world)
     assert read_stages(world, "b") == ["landed", "unknown"]
-    assert "has not arrived" in world.get_space("b").task.show(second.task.id).queue_reason
+    assert (
+        "have not reached this device"
+        in world.get_space("b").task.show(second.task.id).queue_reason
+    )
     fetch_candidates(world, "b")
     assert read_stages(world, "b") == ["landed", "in review"]
     summary = world.get_space("b").status().work

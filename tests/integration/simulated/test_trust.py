@@ -118,7 +118,7 @@ def test_a_distrusted_device_refuses_to_write_until_its_advice_is_followed(start
     world.get_space("a").members.distrust(replica, reason="sold")
     faults.sync_everyone(world)
     space = world.get_space("b")
-    with pytest.raises(waggle.NotAllowedError, match=r"distrusted \(sold\)") as refusal:
+    with pytest.raises(waggle.NotAllowedError, match=r"is distrusted.*reason: sold") as refusal:
         space.task.add("lost")
     assert replica in refusal.value.next_step
     with pytest.raises(waggle.NotRunError, match="distrusted"):
@@ -147,7 +147,7 @@ def test_devices_that_have_distrusted_each_other_are_told_the_way_back(start_wor
 
     space = world.get_space("a")
     (note,) = space.members.trust(ids["b"], reason="found").notes
-    assert "does not send" in note
+    assert "will not get this decision" in note
     assert ids["a"] in note
     assert not space.members.trust(ids["a"], reason="found").notes
     faults.sync_everyone(world)
@@ -168,7 +168,7 @@ def test_a_cut_past_the_end_of_a_log_keeps_no_trust_and_its_advice_does(start_wo
     assert (result.member.decree.last, result.member.held_back) == (1000, None)
     assert [item.task for item in result.reopened] == [step.task]
     (note,) = result.notes
-    assert note.endswith(f"--after {result.member.entries}")
+    assert note.endswith(f"--after {result.member.entries}.")
     space.members.trust(stolen, reason="until it was stolen")
     space.members.distrust(stolen, after=result.member.entries, reason="stolen")
     assert read_answer(space, step.task) == ("1", "")

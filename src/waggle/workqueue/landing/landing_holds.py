@@ -83,8 +83,7 @@ def require_no_hold(space: LocalSpace, *, is_unattended: bool) -> None:
     if not block.is_pause:
         raise WaggleError(
             "environment",
-            f"nothing landed. {end_sentence(block.cause)} No change lands from this device until "
-            "that is resolved",
+            f"nothing landed. {block.cause}".removesuffix("."),
             join_sentences(format_actions(block.actions), "Afterwards, run `waggle land` again."),
         )
     if is_unattended:

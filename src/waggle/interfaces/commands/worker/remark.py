@@ -251,7 +251,8 @@ def _remark_on_task(
             waiting += " If no worker is running, start one with `waggle work`."
         if list_reports(space.refresh_view(), [task.id]):
             waiting = (
-                "It waits for the device that offers this task's effect, which may then run the "
+                "The message waits for the device that offers this task's effect, which may then "
+                "run the "
                 "effect."
             )
     return SentMessage(

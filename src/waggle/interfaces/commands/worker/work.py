@@ -16,7 +16,13 @@ from waggle.base.actions import UserAction
 from waggle.base.errors import EXIT_FAILED, EXIT_PARTIAL, InvalidError, WaggleError
 from waggle.base.utils.local_time import find_next_time, list_instants
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, format_dollars, join_sentences, sanitize_line
+from waggle.base.utils.text import (
+    format_count,
+    format_dollars,
+    format_local_time,
+    join_sentences,
+    sanitize_line,
+)
 from waggle.core.events import Event
 from waggle.core.log.space import LocalSpace
 from waggle.core.membership import enrollment
@@ -40,7 +46,6 @@ from waggle.interfaces.commands.landing.risky_changes import (
     format_risky_changes,
     list_risky_changes,
 )
-from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.members.enroll import (
     enroll_or_ensure_store,
 )
@@ -371,7 +376,8 @@ def _announce_next_budget(context: Context, options: WorkerOptions) -> None:
     day = read_budget_day(context.space.read_snapshot(), context.runtime.now_ms())
     renewal_ms = day.window.end_ms
     if options.budget_microusd and renewal_ms < (options.until_ms or 0) < NO_END_MS:
-        amount, renewal = format_dollars(options.budget_microusd), format_time(renewal_ms)
+        amount = format_dollars(options.budget_microusd)
+        renewal = format_local_time(renewal_ms, context.runtime.now_ms())
         message = (
             f"This worker may spend more than {amount} in all. The daily budget starts again at "
             f"{renewal}, before the worker ends, so it can then spend another {amount}."
