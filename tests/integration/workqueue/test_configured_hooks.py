@@ -71,7 +71,7 @@ def test_a_sandbox_whose_git_ignores_the_hooks_passes_nothing(project: Project) 
     old_git = f'[ "$1 $2" = "hook list" ] && exit 129\n[ "$1" = hook ] || exec {real_git} "$@"'
     project.add_hook(project.home / "old/bin/git", old_git)  # waggle's own calls start with -c
     project.env["PATH"] = f"{project.home}/old/bin:{project.env['PATH']}"
-    assert "cannot run in the sandbox" in project.try_change({"b.txt": "b\n"}).blocker
+    assert "cannot run in waggle's sandbox" in project.try_change({"b.txt": "b\n"}).blocker
 
 
 def test_a_push_hook_is_found(project: Project) -> None:

@@ -108,7 +108,7 @@ def test_apply_does_not_claim_a_submodule_and_does_not_cut_a_warning() -> None:
         task="t", candidate="c", author="ann", paths=[], submodules=["lib"], flags=(flag,)
     )
     text, _ = split_lines(apply.show(result))
-    assert text.startswith("None of ann's changes")
+    assert text.startswith("Applying ann's changes did not change any file")
     assert flag in text
 
 
