@@ -476,7 +476,7 @@ def test_stopped_revision_of_a_queue_candidate_leaves_nothing_to_resume(
     process.wait_for_event("started")
     assert queue_project.waggle("stop").status == 0
     ran = process.finish()
-    assert (ran.status, "Run the command again" in ran.result["error"]["next"]) == (130, True), ran
+    assert (ran.status, "`waggle remark " in ran.result["error"]["next"]) == (130, True), ran
     assert [item["status"] for item in queue_project.entries("run.end")] == ["done", "stopped"]
     assert queue_project.expect_error("race", "--resume")[1]["code"] == "not_found"
     assert queue_project.json("next")["counts"] == {"done": 1}

@@ -254,7 +254,8 @@ def test_the_developers_server_is_out_of_reach_and_services_get_no_key(
         ]
     workspace.json("task", "add", "Fix add")
     refused = workspace.waggle("work", "--agent", workspace.write_fixer(), "--json")
-    assert "the target branch's has not" in refused.result["error"]["message"]
+    message = refused.result["error"]["message"]
+    assert "[services] in your .waggle.toml are missing from that file on the branch" in message
 
 
 @pytest.mark.skipif(not landlock.get_abi_version(), reason="needs Landlock")
