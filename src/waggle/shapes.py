@@ -211,7 +211,8 @@ from waggle.interfaces.commands.status.assignments import Assignment
 from waggle.interfaces.commands.status.chain_status import ChainSummary
 from waggle.interfaces.commands.status.latest_race import LatestRace
 from waggle.interfaces.commands.status.prime import Prime
-from waggle.interfaces.commands.status.status import CandidateCount, RemoteShape, StatusShape
+from waggle.interfaces.commands.status.remotes import RemoteShape
+from waggle.interfaces.commands.status.status import CandidateCount, StatusShape
 from waggle.interfaces.commands.status.token_budget import Section
 from waggle.interfaces.commands.taskfile.import_tasks import Imported
 from waggle.interfaces.commands.taskfile.render import PageShape, Rendered

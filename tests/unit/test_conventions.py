@@ -319,6 +319,7 @@ def test_modules_query_only_their_own_tables() -> None:
     for name in TASK_QUERY_MODULES:
         owned[name] |= owned["core/state/tasks.py"]
     owned["agents/records/rival_runs.py"] |= owned["agents/records/runs.py"]  # also for its length
+    owned["core/votes/changes.py"] |= owned["core/votes/candidates.py"]  # likewise
     tables = set().union(*owned.values())
     assert len(tables) > 20
     foreign = {

@@ -27,6 +27,7 @@ from waggle.core.ledger.effect_doubts import EffectDoubt
 from waggle.core.ledger.effects import Effect
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.journal.quarantine import QuarantinedContent, QuarantinedEntry
+from waggle.core.log.view.last_word import RecordedDecision
 from waggle.core.log.view.statement_log import IgnoredDecision
 from waggle.core.membership.agent_status import AgentShape
 from waggle.core.state.answers import EffectUse
@@ -57,6 +58,7 @@ from waggle.isolation.clients.output.client_errors import describe_outage
 from waggle.workqueue.attention.facts import (
     AttentionFacts,
     InvalidLog,
+    LateNo,
     OpenRace,
     StuckTask,
     TaskConflict,
@@ -139,6 +141,7 @@ def list_examples() -> list[Example]:
         *_iter_worker_examples(),
         *_iter_forge_examples(),
         *_iter_conflict_examples(),
+        *_iter_late_examples(),
         *_iter_sync_examples(),
         *_iter_device_examples(),
     ]
@@ -523,6 +526,31 @@ def _build_fact(value: str, writer: str) -> Fact:
         id=_make_id(value), entity="ferry", attribute="capacity", value=value, source=None,
         writer=writer, at=make_timestamp(_NOW_MS), until=0, supersedes=(),
     )  # fmt: skip
+
+
+def _iter_late_examples() -> Iterator[Example]:
+    rejection = RecordedDecision(
+        id=_make_id("rejection"),
+        no_verb="rejected",
+        writer=f"{_LAPTOP}/kim",
+        at=make_timestamp(_NOW_MS - _HOUR_MS),
+        places=(),
+        saw={},
+        reason="Open orders must keep their price.",
+    )
+    landed = LateNo(no=rejection, title=_TITLE, task=_TASK, change=_CANDIDATE, fate="reverting")
+    yield _build_example(
+        "too late",
+        "You have rejected a change on the laptop, and the server has landed it before a sync.",
+        late_noes=[landed],
+    )
+    denial = replace(rejection, no_verb="denied", reason="")
+    started = LateNo(no=denial, title="Pay invoice 7", task=_TASK, request=_make_id("request"))
+    yield _build_example(
+        "too late",
+        "You have denied an effect on the laptop, and the server has run it before a sync.",
+        late_noes=[started],
+    )
 
 
 def _iter_sync_examples() -> Iterator[Example]:

@@ -19,6 +19,8 @@ PREFIX_CHARS_MIN = 4
 SEEN_ID_CHARS = 12
 """The length of each id in a `seen` value, which names the writes that a reader has seen."""
 DEFAULT_SPACE = "main"
+WORKER_NAME_PREFIX = "worker-"
+"""The prefix of every worker's name."""
 """The space used when none is specified."""
 DEFAULT_LISTING_HINT = (
     "Run `waggle task list` (--all adds finished tasks), then `waggle show TASK`, to list the ids."

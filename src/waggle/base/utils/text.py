@@ -304,6 +304,15 @@ def format_duration(seconds: float) -> str:
     )
 
 
+def format_age(ms: int) -> str:
+    """Format a duration in milliseconds as days, hours, minutes or seconds."""
+    seconds = ms // 1000
+    for unit_seconds, unit in ((86_400, "days"), (3600, "hours"), (60, "minutes")):
+        if seconds >= 2 * unit_seconds:
+            return f"{seconds // unit_seconds} {unit}"
+    return format_count(seconds, "second")
+
+
 def shorten_id(full_id: str) -> str:
     """Return the abbreviated form of an id that is shown to users."""
     return full_id[:8]

@@ -3,6 +3,8 @@
 registers.py         multi-value registers, used for task fields and facts
 tasks.py             tasks and their state
 fields.py            the fields of tasks, and removals
+removals.py          a person's removal or drop, which stands against an unseen edit
+decision_text.py     who has said no, and what has become of that
 edit_rules.py        which writes an edit supersedes
 cycles.py            dependency cycles among tasks
 dependency_gaps.py   the dependencies that an import could not give to a task

@@ -57,3 +57,5 @@ class EffectTask(Model, frozen=True, kw_only=True):
     """What that person has to remove, such as `stopped`, if its device has reported that."""
     arose_ms: int = 0
     """Since when it has waited for them. Unlike `since_ms`, a retry does not move it."""
+    is_approved: bool = False
+    """For one that has failed, whether a person had approved `request`."""

@@ -128,6 +128,12 @@ def list_tasks(
     return [row_to_task(db, row) for row in db.execute(query, (*values, *labels, id_list, limit))]
 
 
+def list_dropped_task_ids(db: sqlite3.Connection) -> set[str]:
+    """Return the ids of the dropped tasks that are not removed."""
+    query = "SELECT id FROM task WHERE visible = 1 AND state = 'dropped'"
+    return {task for (task,) in db.execute(query)}
+
+
 def iter_task_ids(db: sqlite3.Connection) -> Iterator[str]:
     """Yield the id of every task, even if it was removed."""
     return (task for (task,) in db.execute("SELECT id FROM task"))

@@ -2,6 +2,7 @@
 
 candidate_entries  the entries that publish a candidate
 candidates         proposed changes and their authors
+changes            what identifies the change that a candidate makes
 votes              votes on candidates
 checks             results of commands that were run on candidates
 rulings            the operator's rulings and rejections

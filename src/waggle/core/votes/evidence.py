@@ -55,7 +55,7 @@ def has_failed(candidate: BallotCandidate) -> bool:
 
 def is_passing(candidate: BallotCandidate) -> bool:
     """Return whether a candidate is trusted and still in the running, and so counts as a rival."""
-    is_out = candidate.rejected is not None or candidate.is_outdated
+    is_out = candidate.is_denied or candidate.is_outdated
     return not (is_out or has_failed(candidate) or is_untrusted(candidate))
 
 

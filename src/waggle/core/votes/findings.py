@@ -139,7 +139,7 @@ def _find_outdated_tests(
     """Report the existing tests that agents of two model families break."""
     breakers: dict[str, list[BallotCandidate]] = {}
     for item in ranked:
-        is_out = item.rejected is not None or item.is_outdated or is_untrusted(item)
+        is_out = item.is_denied or item.is_outdated or is_untrusted(item)
         if item.verdict and not is_out:
             for test in item.verdict.broken_tests:
                 breakers.setdefault(test, []).append(item)

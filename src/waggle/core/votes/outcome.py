@@ -187,6 +187,7 @@ def rank_candidates(
         settled = (
             not_rejected,
             candidate.id == operator_choice,
+            not candidate.objection,
             candidate.ruling_effect,
             candidate.id in decided,
             candidate.id == on_branch,
@@ -342,15 +343,15 @@ def find_decided_candidates(
     return frozenset(
         candidate.id
         for candidate in ballot.candidates
-        if first_approvals.get(candidate.id, 0) >= needed and candidate.rejected is None
+        if first_approvals.get(candidate.id, 0) >= needed and not candidate.is_denied
     )
 
 
 def _get_operator_chosen_winner(ballot: Ballot, candidate: BallotCandidate) -> Place | None:
     """Return the first rank as set by an operator, or None if the rules determine it."""
-    if candidate.rejected is not None:
-        decision = f"A person rejected {candidate.name}'s candidate."
-        return _place_by_decision(candidate, RULED_OUT, decision, candidate.rejected)
+    if candidate.is_denied:
+        decision = candidate.objection or f"A person rejected {candidate.name}'s candidate."
+        return _place_by_decision(candidate, RULED_OUT, decision, candidate.rejected or "")
     if not ballot.rulings:
         return None
     ruling = ballot.rulings[0]
@@ -385,14 +386,15 @@ def _build_ranked_candidate(
     pair: Sequence[BallotCandidate],
 ) -> Place:
     candidate = pair[0]
-    if candidate.rejected is not None:
-        reason = f"a person rejected it: {candidate.rejected or 'no reason given'}"
+    if candidate.is_denied:
+        rejection = f"a person rejected it: {candidate.rejected or 'no reason given'}"
+        reason = candidate.objection or rejection
         return Place(rank=rank, candidate=candidate, by=REJECTED, explain=lambda: reason)
     if len(pair) == 1:
         by = "only" if rank == 1 else "last"
         return Place(rank=rank, candidate=candidate, by=by, explain=str)
     other = pair[1]
-    if other.rejected is not None:
+    if other.is_denied:
         reason = "the next candidate was rejected"
         return Place(rank=rank, candidate=candidate, by=NEXT_REJECTED, explain=lambda: reason)
     if candidate.ruling_effect != other.ruling_effect:
@@ -574,7 +576,7 @@ _RUNNER_UP_REASONS = {
 def _compute_status(
     ballot: Ballot, contenders: Sequence[BallotCandidate], decided: frozenset[str], *, forked: bool
 ) -> Status:
-    contenders = [item for item in contenders if item.rejected is None]
+    contenders = [item for item in contenders if not item.is_denied]
     if not contenders:
         return "open"
     # A ruling of "none so far" does not apply to candidates published after it.

@@ -50,7 +50,7 @@ class RankingFold:
     """The fold for ranking entries. See view/folds.py for the contract of a fold."""
 
     name = "choice"
-    version = 25
+    version = 26
     kinds: tuple[type[Body], ...] = (
         Candidate,
         AttachedCommits,

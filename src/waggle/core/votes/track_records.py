@@ -19,7 +19,7 @@ from waggle.core.log.view.view import lookup_interned_names
 from waggle.core.votes import candidates, checks, rulings, tiebreak, votes
 from waggle.core.votes.candidates import AuthoredCandidate
 from waggle.core.votes.checks import NEVER
-from waggle.core.votes.rulings import PastDecision
+from waggle.core.votes.rulings import DatedDecision
 from waggle.core.votes.voter_weights import (
     ESTABLISHED_RECORD_MIN,
     OutcomeTotals,
@@ -261,7 +261,7 @@ def _determine_candidate_correctness(
 
 
 def _replay_decisions(
-    candidate: AuthoredCandidate, decisions: Sequence[PastDecision], digests: Mapping[str, str]
+    candidate: AuthoredCandidate, decisions: Sequence[DatedDecision], digests: Mapping[str, str]
 ) -> bool | None:
     """Return whether `decisions` chose a candidate's change, or None if they do not cover it."""
     is_rejected = {decision.candidate: decision.rejects for decision in decisions}

@@ -6,6 +6,7 @@ chosen_digests      one reader's use of the digests that the view keeps for earl
 finished_questions  the questions whose answers need not be read again
 text_versions       which version of its task's text a candidate was made for
 answer_states       records a choice, and the state that follows from it for older versions
+objections          the changes that a person's no covers, although it names another entry
 representatives     the candidate that other work is based on
 step_evidence       which tasks' answers count for a question: its own, and those of its twins
 steps               what devices have decided differently, or without being trusted

@@ -12,7 +12,8 @@ from waggle.base.utils.text import join_sentences
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.deliveries import is_any_delivered
-from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
+from waggle.core.state.fields import is_bookkeeping
+from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.state.voters import count_deciding_votes, get_task_rule
 from waggle.core.votes import ballot, candidates, outcome
 from waggle.core.votes.answer_ranking import rank_answers
@@ -20,6 +21,7 @@ from waggle.core.votes.ballot import Ballot, BallotCandidate
 from waggle.core.votes.briefings import Briefing, read_briefings
 from waggle.core.votes.outcome import Outcome, Stage
 from waggle.core.votes.rules import DEFAULT_RULE
+from waggle.core.winners import objections
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.representatives import find_landed, find_representative
 
@@ -69,9 +71,31 @@ def _read_ballot(space: LocalSpace, task: Task, *, with_track_records: bool = Tr
             corrected.append(candidate)
     # A ruling belongs to the text too.
     rulings = [item for item in stored_ballot.rulings if item.candidate not in outdated]
-    return msgspec.structs.replace(
+    current = msgspec.structs.replace(
         stored_ballot, candidates=tuple(corrected), rulings=tuple(rulings)
     )
+    return _add_objections(space, task, current)
+
+
+def _add_objections(space: LocalSpace, task: Task, task_ballot: Ballot) -> Ballot:
+    """Mark the changes in `task_ballot` that a person's no covers without naming them."""
+    view = space.read_snapshot()
+    if task.body.wants_answer or not objections.filter_tasks_with_noes(view.db, [task.id]):
+        return task_ballot
+    # A change that was taken stays the winner. If the no came too late, `status` says so.
+    state = read_task_fields(view.db, task.id, "state")["state"].latest_head
+    is_applied = task.state == "done" and not is_bookkeeping("state", state)
+    if is_applied or find_landed(view, task_ballot):
+        return task_ballot
+    found = objections.read_objections(space, task.id)
+    marked = []
+    for candidate in task_ballot.candidates:
+        is_out = candidate.ruling_effect == candidates.RulingEffect.RULED_OUT
+        if candidate.id in found and candidate.rejected is None and not is_out:
+            marked.append(msgspec.structs.replace(candidate, objection=found[candidate.id].cause))
+        else:
+            marked.append(candidate)
+    return msgspec.structs.replace(task_ballot, candidates=tuple(marked))
 
 
 def _mark_outdated(candidate: BallotCandidate, reason: str) -> BallotCandidate:

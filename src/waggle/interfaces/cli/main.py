@@ -151,7 +151,9 @@ class SessionOptions(Struct, frozen=True, kw_only=True):
 
 
 def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
-    from waggle.interfaces.commands import named_output  # `--version` and `--help` do not need it
+    # `--version` and `--help` do not need these.
+    from waggle.interfaces.commands import named_output
+    from waggle.interfaces.commands.device.after_write import execute_for_person
 
     operation, values = parsed.operation, dict(parsed.values)
     as_json = bool(values.pop("as_json"))
@@ -173,7 +175,8 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
     def execute_command() -> tuple[Struct, str | None]:
         session.wait_for_tokens(context)
         with nullcontext() if as_json else named_output.use_current_names(context):
-            result = context.execute(operation, operation.request_type(**values))
+            request = operation.request_type(**values)
+            result = execute_for_person(context, operation, request)
         if not (as_json or session.wants_token):  # plain output shows no token of a write
             return result, None
         return result, session.create_token(context, operation)

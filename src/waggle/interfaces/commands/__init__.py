@@ -9,6 +9,7 @@
   table_lookup     finds the table in which a command with a row's id runs
   cancellable      long-running work in its own thread
   edit_upkeep      applies accepted edits to shared files after every command
+  unsent_writes    whether a command's write has left this device
   named_output     supplies the devices' names to the output that people read
   local_time       shows a result's time in the reader's time zone
 

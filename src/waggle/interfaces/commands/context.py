@@ -182,7 +182,7 @@ class Context:
                 if local_files.JOURNAL.exists(self.repository.store_dir):
                     # Check the key first, because a command may have many side effects.
                     _ = self.earlier_write_with_same_key
-        previous_write = self._last_write
+        previous_write = self.last_write
         try:
             with explain_failed_imports():
                 if operation.reads and operation.progress_style == "nothing":
@@ -190,7 +190,7 @@ class Context:
                         return operation.run(self, request)
                 return operation.run(self, request)
         except WaggleError as error:
-            last_write = self._last_write
+            last_write = self.last_write
             if (
                 last_write is None
                 or last_write is previous_write
@@ -226,7 +226,7 @@ class Context:
                 self._holds = None
 
     @property
-    def _last_write(self) -> Written | None:
+    def last_write(self) -> Written | None:
         """The most recent write through the space, if the space is open."""
         return None if self._space is None else self._space.last_written
 

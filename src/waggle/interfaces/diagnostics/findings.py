@@ -15,7 +15,6 @@ from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.model import Model
 from waggle.base.utils.sqlite import is_unwritable_error, open_connection
-from waggle.base.utils.text import format_count
 from waggle.core.log.journal.config import load_config
 from waggle.core.log.journal.journal import Journal
 from waggle.core.log.space import Runtime
@@ -128,12 +127,3 @@ def format_diagnoses(findings: Iterable[Diagnosis]) -> Iterator[str]:
         yield f"{finding.severity:<8} {first}"
         for line in (*details.splitlines(), *finding.next_step.splitlines()):
             yield f"         {line}"
-
-
-def format_age(ms: int) -> str:
-    """Format a duration in milliseconds as days, hours, minutes or seconds."""
-    seconds = ms // 1000
-    for unit_seconds, unit in ((86_400, "days"), (3600, "hours"), (60, "minutes")):
-        if seconds >= 2 * unit_seconds:
-            return f"{seconds // unit_seconds} {unit}"
-    return format_count(seconds, "second")

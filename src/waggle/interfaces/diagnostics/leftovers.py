@@ -5,11 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import format_age, format_count
 from waggle.interfaces.diagnostics.findings import (
     DeviceState,
     Diagnoses,
-    format_age,
     make_note,
     make_warning,
 )

@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 from waggle.base.git.locate import LOG_REF_PREFIX
 from waggle.base.git.subprocess_git import MissingObjectError
 from waggle.base.utils.clock import is_in_future, timestamp_to_millis
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import format_age, format_count
 from waggle.core.log.format.device_labels import format_device, is_showing_names
 from waggle.core.log.format.segment import ENTRIES_FILE
 from waggle.core.log.storage.archive import ArchiveReader
@@ -22,7 +22,6 @@ from waggle.core.state.device_names import load_shown_names
 from waggle.interfaces.diagnostics.findings import (
     DeviceState,
     Diagnoses,
-    format_age,
     make_error,
     make_note,
     make_ok,

@@ -25,6 +25,7 @@ from waggle.core.votes.answer_schemas import compact_schema
 from waggle.interfaces import system
 from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.device.after_write import execute_for_person
 from waggle.interfaces.commands.named_output import prepare_report
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
@@ -169,7 +170,7 @@ class ActionRunner:
             elif name == "task edit" and "shown" in fields:
                 arguments = keep_edited_fields(context.space, request, fields)
             bind_to_shown(context, name, fields)
-            result = context.execute(operation, _inline_schema(arguments))
+            result = execute_for_person(context, operation, _inline_schema(arguments))
             if passphrase:
                 self._failed_attempts = 0
             self._actions[key].is_partial = operation.status(result) != 0

@@ -10,6 +10,7 @@ import contextlib
 import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator
+from functools import lru_cache
 
 import msgspec
 from msgspec import Struct
@@ -130,15 +131,25 @@ def format_diff_for_prompt(repository: Repository, before: str, after: str) -> s
 
 def is_same_change(repository: Repository, first: tuple[str, str], second: tuple[str, str]) -> bool:
     """Return whether two pairs of commits differ by the same lines, wherever those lines are."""
-    git = commits.open_common_git(repository)
     try:
-        patches = [
-            commits.run_diff_tree(repository, *pair, "-p", "-U0") for pair in (first, second)
-        ]
-        ids = [git.run("patch-id", "--stable", data=patch).split()[:1] for patch in patches]
+        return _compute_patch_id(repository, *first) == _compute_patch_id(repository, *second)
     except WaggleError:  # one of them is unreadable, so they cannot be compared
         return False
-    return ids[0] == ids[1]
+
+
+def identify_change(repository: Repository, base: str, commit: str) -> str:
+    """Return what is equal if `is_same_change` holds, or "" for an empty or unreadable change."""
+    try:
+        return _compute_patch_id(repository, base, commit)
+    except WaggleError:  # this clone lacks one of the commits
+        return ""
+
+
+@lru_cache(maxsize=1024)
+def _compute_patch_id(repository: Repository, base: str, commit: str) -> str:
+    patch = commits.run_diff_tree(repository, base, commit, "-p", "-U0")
+    output = commits.open_common_git(repository).run("patch-id", "--stable", data=patch)
+    return output.decode().partition(" ")[0]
 
 
 # --- Sensitive files -----------------------------------------------------------------------------

@@ -4,6 +4,7 @@ items               what an item is, and its kinds
 facts               what the rules go by
 race_reader         observes the facts about races
 task_reader         observes which tasks are stopped or have lost a dependency
+decision_reader     observes the yeses that a no blocks, and the noes that came too late
 queue_notices       tasks on hold, and devices with an older version
 summary_shapes      the summary of a queue
 unreviewed_changes  the changes in it that no reviewer has seen
@@ -11,6 +12,7 @@ rule                the pure function that lists the items
 task_items          its rules for tasks, races and effects
 device_items        its rules for this device, its agents and its data
 conflict_items      its rules for writers that disagree
+decision_items      its rules for decisions that have crossed between devices
 worker_states       whether each worker is alive, and the rule for one that is lost
 forge_items         its rules for the forge, pull requests and refused landings
 forge_waits         what this clone's rounds with the forge have left to a person

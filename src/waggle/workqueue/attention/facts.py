@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from msgspec import Struct
 
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from waggle.agents.races.running import RunningAgent
     from waggle.core.ledger.effect_doubts import EffectDoubt
     from waggle.core.log.journal.quarantine import QuarantinedEntry
+    from waggle.core.log.view.last_word import RecordedDecision
     from waggle.core.membership.agent_status import AgentShape
     from waggle.core.state.claims import Claim
     from waggle.core.state.effect_shapes import EffectTask
@@ -78,6 +79,30 @@ class TaskStop(Struct, frozen=True):
 
     at_ms: int
     is_by_user: bool
+
+
+class BlockedYes(Struct, frozen=True):
+    """A person's yes that does not count, because its device had not received someone's no."""
+
+    id: str
+    text: str
+
+
+LandedFate = Literal["stays", "reverting", "gone"]
+
+
+class LateNo(Struct, frozen=True, kw_only=True):
+    """A person's no that was not synced in time to stop a landing or an effect."""
+
+    no: RecordedDecision
+    title: str
+    task: str | None
+    change: str = ""
+    """The candidate that has landed, if this is about one."""
+    fate: LandedFate = "stays"
+    """What has become of that candidate on its branch since."""
+    request: str = ""
+    """Otherwise, a request for the effect that has started."""
 
 
 class TaskConflict(Struct, frozen=True):
@@ -155,6 +180,9 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     routines: tuple[RoutineStatus, ...] = ()
     forge_items: Sequence[AttentionItem] = ()
     """What the forge and its pull requests need from a person."""
+    blocked_yeses: Mapping[str, BlockedYes] = {}
+    """By the id of the candidate, request or task, or "" for the pause."""
+    late_noes: Sequence[LateNo] = ()
 
     fact_conflicts: Sequence[Register[Fact]] = ()
     task_conflicts: Sequence[TaskConflict] = ()

@@ -413,9 +413,20 @@ def _is_in_merge_queue(task: str, facts: AttentionFacts) -> bool:
 
 def _build_lost_race_item(race: OpenRace) -> AttentionItem | None:
     outcome = race.outcome
-    if race.has_ruling or not outcome.places:
+    if not outcome.places:
         return None
     best = outcome.places[0].candidate
+    if best.objection:
+        approve = build_approve_action(best.id, outcome="make it the winner all the same")
+        choices = (
+            approve,
+            build_reject_action(best.id),
+            build_show_action(best.id, "See the change"),
+        )
+        item = build_item("review", best.id, race.title, Reason(best.objection, choices))
+        return replace(item, candidate=best.id, verdict=best.verdict)
+    if race.has_ruling:
+        return None
     verdict = best.verdict if best.rejected is None else None
     if verdict and verdict.awaits_review:
         actions = _list_take_actions(race, best.id)

@@ -8,6 +8,7 @@ line_copies      compares the tasks that several devices imported from one line
 duplicate_tasks  removes tasks that several devices imported from the same line
 surplus_sets     keeps one set of tasks for each round of a goal and each period of a routine
 set_decisions    whether a person has decided anything about one of two such sets
+denied_changes   holds the changes that a person's no covers, although it names another entry
 goal_chains      reads the rounds of each goal, and holds the tasks that may not start
 goal_outcomes    whether a goal is still met, and what waits for that
 goal_runs        what the recorded runs of a goal's test mean for the queue and for effects

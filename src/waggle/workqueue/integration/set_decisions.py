@@ -39,10 +39,23 @@ def list_decided_copies(view: ViewSnapshot, tasks: Collection[str]) -> list[str]
     """Return a decided task of each set whose place the set of one of `tasks` has taken."""
     decided = []
     for own in task_sets.list_sets_of_tasks(view, tasks):
-        copies = task_sets.list_sets_of_slot(view, own.slot)
-        copies += _list_outdated_neighbors(view, own)
-        decided += [find_decided_task(view, copy) for copy in copies if copy.id != own.id]
+        decided += [find_decided_task(view, copy) for copy in _list_copies(view, own)]
     return list(dict.fromkeys(filter(None, decided)))
+
+
+def list_copied_tasks(view: ViewSnapshot, task: str) -> list[str]:
+    """Return the tasks of the other sets that were made for the same round or period as `task`."""
+    return [
+        other
+        for own in task_sets.list_sets_of_tasks(view, [task])
+        for copy in _list_copies(view, own)
+        for other in copy.tasks
+    ]
+
+
+def _list_copies(view: ViewSnapshot, own: TaskSet) -> list[TaskSet]:
+    copies = task_sets.list_sets_of_slot(view, own.slot) + _list_outdated_neighbors(view, own)
+    return [copy for copy in copies if copy.id != own.id]
 
 
 def _list_outdated_neighbors(view: ViewSnapshot, own: TaskSet) -> list[TaskSet]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 import msgspec
 
@@ -10,15 +10,18 @@ from waggle.agents.races.undecided import is_raced_candidate
 from waggle.base.actions import Reason
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
+from waggle.core.log.view.decision_log import list_recorded
+from waggle.core.log.view.last_word import Decisions, RecordedDecision
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.fields import FieldWrite, is_bookkeeping
-from waggle.core.state.tasks import read_latest_edits
+from waggle.core.state.tasks import read_latest_edits, read_task_fields
 from waggle.core.task_actions import (
     TaskNotice,
     build_choose_action,
     build_note_action,
     build_remove_action,
 )
+from waggle.core.votes import rulings
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 
 
@@ -27,7 +30,7 @@ def explain_reverted_races(
 ) -> dict[str, TaskNotice]:
     """Return why each reverted race of `queue` waits for a person, by task.
 
-    The wait ends once a person approves a candidate, or changes what the task asks for.
+    The wait ends once a person who knows of that approves a candidate, or changes the task's text.
     """
     by_task = group_by(queue.candidates.values(), lambda candidate: candidate.task)
     landed = (queue.candidates[item] for item in on_target)
@@ -40,17 +43,19 @@ def explain_reverted_races(
         candidates = by_task[task]
         holder = queue.holders.get(task)
         is_claimed = holder is not None and not holder.is_worker
-        reverted_ms = _get_reopening_ms(edits.get((task, "state")))
+        rejected_ms = 0
         if not is_claimed:  # a race's claim keeps workers away while its person is choosing
-            reverted_ms = max(reverted_ms, _find_rejection_ms(candidates))
+            rejected_ms = _find_rejection_ms(candidates)
+        reopenings = _list_reopenings(view, task, edits.get((task, "state")))
+        reverted_ms = max([rejected_ms, *(timestamp_to_millis(edit.at) for edit in reopenings)])
         if not (reverted_ms and _is_after_race(view, candidates, reverted_ms)):
             continue
-        resumed = [candidate.approved_at for candidate in candidates]
-        # An edit that only corrects the text would let an earlier approval land.
-        if not any(item.approved and not item.is_outdated for item in candidates):
-            texts = filter(None, (edits.get((task, "prompt")), edits.get((task, "note"))))
-            resumed += [timestamp_to_millis(edit.at) for edit in texts if _is_by_person(view, edit)]
-        if max(resumed) <= reverted_ms:
+        if any(candidate.merged_at > reverted_ms for candidate in candidates):
+            continue
+        past = rulings.list_past_decisions(view.db, [task])
+        noes = [item.record for item in past if item.made == rejected_ms]
+        noes += list_recorded(view.db, (edit.id for edit in reopenings))
+        if Decisions(noes, _list_yeses(view, task, candidates, past, edits)).list_standing():
             notices[task] = TaskNotice(
                 _explain_wait(task, is_claimed=is_claimed),
                 since_ms=reverted_ms,
@@ -60,12 +65,31 @@ def explain_reverted_races(
     return notices
 
 
-def _get_reopening_ms(state: FieldWrite | None) -> int:
-    """Return when a person has reopened the task whose latest edit is `state`, or 0."""
+def _list_yeses(
+    view: ViewSnapshot,
+    task: str,
+    candidates: Sequence[QueuedCandidate],
+    past: Sequence[rulings.PastDecision],
+    edits: Mapping[tuple[str, str], FieldWrite],
+) -> list[RecordedDecision]:
+    """Return the decisions by which a person can have the queue take up `task` after its race."""
+    approvals = {(candidate.id, candidate.approved_at) for candidate in candidates}
+    yeses = [item.record for item in past if (item.candidate, item.made) in approvals]
+    # An edit that only corrects the text would let an earlier approval land.
+    if not any(item.approved and not item.is_outdated for item in candidates):
+        texts = filter(None, (edits.get((task, "prompt")), edits.get((task, "note"))))
+        yeses += list_recorded(view.db, (edit.id for edit in texts if _is_by_person(view, edit)))
+    return yeses
+
+
+def _list_reopenings(view: ViewSnapshot, task: str, state: FieldWrite | None) -> list[FieldWrite]:
+    """Return people's current edits that reopen `task`, whose latest edit of its state is given."""
     if state is None or is_bookkeeping("state", state):
-        return 0
-    name, _ = msgspec.json.decode(state.value)
-    return timestamp_to_millis(state.at) if name == "open" else 0
+        return []
+    # A later edit by someone who had not synced leaves an undo among the current states.
+    states = read_task_fields(view.db, task, "state")["state"].heads
+    edits = (edit for edit in states if edit.id != task)
+    return [edit for edit in edits if msgspec.json.decode(edit.value)[0] == "open"]
 
 
 def _find_rejection_ms(candidates: Sequence[QueuedCandidate]) -> int:

@@ -99,6 +99,8 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     """The other branches that tasks have yet to land on."""
     local_results: tuple[str, ...] | None = None
     """What lands without a pull request, if `results` has tasks from a forge."""
+    reverting: tuple[str, ...] = ()
+    """The landed candidates that the next landing reverts."""
 
     @property
     def landing_results(self) -> tuple[str, ...]:

@@ -14,6 +14,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.clock import DRIFT_MS_MAX, make_timestamp
+from waggle.base.utils.text import format_age
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.log.storage.commit import format_log_ref
@@ -21,7 +22,7 @@ from waggle.core.state.tasks import TaskAdd
 from waggle.core.votes.candidates import Candidate
 from waggle.interfaces.diagnostics import machine
 from waggle.interfaces.diagnostics.device import run_checks
-from waggle.interfaces.diagnostics.findings import Diagnosis, format_age
+from waggle.interfaces.diagnostics.findings import Diagnosis
 from waggle.interfaces.diagnostics.machine import (
     DISK_BYTES_FULL,
     DISK_BYTES_LOW,

@@ -81,10 +81,10 @@ def test_a_rejection_says_what_it_cannot_undo() -> None:
     assert commands == ["waggle task edit t --note TEXT", "waggle land", "waggle approve c"]
 
 
-def test_a_rejection_asks_for_a_worker_and_a_sync_only_if_no_worker_runs() -> None:
+def test_a_rejection_asks_for_a_worker_only_if_no_worker_runs() -> None:
     decision = replace(DECISION, state="ready")
-    result = Rejected(results=["c"], instead={"t": None}, rejected=[decision], needs_sync=True)
-    assert split_lines(reject.show(result))[1][:2] == ["waggle work", "waggle sync"]
+    result = Rejected(results=["c"], instead={"t": None}, rejected=[decision])
+    assert split_lines(reject.show(result))[1] == ["waggle work", "waggle approve c"]
     text, commands = split_lines(reject.show(replace(result, has_worker=True)))
     assert "A worker is running" in text
     assert commands == ["waggle approve c"]

@@ -6,11 +6,11 @@ from msgspec.structs import replace
 
 from waggle.base.actions import UserAction, format_lines
 from waggle.core.votes.verdicts import Verdict
-from waggle.interfaces.commands.effects.effects import Approved
 from waggle.interfaces.commands.landing.landed import Landed
 from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.commands.results.approve import Decision, Rejected
 from waggle.interfaces.commands.worker.answer import Answered
+from waggle.interfaces.commands.worker.pause import Paused
 from waggle.interfaces.web.item_forms import FORM_COMMANDS
 from waggle.interfaces.web.result_lines import list_result_lines
 
@@ -44,10 +44,11 @@ def test_a_rejection_says_what_it_cannot_undo() -> None:
 
 
 def test_only_the_terminal_advises_a_command_that_has_a_button() -> None:
-    result = Approved(request="r", allowed=True, warning="Nobody has read it.", needs_sync=True)
-    terminal = "\n".join(format_lines(load_command("effects approve").show(result)))
-    assert "`waggle sync`" in terminal
-    assert "Nobody has read it." in describe("effects approve", result)
+    result = Paused(paused=True, by=None, since=None, reason="A freeze")
+    terminal = "\n".join(format_lines(load_command("pause").show(result)))
+    assert "`waggle resume`" in terminal
+    assert "A freeze" in describe("pause", result)
+    assert "`waggle resume`" not in describe("pause", result)
 
 
 def test_a_landing_does_not_claim_tests_that_did_not_run() -> None:

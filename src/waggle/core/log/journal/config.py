@@ -43,6 +43,8 @@ class Config(Struct, frozen=True, kw_only=True):
     """The names or URLs of the git remotes that `waggle sync` uses. The default is `origin`."""
     local_only: bool = False
     """Whether the log and checkpoints stay on this machine, whatever remotes there are."""
+    sync_after_write: bool = False
+    """Whether a command by which a person adds or decides something then syncs once."""
     spaces: tuple[str, ...] = ()
     """The spaces that `waggle sync` and `waggle up` sync. The default is all local spaces."""
     prefix: str = LOG_REF_PREFIX
@@ -228,6 +230,10 @@ remotes = {_format_toml_value(config.remotes)}
 
 # Uncomment this to keep the log and checkpoints on this machine, although there is a remote.
 # local_only = true
+
+# Uncomment this to sync after each command by which you add or decide something, so that your other
+# devices get it without `waggle sync`.
+# sync_after_write = true
 
 # The spaces that `waggle sync` and `waggle up` sync. Default: all spaces in this store.
 spaces = {_format_toml_value(config.spaces)}

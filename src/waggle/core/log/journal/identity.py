@@ -24,6 +24,7 @@ from waggle.base.utils.files import (
     write_private_file,
 )
 from waggle.base.utils.ids import compute_next_hash, derive_replica_id, is_hex, is_replica_id
+from waggle.core.log.format.entry import SAW_LOGS_MAX
 from waggle.core.log.format.line import encode_body, validate_name
 from waggle.core.log.journal.journal import Journal, PendingLine
 
@@ -228,7 +229,11 @@ def _salvage_uncommitted_entries(store_dir: str, journal: Journal, space: str) -
         files = {path: data for _, path, data in journal.get_attached_files(space, seq, seq)}
         commits = journal.get_attached_commits(space, seq, seq)
         pending.append(
-            PendingLine(encode_reappended_body(entry_id, line), content=files, commits=commits)
+            PendingLine(
+                encode_reappended_body(journal.replica, entry_id, line),
+                content=files,
+                commits=commits,
+            )
         )
     return pending
 
@@ -250,12 +255,15 @@ def list_damaged_files(store_dir: str) -> list[str]:
     return [os.path.join(directory, name) for name in sorted(list_dir_if_present(directory))]
 
 
-def encode_reappended_body(entry_id: str, line: bytes) -> bytes:
-    """Return the body for appending an entry again, with `was` set to its original id."""
+def encode_reappended_body(replica: str, entry_id: str, line: bytes) -> bytes:
+    """Return the body for appending an entry of `replica` again, with its original id as `was`."""
     fields = json.loads(line)
     was = fields.pop("was", entry_id)
     fields.pop("key", None)  # in `keyed`, the key still refers to the original entry
-    fields.pop("at")
+    at = fields.pop("at")
+    if "saw" in fields:  # other decisions know this one by its place, and may outlast that log
+        places = [*fields.get("was_at", ()), (replica, at)]
+        fields["was_at"] = places[-SAW_LOGS_MAX:]
     return encode_body(fields.pop("kind"), fields.pop("by"), fields, was=was)
 
 

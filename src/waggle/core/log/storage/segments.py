@@ -351,4 +351,6 @@ def build_pending_line(objects: Repo, logs: SegmentReader, oid: str, link: Link)
     content = {path: objects.read_file(oid, f"{CONTENT_DIR}/{link.seq}/{path}") for path in paths}
     # An entry mentions the id of each commit that is attached for it.
     commits = [parent for parent in logs.get_parents(oid) if parent.encode() in link.line]
-    return PendingLine(encode_reappended_body(link.id, link.line), content=content, commits=commits)
+    _, statement = next(logs.walk_backward(oid))
+    encoded = encode_reappended_body(statement.replica, link.id, link.line)
+    return PendingLine(encoded, content=content, commits=commits)

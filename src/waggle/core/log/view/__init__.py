@@ -14,6 +14,8 @@ copies           which entry stands for one that was appended again
 trust            which logs are accepted and how far, according to the operator's decisions
 delegation       which keys are operators besides the configured ones, and for what
 statement_log    every operator's latest statements, to find those that are ignored
+decision_log     where each yes and no is, and what its device had received
+last_word        the rule that a no stands until a yes that had received it
 trusted_ranges   whose entries are evidence, and up to where
 pools            invited workers: their certificates, revocations and restrictions
 """

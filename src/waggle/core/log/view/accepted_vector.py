@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+
+import msgspec
 
 from waggle.base.utils.sqlite import query_int
 
@@ -28,6 +30,19 @@ def get_accepted_seqs(db: sqlite3.Connection) -> dict[str, int]:
     if not replicas:
         return {}
     return dict(zip(replicas.split(), map(int, seqs.split()), strict=True))
+
+
+def list_log_ends(db: sqlite3.Connection, replicas: Iterable[str] | None) -> list[tuple[str, int]]:
+    """Return the last accepted timestamp of each of `replicas` or of all logs, latest first."""
+    if replicas is None:
+        return db.execute("SELECT replica, at FROM admitted ORDER BY at DESC").fetchall()
+    query = "SELECT replica, at FROM json_each(?) JOIN admitted ON replica = value ORDER BY at DESC"
+    return db.execute(query, (msgspec.json.encode([*replicas]).decode(),)).fetchall()
+
+
+def has_several_logs(db: sqlite3.Connection) -> bool:
+    """Return whether entries of more than one log are accepted."""
+    return db.execute("SELECT 1 FROM admitted LIMIT 1 OFFSET 1").fetchone() is not None
 
 
 def join_accepted_head_ids(db: sqlite3.Connection) -> str:

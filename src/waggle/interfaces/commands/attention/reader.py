@@ -51,6 +51,7 @@ from waggle.interfaces.commands.states.queue_state import (
     read_queues,
 )
 from waggle.interfaces.commands.states.stage_reader import map_unfinished_tasks
+from waggle.workqueue.attention.decision_reader import list_late_noes, read_blocked_yeses
 from waggle.workqueue.attention.facts import (
     Activity,
     AttentionFacts,
@@ -312,6 +313,8 @@ def _add_decisions(
         goals=list_goal_statuses(space),
         routines=list_routine_statuses(space),
         forge_items=read_forge_items(space),
+        blocked_yeses=read_blocked_yeses(space),
+        late_noes=list_late_noes(space, queues.statuses.values()),
     )
 
 

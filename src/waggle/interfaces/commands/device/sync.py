@@ -23,6 +23,7 @@ from waggle.core.log.journal.unpushed import (
     summarize_withheld,
 )
 from waggle.core.log.space import LocalSpace
+from waggle.core.log.view.decision_log import may_have_crossed
 from waggle.core.state.tasks import read_question_states
 from waggle.core.sync.auto_archive import archive_when_due
 from waggle.core.sync.first_push import FirstPush, announce_first_push, describe_first_push
@@ -42,6 +43,7 @@ from waggle.interfaces.commands.device.skip_refused import (
 )
 from waggle.interfaces.commands.operation import Tool, arg, operation, opt
 from waggle.interfaces.commands.shared_files.scan import sync_shared_files
+from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.base.git.remote_errors import RemoteProblem
@@ -151,6 +153,7 @@ def sync(
         )
     reachable = context.space.resolve_remotes(remotes, context.cwd)
     sync_shared_files(context, wait_until_stable=True)
+    known = {} if send else _describe_crossed_decisions(context)
     results = _sync_all_spaces(context, reachable, timeout, unpushed=unpushed, send=send)
     if send:
         return Synced(spaces=results)
@@ -161,6 +164,9 @@ def sync(
     if any(remote.received for result in results for remote in result.report.remotes):
         _read_finished_questions(context.space)
     _refresh_queue_if_used(context)
+    for name, text in _describe_crossed_decisions(context).items():
+        if name not in known:
+            context.emit("notice", f"{text} To see what you can do, run `waggle status`.")
     sync_shared_files(context, wait_until_stable=True)
     return Synced(spaces=results, skipped=skipped)
 
@@ -188,6 +194,17 @@ def _sync_all_spaces(
         results.append(synced)
         reachable = drop_unreachable_remotes(reachable, synced.report, send=send)
     return results
+
+
+def _describe_crossed_decisions(context: Context) -> dict[str, str]:
+    """Return each blocked yes and each late no, by id."""
+    if not (is_package_present("workqueue") and may_have_crossed(context.space.refresh_view())):
+        return {}
+    from waggle.workqueue.attention.decision_reader import (
+        describe_crossed_decisions,  # slow to load
+    )
+
+    return describe_crossed_decisions(context.space)
 
 
 def _read_finished_questions(space: LocalSpace) -> None:

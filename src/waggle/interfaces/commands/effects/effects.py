@@ -32,6 +32,7 @@ from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
+from waggle.core.state.decision_text import describe_lifted
 from waggle.core.state.effect_shapes import CoveredAnswer, EffectTask
 from waggle.core.state.effect_tasks import TASK_PREFIX, list_current_reports
 from waggle.core.state.effects import (
@@ -46,6 +47,7 @@ from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import find_task
 from waggle.core.sync.last_sync import LastSync
+from waggle.interfaces.commands import unsent_writes
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.effects.refusal import EFFECT_REFUSAL
 from waggle.interfaces.commands.local_time import format_time
@@ -53,7 +55,6 @@ from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
 from waggle.interfaces.commands.states.effect_answers import format_covered_answers, read_coverage
 from waggle.interfaces.commands.states.effect_status import format_effect_tasks, list_effect_tasks
-from waggle.interfaces.commands.states.queue_state import is_queue_used
 
 KeyArg = Annotated[str, arg("KEY", "the effect's key")]
 
@@ -394,13 +395,19 @@ class Approved(Model, frozen=True, kw_only=True):
     """Whether the request had an approval before this decision."""
     has_worker: bool = False
     """Whether a worker runs in this clone, which syncs by itself."""
+    lifted: tuple[str, ...] = ()
+    """For an approval, who had made each denial that it has lifted."""
+    has_started: bool = False
+    """Whether the effect was started before this decision, which then changes nothing."""
 
 
 def _format_approval(result: Approved) -> Iterator[str | UserAction]:
     name = f"Request {shorten_id(result.request)}"
     if result.title:
         name = f"{quote_title(result.title)} (request {shorten_id(result.request)})"
-    if result.allowed:
+    if result.has_started:
+        yield f"{name} was already started, so your decision is recorded but changes nothing."
+    elif result.allowed:
         yield f"{name} is approved, and may now run on a device that offers it."
     elif result.was_approved:
         yield (
@@ -409,16 +416,10 @@ def _format_approval(result: Approved) -> Iterator[str | UserAction]:
         )
     else:
         yield f"{name} is denied, so it will not run."
+    yield from result.lifted
     yield from format_covered_answers(result.answers)
     if result.warning:
         yield f"  {sanitize_line(result.warning, len(result.warning))}"
-    if result.needs_sync and result.has_worker:
-        yield (
-            "Other devices learn of this decision only after the worker that runs here has synced."
-        )
-    elif result.needs_sync:
-        yield "Other devices do not know of this decision until this device syncs."
-        yield UserAction(label="Sync now", command="sync")
 
 
 @operation(
@@ -451,7 +452,8 @@ def approve(
             was_approved=requests.was_approved_before(context.space, recorded),
         )
     space = context.space
-    found = requests.find_open_request(space, request)
+    started = requests.find_started_request(space, request) if refuse else None
+    found = started or requests.find_open_request(space, request)
     answers: tuple[CoveredAnswer, ...] = ()
     warning = ""
     tasks = [row for row in list_effect_tasks(space) if row.request == found.id]
@@ -465,7 +467,11 @@ def approve(
         space, key, found.id, is_refused=refuse, shows_answers=bool(answers)
     )
     context.append(approval)
-    needs_sync = space.read_snapshot().has_peers and not is_daemon_running(space.store_dir)
+    needs_sync = unsent_writes.has_unsent_write(space) and not is_daemon_running(space.store_dir)
+    lifted: tuple[str, ...] = ()
+    if not refuse:
+        decisions = requests.read_request_decisions(space, found.id)
+        lifted = describe_lifted(decisions, "this effect", space.replica)
     return Approved(
         request=found.id,
         allowed=not refuse,
@@ -474,7 +480,9 @@ def approve(
         warning=warning,
         title=tasks[0].title if tasks else found.body.effect,
         was_approved=was_approved,
-        has_worker=needs_sync and _has_worker(space),
+        has_worker=needs_sync and unsent_writes.has_worker(space),
+        lifted=lifted,
+        has_started=started is not None,
     )
 
 
@@ -487,14 +495,6 @@ def _find_request_title(space: LocalSpace, request_id: str) -> str:
         if request.id == request_id:
             return request.body.effect
     return ""
-
-
-def _has_worker(space: LocalSpace) -> bool:
-    if not is_queue_used(space):
-        return False
-    from waggle.workqueue.scheduling.status_cache import is_worker_running  # slow to load
-
-    return is_worker_running(space.store_dir)
 
 
 def _require_covered_answers(

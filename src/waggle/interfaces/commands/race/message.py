@@ -11,6 +11,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import join_sentences, shorten_id
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
+from waggle.interfaces.commands.tasks.lifted_noes import announce_lifted_noes
 
 SEND_TIMEOUT_S = 20.0
 
@@ -56,6 +57,7 @@ def append_and_send(context: Context, body: AgentMessage | AgentStop) -> tuple[s
     space = context.space
     written, _ = context.append(body)
     space.commit_journal()
+    announce_lifted_noes(context, body.task, written.id)
     is_alone = not space.read_snapshot().has_peers
     is_sent = is_alone or build_background_sync(context).send_own_log(SEND_TIMEOUT_S)
     running = list_running_agents(space, body.task)

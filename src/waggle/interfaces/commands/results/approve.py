@@ -14,7 +14,6 @@ import msgspec
 from waggle.agents.races.outdated_candidates import require_current_text
 from waggle.base.actions import UserAction
 from waggle.base.errors import WaggleError
-from waggle.base.git.table_dirs import is_table_name
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
@@ -37,6 +36,7 @@ from waggle.core.winners.answer_decisions import (
 )
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.malformed_reasons import explain_malformed
+from waggle.core.winners.objections import describe_lifted_noes
 from waggle.core.winners.operator_decisions import (
     build_reopen_edits,
     find_other_landed_candidate,
@@ -45,14 +45,14 @@ from waggle.core.winners.operator_decisions import (
 )
 from waggle.core.winners.publishing import Claims, publish_answer
 from waggle.core.winners.representatives import find_landed_candidate
+from waggle.interfaces.commands import unsent_writes
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import ReasonOpt, arg, operation, opt
-from waggle.interfaces.commands.output.last_sync import find_last_sync
 from waggle.interfaces.commands.output.verdict_text import format_heading_with_reason
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
 from waggle.interfaces.commands.results.leading_candidate import find_candidate_to_reject
-from waggle.interfaces.commands.states.queue_state import is_queue_used, read_queue_tasks
+from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 from waggle.interfaces.commands.states.status_refresh import (
     rebuild_queue_snapshot,
     refresh_snapshot,
@@ -82,6 +82,8 @@ class Decision(Model, frozen=True, kw_only=True):
     """What follows from the decision, if the task asks for an answer."""
     due_review: str | None = None
     """Another candidate of the task, which now waits for the reviewer."""
+    lifted: tuple[str, ...] = ()
+    """For an approval, who had made each rejection that it has lifted, and why."""
 
 
 def _build_decision_model(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
@@ -165,24 +167,6 @@ def _build_queue_action(label: str, command: str, onto: str, outcome: str = "") 
     return UserAction(label=label, command=command, options=options, outcome=outcome)
 
 
-def _format_need_for_sync(*, has_worker: bool) -> Iterator[str | UserAction]:
-    if has_worker:
-        yield (
-            "Other devices learn of this decision only after the worker that runs here has synced."
-        )
-    else:
-        yield "Other devices do not know of this decision until this device syncs."
-        yield UserAction(label="Sync now", command="sync")
-
-
-def _has_worker(context: Context) -> bool:
-    if not is_queue_used(context.space):
-        return False
-    from waggle.workqueue.scheduling.status_cache import is_worker_running
-
-    return is_worker_running(context.space.store_dir)
-
-
 # --- approve -------------------------------------------------------------------------------------
 
 
@@ -199,19 +183,14 @@ class Approvals(Ruled, frozen=True, kw_only=True):
     onto: str = ""
     """The branch to pass to `--onto`; empty if it is this clone's primary target."""
     needs_sync: bool = False
-    """Whether it concerns an answer, and other devices may act before they have received it."""
+    """Whether other devices may act before they have received it."""
     has_worker: bool = False
     """Whether a worker is running the queue in this clone."""
 
 
-def _needs_sync(context: Context, decisions: Sequence[Decision]) -> bool:
-    if is_table_name(context.space.name):  # only a run with --share sends it
-        return False
-    return any(item.answer for item in decisions) and find_last_sync(context) is not None
-
-
 def _format_approval(decision: Decision) -> Iterator[str | UserAction]:
     yield f"Approved {_name_candidate(decision)}."
+    yield from decision.lifted
     if decision.answer:
         yield from _format_consequences(decision, decision.answer)
     elif decision.state is None:
@@ -234,8 +213,6 @@ def _format_approvals(result: Approvals) -> Iterator[str | UserAction]:
         yield f"Approved {len(result.approved)} candidates."
     for decision in result.approved:
         yield from _format_approval(decision)
-    if result.needs_sync:
-        yield from _format_need_for_sync(has_worker=result.has_worker)
     if all(decision.state is None for decision in result.approved):
         return
     if result.released:
@@ -308,6 +285,11 @@ def _select_candidates(
     return chosen, snapshots
 
 
+def _describe_approval(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
+    decision = _build_decision_model(context, candidate, snapshot)
+    return msgspec.structs.replace(decision, lifted=describe_lifted_noes(context.space, candidate))
+
+
 def _list_released_tasks(
     before: Snapshot | None, after: Snapshot | None, chosen: dict[str, str]
 ) -> list[str]:
@@ -378,7 +360,7 @@ def approve(
     for task, candidate in chosen.items():
         last_shown.record_leader(context.space, context.agent, task, candidate)
     after = refresh_snapshot(context, *chosen)
-    decisions = [_build_decision_model(context, candidate, after) for candidate in chosen.values()]
+    decisions = [_describe_approval(context, candidate, after) for candidate in chosen.values()]
     return Approvals(
         ruling=written.id,
         task=decisions[0].task,
@@ -387,8 +369,9 @@ def approve(
         landed=decisions[0].landed,
         durable=Durable(frame=True),
         approved=decisions,
-        needs_sync=_needs_sync(context, decisions),
-        has_worker=_has_worker(context),
+        lifted=decisions[0].lifted,
+        needs_sync=unsent_writes.has_unsent_write(context.space),
+        has_worker=unsent_writes.has_worker(context.space),
         released=_list_released_tasks(before, after, chosen),
         in_review=sum(task.state == "review" for task in after.tasks.values()) if after else 0,
         to_land=len(after.for_landing().branch.candidates) if after else 0,
@@ -414,7 +397,7 @@ class Rejected(Model, frozen=True, kw_only=True):
     deployed: list[str] = msgspec.field(default_factory=list)
     """A sentence for each effect that has run with a rejected change, or may have."""
     needs_sync: bool = False
-    """Whether it concerns an answer, and other devices may act before they have received it."""
+    """Whether other devices may act before they have received it."""
     has_worker: bool = False
     """Whether a worker is running the queue in this clone."""
 
@@ -434,8 +417,7 @@ def _format_rejections(result: Rejected) -> Iterator[str | UserAction]:
         purpose = "revert now, and land any changes that are ready"
         yield _build_queue_action("Land", "land", result.onto, purpose)
     yield from (sanitize_line(line, len(line)) for line in result.deployed)
-    if result.needs_sync:
-        yield from _format_need_for_sync(has_worker=result.has_worker)
+
     first = result.results[0]
     purpose = f"undo the rejection and approve {shorten_id(first)}"
     answer = next((item.answer for item in result.rejected), None)
@@ -549,6 +531,6 @@ def reject(
         deployed=list(_describe_deployments(context, [body.candidate for body in bodies])),
         durable=Durable(frame=True),
         rejected=decisions,
-        has_worker=_has_worker(context),
-        needs_sync=_needs_sync(context, decisions),
+        has_worker=unsent_writes.has_worker(space),
+        needs_sync=unsent_writes.has_unsent_write(space),
     )

@@ -22,6 +22,7 @@ from waggle.core.votes.outcome import Outcome
 from waggle.core.winners import last_shown, leaderboard
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.chosen_answers import find_outdated_candidates
+from waggle.core.winners.objections import describe_lifted_noes
 from waggle.core.winners.operator_decisions import (
     find_other_landed_candidate,
     require_not_withdrawn,
@@ -214,6 +215,8 @@ class Ruled(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
     title: str = ""
     """The task's title."""
+    lifted: tuple[str, ...] = ()
+    """Who had made each rejection that it has lifted, and why."""
 
 
 def format_ruling(result: Ruled) -> Iterator[str | UserAction]:
@@ -223,6 +226,7 @@ def format_ruling(result: Ruled) -> Iterator[str | UserAction]:
     else:
         yield f"You picked none of the candidates as the winner of {task}."
     yield "Your decision overrides the ranking."
+    yield from result.lifted
     if result.landed:
         yield from format_already_landed_warning(result.landed)
 
@@ -290,7 +294,11 @@ def record_ruling(
     context.space.commit_journal()
     landed = find_other_landed_candidate(context.space, task, body.candidate)
     refresh_snapshot(context, task)
+    lifted: tuple[str, ...] = ()
+    if body.candidate:
+        lifted = describe_lifted_noes(context.space, body.candidate)
     return Ruled(
+        lifted=lifted,
         ruling=written.id,
         task=body.task,
         title=context.resolve_task(body.task).body.title,

@@ -71,9 +71,16 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
             actions=standing.reason.actions,
             obstacle=report.body.obstacle if standing.reason.actions else "",
             arose_ms=standing.arose_ms,
+            is_approved=standing.state == "failed" and _is_approved(space, report),
         )
         rows.append(row)
     return tuple(sorted(rows, key=lambda row: row.state == "waiting"))
+
+
+def _is_approved(space: LocalSpace, report: RecordedReport) -> bool:
+    from waggle.core.ledger.requests import is_approved  # slow to load
+
+    return bool(report.body.request and is_approved(space, report.body.request))
 
 
 def _list_needed_tasks(space: LocalSpace, task: Task) -> tuple[str, ...]:

@@ -2,6 +2,7 @@
 
 status          the `status` command, for people
 latest_race     its line about the newest task with candidates
+remotes         what it shows of each remote
 task_totals     its count of the tasks in each state
 prime           the `prime` command, for agents
 item_sections   the items that need a person, as `prime` shows them

@@ -23,7 +23,6 @@ from waggle.base.utils.debug import is_debug_enabled
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
-    format_epoch_ms,
     sanitize_line,
     shorten_id,
     shorten_prose,
@@ -63,7 +62,11 @@ from waggle.interfaces.commands.output.answer_text import (
 )
 from waggle.interfaces.commands.output.briefing_lines import get_output_columns, shorten_to_columns
 from waggle.interfaces.commands.output.goal_text import format_goals
-from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
+from waggle.interfaces.commands.output.last_sync import (
+    describe_stale_sync,
+    find_last_sync,
+    format_last_sync,
+)
 from waggle.interfaces.commands.output.notice_text import format_other_targets
 from waggle.interfaces.commands.output.queue_summary import (
     format_landing,
@@ -90,6 +93,7 @@ from waggle.interfaces.commands.status.latest_race import (
     find_latest_race,
     format_latest_race,
 )
+from waggle.interfaces.commands.status.remotes import RemoteShape, format_remotes, list_remotes
 from waggle.interfaces.commands.status.task_totals import count_all_stages, format_task_totals
 from waggle.interfaces.commands.table_lookup import use_personal_tables
 from waggle.workqueue.attention.facts import AttentionFacts
@@ -109,31 +113,13 @@ ITEMS_PER_SCREEN = 9
 """How many changes and pull requests, of two lines each, fit beside the other lines."""
 COLUMNS = 80
 ROWS_MAX = 3
-"""How many remotes, and how many ranges of entries, the text output shows."""
+"""How many effects, answers and ranges of entries the text output shows."""
 RUNNING_MAX = 10
 HOST_LINES_MAX = 6
 TITLE_COLUMNS_MIN = 20
 TITLE_CHARS_MAX = 60
 _LIST_DEVICES = "To list the devices, run `waggle members`."
 _IDLE_ACTORS = frozenset({"nobody", "time", "unknown"})
-
-
-class RemoteShape(Model, frozen=True, kw_only=True):
-    """A remote's state as of the last sync."""
-
-    name: str
-    own: int
-    """The last seq of this replica's log that it has."""
-    takes: bool
-    """Whether logs are pushed to it. They are not if git pushes to another URL."""
-    logs: int
-    """The number of logs that it has."""
-    synced: str | None
-    """The time of the last fully successful sync."""
-    trouble: str | None
-    """The kind of failure in the last attempt, if any."""
-    synced_ms: int | None = None
-    """`synced`, in milliseconds since the epoch."""
 
 
 class CandidateCount(Model, frozen=True, kw_only=True):
@@ -220,6 +206,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
     """Since when a remote has kept a running worker waiting, in milliseconds since the epoch."""
     last_sync: LastSync | None = None
     """When this device last synced; None if there is nothing to sync with."""
+    stale_sync: str = ""
+    """A warning, if this device trusts others and has not synced for more than an hour."""
     files: FileDoubts = FileDoubts()
     goals: tuple[GoalStatus, ...] = ()
     """The unfinished goals, and those that were met in the last week."""
@@ -237,6 +225,8 @@ class StatusShape(Model, frozen=True, kw_only=True):
 
 
 def _format_status(result: StatusShape) -> Iterator[str]:
+    if result.stale_sync:
+        yield result.stale_sync
     if is_debug_enabled():
         yield from format_items_in_full(result.attention)
         landing_lines_max = sys.maxsize
@@ -298,8 +288,9 @@ def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
     yield from _format_pending_work(result)
     if not is_brief:
         yield from _format_logs(result)
-    yield from _format_remotes(_select_remotes_to_show(result))
-    yield from format_last_sync(result.last_sync)
+    yield from format_remotes(_select_remotes_to_show(result))
+    if not result.stale_sync:
+        yield from format_last_sync(result.last_sync)
 
 
 def _select_remotes_to_show(result: StatusShape) -> list[RemoteShape]:
@@ -356,7 +347,7 @@ def status(context: Context) -> StatusShape:
     attention = read_attention(context)
     facts = attention.facts
     head = space.journal.get_head(space.name)[0]
-    remotes = _list_remotes(facts, head)
+    remotes = list_remotes(facts, head)
     acknowledged = {
         replica: min(item.seq, head)
         for replica, item in load_acknowledgements(space.store_dir, space.name).items()
@@ -396,6 +387,7 @@ def status(context: Context) -> StatusShape:
         race_counts=count_race_tasks(db, facts.now_ms),
         has_remote=has_remote(space),
         last_sync=find_last_sync(context),
+        stale_sync=describe_stale_sync(context),
         running=tuple(facts.running),
         open_races=_list_races_with_findings(facts),
         answers=list_latest_answers(space, RECENT_CANDIDATES, ROWS_MAX),
@@ -463,22 +455,6 @@ def _list_races_with_findings(facts: AttentionFacts) -> tuple[WaitingTask, ...]:
     return tuple(sort_riskiest_first(races))
 
 
-def _list_remotes(facts: AttentionFacts, head: int) -> list[RemoteShape]:
-    """Return the remotes as of the last sync, without contacting them."""
-    return [
-        RemoteShape(
-            name=name,
-            own=min(last_sync.own, head) if last_sync.replica == facts.replica else 0,
-            takes=last_sync.takes,
-            logs=last_sync.logs,
-            synced=format_epoch_ms(last_sync.done_ms) if last_sync.done_ms else None,
-            trouble=last_sync.trouble,
-            synced_ms=last_sync.done_ms or None,
-        )
-        for name, last_sync in facts.remotes.items()
-    ]
-
-
 def _format_entry_locations(result: StatusShape) -> Iterator[str]:
     if len(result.spread) > ROWS_MAX:
         yield "  To see where the older entries are stored, run `waggle status --json`."
@@ -510,29 +486,6 @@ def _format_logs(result: StatusShape) -> Iterator[str]:
         devices += f" ({result.retired} retired)" if result.retired else ""
         entries = format_count(sum(other_counts), "entry")
         yield f"others: This device has {entries} from {devices}. {_LIST_DEVICES}"
-
-
-def _format_remotes(remotes: Sequence[RemoteShape]) -> Iterator[str]:
-    for remote in remotes[:ROWS_MAX]:
-        yield f"remote {sanitize_line(remote.name, 24)}: {_describe_remote(remote)}"
-    if len(remotes) > ROWS_MAX:
-        yield (
-            f"… and {len(remotes) - ROWS_MAX} more remotes. To list them, run `waggle status "
-            "--json`."
-        )
-
-
-def _describe_remote(remote: RemoteShape) -> str:
-    progress = "waggle only fetches from it."
-    if remote.takes:
-        progress = f"This device has pushed {format_count(remote.own, 'entry')} to it."
-    if remote.trouble:
-        return (
-            f"The last sync failed ({remote.trouble}). {progress} To try again, run `waggle sync`."
-        )
-    if remote.synced_ms:
-        return f"The last sync was at {format_time(remote.synced_ms)}. {progress}"
-    return progress
 
 
 def _format_candidates(result: StatusShape) -> Iterator[str]:

@@ -13,6 +13,7 @@ goal_edits       the edits through which a person corrects or closes a goal
 goal_endings     what an edit of a task does if it ends a goal
 text_edits       refreshes the queue after a new text
 question_edits   warns of what an edit of a question does not change
+lifted_noes      says which stops and removals an edit or a message has lifted
 given_answers    the answers of a task's dependencies
 output           their result types and text output
 answer_checks    runs a question's check outside a race or a worker

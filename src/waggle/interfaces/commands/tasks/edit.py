@@ -62,6 +62,7 @@ from waggle.interfaces.commands.tasks.add import (
     validate_agent_name,
 )
 from waggle.interfaces.commands.tasks.edit_text import TaskList, TaskWritten
+from waggle.interfaces.commands.tasks.lifted_noes import announce_lifted_noes
 from waggle.interfaces.commands.tasks.question_edits import warn_about_question_edit
 
 if TYPE_CHECKING:
@@ -229,6 +230,8 @@ def _write_task_edit(
     written, body = context.append(body, *filter(None, extra_bodies), content=content)
     update_fences(context.space, [body.task])
     warn_about_question_edit(context, body)
+    if isinstance(body, TaskEdit) and not context.in_race:
+        announce_lifted_noes(context, body.task, written.id)
     if isinstance(body, TaskEdit) and body.state in {"done", "dropped"}:
         goal_endings.warn_about_ended_goal(context, body.task)
     kinds = {item.KIND for item in (body, *extra_bodies) if item}

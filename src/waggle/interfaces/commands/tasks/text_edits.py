@@ -10,6 +10,7 @@ from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes import candidates
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.interfaces.commands import unsent_writes
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.interfaces.registry import is_package_present
@@ -57,6 +58,4 @@ def has_worker(context: Context) -> bool | None:
     """Return whether a worker is running in this clone, or None if the caller cannot know."""
     if context.in_race or not is_package_present("workqueue"):
         return None
-    from waggle.workqueue.scheduling.status_cache import is_worker_running
-
-    return is_worker_running(context.space.store_dir)
+    return unsent_writes.has_worker(context.space)

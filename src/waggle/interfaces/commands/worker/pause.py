@@ -10,6 +10,7 @@ from waggle.base.utils.text import format_epoch_ms, join_sentences, sanitize_lin
 from waggle.core.log.format import statements
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state import pauses
+from waggle.core.state.decision_text import describe_lifted
 from waggle.core.state.pauses import WorkPause
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.local_time import localize_time
@@ -25,13 +26,14 @@ class Paused(Model, frozen=True, kw_only=True):
     since: str | None
     reason: str
     durable: Durable = Durable()
+    lifted: tuple[str, ...] = ()
+    """For a resumption, who had begun each pause that it has ended, and why."""
 
 
 def _format_pause_state(result: Paused) -> Iterator[str | UserAction]:
-    send = UserAction(label="Send this to the other devices now", command="sync")
     if not result.paused:
         yield "Work resumed. Other devices resume when they next sync."
-        yield send
+        yield from result.lifted
         return
     yield "Work is paused, so waggle starts no agents and no effects."
     origin = f"{label_writer(result.by or '')} paused it at {localize_time(result.since)}."
@@ -42,7 +44,7 @@ def _format_pause_state(result: Paused) -> Iterator[str | UserAction]:
         "Other devices pause when they next sync, if they trust this one as an operator (`waggle "
         "members trust --operator`)."
     )
-    yield send
+
     yield UserAction(label="Resume", command="resume", outcome="end the pause")
 
 
@@ -85,7 +87,9 @@ def _record_pause_decision(context: Context, reason: str, *, over: bool) -> Paus
     context.append(statements.sign_statement(key, unsigned, space.name))
     space.commit_journal()
     active_pause = pauses.find_active_pause(space.refresh_view())
+    decisions = pauses.read_pause_decisions(space.refresh_view())
     return Paused(
+        lifted=describe_lifted(decisions, "the work", space.replica) if over else (),
         paused=active_pause is not None,
         by=active_pause.by if active_pause else None,
         since=format_epoch_ms(active_pause.made) if active_pause else None,

@@ -1,0 +1,78 @@
+"""Tells a person that what they have just added or decided is only on this device, or sends it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import end_sentence
+from waggle.core.log.journal.identity import get_user_name
+from waggle.core.log.journal.wakeup import is_daemon_running
+from waggle.core.log.space import LocalSpace
+from waggle.interfaces.commands.unsent_writes import has_unsent_write, has_worker
+
+if TYPE_CHECKING:
+    from waggle.interfaces.commands.context import Context, Executable
+
+SYNC_TIMEOUT_S = 20
+UNSENT_NOTICE = (
+    "Your other devices do not have this yet: run `waggle sync` to send it, or set "
+    "`sync_after_write = true` in .git/waggle/config.toml to sync after each such command."
+)
+
+
+def execute_for_person(context: Context, operation: Executable, request: Any) -> Any:  # noqa: ANN401 - the types depend on the command
+    """Do as `context.execute`, and then see to what a person has written. Pages use this too."""
+    previous_write = context.last_write
+    result = context.execute(operation, request)
+    # `apply` takes no key, but finishes or reopens a task.
+    may_decide = operation.writes or operation.name == "apply"
+    if may_decide and context.last_write is not previous_write and _is_person(context):
+        _send_or_say_so(context)
+    return result
+
+
+def _is_person(context: Context) -> bool:
+    return not context.in_race and context.agent.name == get_user_name(context.environ)
+
+
+def _send_or_say_so(context: Context) -> None:
+    space = context.space
+    if not has_unsent_write(space):
+        return
+    if space.config.sync_after_write:
+        _sync_once(context)
+    elif not _will_be_sent(space):
+        context.emit("notice", UNSENT_NOTICE)
+
+
+def _will_be_sent(space: LocalSpace) -> bool:
+    """Return whether a worker or the sync daemon runs here, and can reach the remotes."""
+    from waggle.core.sync.replication_status import load_remote_statuses
+
+    if any(remote.trouble for remote in load_remote_statuses(space).values()):
+        return False
+    return is_daemon_running(space.store_dir) or has_worker(space)
+
+
+def _sync_once(context: Context) -> None:
+    """Sync as `waggle sync` does. The write is safe here, so a failure is only reported."""
+    from waggle.interfaces.commands.device.sync import sync  # slow to load
+
+    context.interactive = False  # whether to publish unpushed commits is left to `waggle sync`
+    try:
+        result = sync(context, timeout=SYNC_TIMEOUT_S)
+        remotes = [remote for space in result.spaces for remote in space.report.remotes]
+        problems = [remote.trouble.text for remote in remotes if remote.trouble]
+    except WaggleError as error:
+        problems = [error.message]
+    if not problems:
+        return
+    outcome = "This was sent to your other devices, but the sync did not finish"
+    if has_unsent_write(context.space):
+        outcome = (
+            "This is recorded here, but your other devices do not have it, because the sync failed"
+        )
+    context.emit(
+        "notice", f"{outcome}: {end_sentence(problems[0])} To try again, run `waggle sync`."
+    )

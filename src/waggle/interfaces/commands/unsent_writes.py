@@ -1,0 +1,32 @@
+"""Whether a command's write has left this device, and whether a worker here will send it."""
+
+from __future__ import annotations
+
+from waggle.base.git.table_dirs import is_table_name
+from waggle.core.log.space import LocalSpace
+from waggle.interfaces.registry import is_package_present
+
+
+def has_unsent_write(space: LocalSpace) -> bool:
+    """Return whether other devices wait for the last write of `space`, and it has not left."""
+    written = space.last_written
+    # Only a run with --share sends a table.
+    if written is None or is_table_name(space.name) or not space.read_snapshot().has_peers:
+        return False
+    # These are slow to load, and a device that works alone does not need them.
+    from waggle.core.sync.last_sync import has_remote
+    from waggle.core.sync.replication_status import load_acknowledgements, load_remote_statuses
+
+    remotes = load_remote_statuses(space).values()
+    sent = [remote.own for remote in remotes if remote.replica == space.replica]
+    sent += [ack.seq for ack in load_acknowledgements(space.store_dir, space.name).values()]
+    return max(sent, default=0) < written.seq and has_remote(space)
+
+
+def has_worker(space: LocalSpace) -> bool:
+    """Return whether `waggle work` is running in this clone."""
+    if not is_package_present("workqueue"):
+        return False
+    from waggle.workqueue.scheduling.status_cache import is_worker_running  # slow to load
+
+    return is_worker_running(space.store_dir)
