@@ -47,8 +47,9 @@ def test_only_the_terminal_advises_a_command_that_has_a_button() -> None:
     result = Paused(paused=True, by=None, since=None, reason="A freeze")
     terminal = "\n".join(format_lines(load_command("pause").show(result)))
     assert "`waggle resume`" in terminal
-    assert "A freeze" in describe("pause", result)
-    assert "`waggle resume`" not in describe("pause", result)
+    page = "\n".join(list_result_lines(load_command("pause"), result))
+    assert "A freeze" in page
+    assert "`waggle resume`" not in page
 
 
 def test_a_landing_does_not_claim_tests_that_did_not_run() -> None:
