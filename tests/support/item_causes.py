@@ -317,6 +317,45 @@ def record_conflicting_facts(workspace):
             space.append(Draft(body=fact), Agent(name=author))
 
 
+def _connect_laptop(workspace):
+    """Return the options that run a command on a laptop, which has synced with this device."""
+    git(workspace.directory, "clone", "-q", "hub.git", "laptop")
+    key = {"WAGGLE_OPERATOR_KEY": str(workspace.directory / "laptop.key")}
+    laptop = {"cwd": workspace.directory / "laptop", "env": key}
+    laptop_id = workspace.json("init", **laptop)["replica"]
+    workspace.json("members", "trust", workspace.json("init")["replica"], "--operator", **laptop)
+    workspace.json("members", "trust", laptop_id, "--operator")
+    workspace.json("sync")
+    workspace.json("sync", **laptop)
+    return laptop
+
+
+def reject_change_too_late(workspace):
+    add_remote(workspace)
+    task = add_task(workspace)
+    fix_in_queue(workspace)
+    laptop = _connect_laptop(workspace)
+    workspace.json("reject", task, "--reason", "it rounds down", **laptop)
+    workspace.json("land")
+    workspace.json("sync", **laptop)
+    workspace.json("sync")
+
+
+def deny_effect_too_late(workspace):
+    offer_effect(workspace)
+    add_remote(workspace)
+    workspace.json("ledger", "init")
+    workspace.json("task", "add", "Go live", "--assignee", "deploy")
+    workspace.waggle("work")
+    (request,) = workspace.json("effects")["requests"]
+    laptop = _connect_laptop(workspace)
+    workspace.json("effects", "approve", request["id"], "--refuse", **laptop)
+    workspace.json("effects", "approve", request["id"])
+    workspace.waggle("work")
+    workspace.json("sync", **laptop)
+    workspace.json("sync")
+
+
 def record_secret(workspace):
     key = "ghp_" + "a8Zk2Lq9Xw7Rt5Yb3Nc1Vd6Mf4Gh0Js2Kp8Q"
     workspace.expect_error("fact", "add", "github", "token", key)

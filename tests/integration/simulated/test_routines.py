@@ -2,6 +2,7 @@
 
 import pytest
 from tests.support.simulation import actors, faults
+from tests.support.simulation.programs import Mood
 from tests.support.simulation.scenarios import start_world
 
 __all__ = ["start_world"]
@@ -243,3 +244,19 @@ def test_a_send_that_never_failed_is_held_beside_the_routine_until_it_is_approve
     space.effects.approve(old.request)
     actors.run_worker(world, "b")
     assert world.oracle.list_briefs() == [FIRST_BRIEF]
+
+
+def test_an_approved_mail_that_fails_is_news_after_a_skipped_day(world):
+    world.offer_mail("a", needs_approval=True)
+    for _ in range(3):  # the first mail waits for its approval, so later days are skipped
+        actors.run_worker(world, "a")
+        world.clock.advance(faults.DAY_S)
+    actors.run_worker(world, "a")
+    space = world.get_space("a")
+    earlier = {item.notice_id or item.id for item in space.status().attention if item.routine}
+    assert earlier
+    space.effects.approve(space.effects().tasks[0].request)
+    world.start_worker("a", Mood(mail="refused"), lands=True)
+    world.step_worker("a", 10)
+    (failure,) = (item for item in space.status().attention if item.kind == "failed")
+    assert failure.notice_id not in earlier

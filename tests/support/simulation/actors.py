@@ -259,6 +259,7 @@ def check_mail(world: World, user: str, key: str, text: str, files: dict[str, st
     world.log(f"    {user} sends {text!r} for {key}")
     oracle.check_effect(user, space, key)
     oracle.check_not_paused(user, space, key)
+    oracle.check_not_refused(user, space, key)
     if text.startswith("brief"):  # the tasks of one period must share a key
         oracle.check_effect(user, space, text)
     task = next((task for task in oracle.subjects if task[:16] in key), None)
@@ -331,8 +332,9 @@ def require_approval(world: World, user: str, _rng: Random) -> None:
 
 def approve_requests(world: World, user: str, space: Space, rng: Random) -> None:
     for request in space.effects().requests:
-        space.effects.approve(request.id, refuse=rng.random() < 0.2)
-        _record_act(world, user, "permit", WORK)
+        is_refused = rng.random() < 0.2
+        space.effects.approve(request.id, refuse=is_refused)
+        _record_act(world, user, "refuse" if is_refused else "permit", request.key)
 
 
 def hold_lock(world: World, user: str, space: Space, rng: Random) -> None:

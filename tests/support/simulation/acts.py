@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 RULINGS = frozenset({"approve", "reject", "reject_all"})
-SIGNED = RULINGS | {"pause", "resume", "permit", "retire"}
+SIGNED = RULINGS | {"pause", "resume", "permit", "refuse", "retire"}
 """The kinds of acts that only an operator's signature makes valid."""
 WORK = "the work"
 """The subject of the acts that are about no task."""
@@ -90,11 +90,28 @@ def is_still_overruled(value: str, binding: Sequence[Act], acts: Sequence[Act]) 
     return last in binding and last.overruled == value != last.value
 
 
-def is_paused(binding: Sequence[Act], acts: Sequence[Act]) -> bool:
-    """Return whether a binding pause is later than every resumption."""
-    for act in reversed(acts):
-        if act.kind == "resume":
-            return False
-        if act.kind == "pause" and act in binding:
+def has_standing_no(no: str, yes: str, binding: Sequence[Act], acts: Sequence[Act]) -> bool:
+    """Return whether a binding act of the kind `no` was not seen by any act of the kind `yes`."""
+    yeses = [act for act in acts if act.kind == yes]
+    noes = [act for act in binding if act.kind == no]
+    return any(not any(act in later.seen for later in yeses) for act in noes)
+
+
+def has_unanswered_rejection(value: str, binding: Sequence[Act], acts: Sequence[Act]) -> bool:
+    """Return whether `value` was rejected, and approved only by people who did not know that."""
+    if any(act.kind in {"edit", "drop"} for act in acts):
+        return False
+    approvals = [act for act in acts if act.kind == "approve"]
+    for rejection in binding:
+        if (rejection.kind, rejection.value) != ("reject", value):
+            continue
+        # A rejection of an approved answer's duplicate leaves that approval alone.
+        is_duplicate = any(act.candidate != rejection.candidate for act in approvals)
+        if not (is_duplicate or any(rejection in act.seen for act in approvals)):
             return True
     return False
+
+
+def is_paused(binding: Sequence[Act], acts: Sequence[Act]) -> bool:
+    """Return whether there is a binding pause that no resumption has seen."""
+    return has_standing_no("pause", "resume", binding, acts)

@@ -22,6 +22,8 @@ from .acts import (
     Mark,
     find_approved_value,
     find_unanswered_approval,
+    has_standing_no,
+    has_unanswered_rejection,
     is_paused,
     is_rejected,
     is_still_overruled,
@@ -441,6 +443,8 @@ class Oracle:
         ]
         if approval := find_unanswered_approval(value, binding, acts):
             return f"{subject} is {value}, but nobody knew that {approval.value} was approved"
+        if has_unanswered_rejection(value, binding, acts):
+            return f"{subject} is {value}, but whoever approved that did not know of its rejection"
         if is_still_overruled(value, binding, acts):
             return f"{subject} is {value} again, although a person has overruled that"
         return ""
@@ -465,8 +469,14 @@ class Oracle:
         binding = [act for act in acts if self._is_bound_by(space, act)]
         self.require("paused", not is_paused(binding, acts), f"{user} starts {effect} in a pause")
 
+    def check_not_refused(self, user: str, space: Space, effect: str) -> None:
+        acts = [act for act in self.acts if act.subject == effect]
+        binding = [act for act in acts if self._is_bound_by(space, act)]
+        is_refused = has_standing_no("refuse", "permit", binding, acts)
+        self.require("refused", not is_refused, f"{user} starts {effect} against a refusal")
+
     def may_be_paused(self, space: Space) -> bool:
-        """Return whether `space` has a pause, and no later resumption that it must obey."""
+        """Return whether `space` has a pause that no resumption which it must obey has seen."""
         known = [act for act in self.acts if act.subject == WORK and self.knows(space, act.mark)]
         acts = [act for act in known if act.kind == "pause" or self._is_bound_by(space, act)]
         return is_paused(acts, acts)
