@@ -248,15 +248,17 @@ def test_a_send_that_never_failed_is_held_beside_the_routine_until_it_is_approve
 
 def test_an_approved_mail_that_fails_is_news_after_a_skipped_day(world):
     world.offer_mail("a", needs_approval=True)
-    for _ in range(3):  # the first mail waits for its approval, so later days are skipped
-        actors.run_worker(world, "a")
+    for _ in range(2):  # the first mail waits for its approval, so the second day is skipped
         world.clock.advance(faults.DAY_S)
-    actors.run_worker(world, "a")
+        actors.run_worker(world, "a")
     space = world.get_space("a")
     earlier = {item.notice_id or item.id for item in space.status().attention if item.routine}
     assert earlier
-    space.effects.approve(space.effects().tasks[0].request)
-    world.start_worker("a", Mood(mail="refused"), lands=True)
-    world.step_worker("a", 10)
+    for _ in range(2):  # the old mail gives way to today's, which then asks
+        for effect in space.effects().tasks:
+            if effect.state == "needs approval":
+                space.effects.approve(effect.request)
+        world.start_worker("a", Mood(mail="refused"), lands=True)
+        world.step_worker("a", 20)
     (failure,) = (item for item in space.status().attention if item.kind == "failed")
     assert failure.notice_id not in earlier
