@@ -172,11 +172,13 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
     if not as_json and sys.stdin.isatty() and sys.stderr.isatty():
         _enable_prompts(context, finish)
 
+    last_notices: list[str] = []
+
     def execute_command() -> tuple[Struct, str | None]:
         session.wait_for_tokens(context)
         with nullcontext() if as_json else named_output.use_current_names(context):
             request = operation.request_type(**values)
-            result = execute_for_person(context, operation, request)
+            result, last_notices[:] = execute_for_person(context, operation, request)
         if not (as_json or session.wants_token):  # plain output shows no token of a write
             return result, None
         return result, session.create_token(context, operation)
@@ -210,7 +212,14 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
         sys.stderr.write(replace_control_chars(warning) + "\n")
 
     _print_result(operation, result, rows, token, as_json=as_json)
+    _print_last_notices(last_notices)
     return operation.status(result)
+
+
+def _print_last_notices(notices: Iterable[str]) -> None:
+    for notice in notices:
+        sys.stdout.flush()  # both streams may go to one pipe
+        sys.stderr.write(replace_control_chars(notice) + "\n")
 
 
 def _enable_prompts(context: Context, stop_live_display: Callable[[], None]) -> None:

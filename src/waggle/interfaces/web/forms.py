@@ -170,13 +170,13 @@ class ActionRunner:
             elif name == "task edit" and "shown" in fields:
                 arguments = keep_edited_fields(context.space, request, fields)
             bind_to_shown(context, name, fields)
-            result = execute_for_person(context, operation, _inline_schema(arguments))
+            result, last_notices = execute_for_person(context, operation, _inline_schema(arguments))
             if passphrase:
                 self._failed_attempts = 0
             self._actions[key].is_partial = operation.status(result) != 0
             with prepare_report(context):
                 is_retry = has_item and name == "task edit" and "note" in fields
-                return list_result_lines(operation, result, is_retry=is_retry)
+                return [*list_result_lines(operation, result, is_retry=is_retry), *last_notices]
 
         work = run_row_command if table and name == "approve" and not has_item else run_command
         action = self.start_action(key, name, work, writes=operation.writes)

@@ -12,6 +12,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.interfaces.commands.unsent_writes import has_unsent_write, has_worker
 
 if TYPE_CHECKING:
+    from waggle.core.events import Event
     from waggle.interfaces.commands.context import Context, Executable
 
 SYNC_TIMEOUT_S = 20
@@ -21,29 +22,32 @@ UNSENT_NOTICE = (
 )
 
 
-def execute_for_person(context: Context, operation: Executable, request: Any) -> Any:  # noqa: ANN401 - the types depend on the command
-    """Do as `context.execute`, and then see to what a person has written. Pages use this too."""
+def execute_for_person(
+    context: Context, operation: Executable, request: object
+) -> tuple[Any, list[str]]:
+    """Do as `context.execute` for a terminal or a page, and add the notices that end the output."""
     previous_write = context.last_write
     result = context.execute(operation, request)
     # `apply` takes no key, but finishes or reopens a task.
     may_decide = operation.writes or operation.name == "apply"
     if may_decide and context.last_write is not previous_write and _is_person(context):
-        _send_or_say_so(context)
-    return result
+        return result, _send_or_say_so(context)
+    return result, []
 
 
 def _is_person(context: Context) -> bool:
     return not context.in_race and context.agent.name == get_user_name(context.environ)
 
 
-def _send_or_say_so(context: Context) -> None:
+def _send_or_say_so(context: Context) -> list[str]:
     space = context.space
     if not has_unsent_write(space):
-        return
+        return []
     if space.config.sync_after_write:
-        _sync_once(context)
-    elif not _will_be_sent(space):
-        context.emit("notice", UNSENT_NOTICE)
+        return _sync_once(context)
+    if _will_be_sent(space):
+        return []
+    return [UNSENT_NOTICE]
 
 
 def _will_be_sent(space: LocalSpace) -> bool:
@@ -55,24 +59,39 @@ def _will_be_sent(space: LocalSpace) -> bool:
     return is_daemon_running(space.store_dir) or has_worker(space)
 
 
-def _sync_once(context: Context) -> None:
-    """Sync as `waggle sync` does. The write is safe here, so a failure is only reported."""
-    from waggle.interfaces.commands.device.sync import sync  # slow to load
+def _sync_once(context: Context) -> list[str]:
+    """Sync as `waggle sync` does, and return what a person must know of that.
 
+    The write is safe on this device, so a failure is only reported.
+    """
+    from waggle.core.sync.first_push import announce_first_push  # these are slow to load
+    from waggle.interfaces.commands.device.sync import sync
+
+    notices: list[str] = []
+
+    def keep_notice(event: Event) -> None:
+        if event.event in {"notice", "warning"}:
+            notices.append(event.message or "")
+
+    context.on_event = keep_notice
     context.interactive = False  # whether to publish unpushed commits is left to `waggle sync`
+    problems = []
     try:
-        result = sync(context, timeout=SYNC_TIMEOUT_S)
-        remotes = [remote for space in result.spaces for remote in space.report.remotes]
-        problems = [remote.trouble.text for remote in remotes if remote.trouble]
+        for synced in sync(context, timeout=SYNC_TIMEOUT_S).spaces:
+            problems += [remote.trouble.text for remote in synced.report.remotes if remote.trouble]
+            for first_push in synced.begun:
+                announce_first_push(notices.append, first_push)
     except WaggleError as error:
-        problems = [error.message]
-    if not problems:
-        return
+        problems.append(error.message)
+    if problems:
+        notices.append(_describe_failure(context.space, problems[0]))
+    return notices
+
+
+def _describe_failure(space: LocalSpace, problem: str) -> str:
     outcome = "This was sent to your other devices, but the sync did not finish"
-    if has_unsent_write(context.space):
+    if has_unsent_write(space):
         outcome = (
             "This is recorded here, but your other devices do not have it, because the sync failed"
         )
-    context.emit(
-        "notice", f"{outcome}: {end_sentence(problems[0])} To try again, run `waggle sync`."
-    )
+    return f"{outcome}: {end_sentence(problem)} To try again, run `waggle sync`."
