@@ -89,8 +89,14 @@ def list_agents_to_stop(space: LocalSpace, task: Task, agent: str | None) -> lis
     if not running and (
         agent or task.state != "open" or task.id in list_race_tasks(space.refresh_view())
     ):
-        raise _build_not_running_error(
-            f"no race or agent is running for task {shorten_id(task.id)}"
+        problem = f"no race or agent is running for task {shorten_id(task.id)}"
+        if not space.read_snapshot().has_peers:
+            raise _build_not_running_error(problem)
+        raise WaggleError(
+            "not_found",
+            f"{problem}, as far as this device knows; nothing was stopped",
+            "Another device may have started on it since the last sync, so run `waggle sync` and "
+            "try again. To keep a finished change from landing, use `waggle reject`.",
         )
     return running
 

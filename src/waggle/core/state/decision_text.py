@@ -32,7 +32,7 @@ def describe_blocked_yes(
     return add_reason(
         f"Two decisions conflict: {describe_no(no, thing, replica)}, and "
         f"{yes.yes_verb} {_describe_origin(yes, replica)}. Neither device had synced the "
-        "other's decision, so the first one stands until someone decides again.",
+        "other's decision, so the no stands until someone decides again.",
         no,
     )
 

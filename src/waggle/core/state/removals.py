@@ -13,7 +13,7 @@ from waggle.core.log.view.last_word import Decisions
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import fields, task_lists
 from waggle.core.state.task_entries import FIELDS
-from waggle.core.state.tasks import read_task_fields
+from waggle.core.state.tasks import find_task, read_task_fields
 
 
 def list_kept_tasks(db: sqlite3.Connection, among: Collection[str] | None = None) -> set[str]:
@@ -27,6 +27,14 @@ def list_kept_tasks(db: sqlite3.Connection, among: Collection[str] | None = None
 def list_withdrawn_tasks(db: sqlite3.Connection) -> set[str]:
     """Return the tasks that are dropped, or were ever removed."""
     return task_lists.list_dropped_task_ids(db) | fields.list_ever_removed_tasks(db, None)
+
+
+def is_removed(view: ViewSnapshot, task: str) -> bool:
+    """Return whether `task` has a removal in force, even if an unseen edit keeps it visible."""
+    if not fields.list_removals(view.db, task):
+        return False
+    is_visible = find_task(view.db, task).visible
+    return not is_visible or bool(read_removal_decisions(view, task).list_standing())
 
 
 def read_removal_decisions(view: ViewSnapshot, task: str) -> Decisions:

@@ -12,6 +12,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.log.format import statements
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import get_task_state_candidate
+from waggle.core.state.removals import is_removed
 from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.task_lists import add_twins
 from waggle.core.state.tasks import find_task, read_task_fields
@@ -159,6 +160,8 @@ def build_reopen_edits(
     """Return an edit that reopens each of `tasks` that a `rejected` candidate completed."""
     edits = []
     for task in sorted(tasks):
+        if is_removed(space.read_snapshot(), task):
+            continue  # any edit would restore it, and a rejection does not ask for that
         fields = read_task_fields(space.refresh_view(), task)
         if get_task_state_candidate(fields) in rejected:
             heads = tuple(head.id for head in fields["state"].heads)

@@ -18,7 +18,8 @@ def add_blocked_yes(item: AttentionItem, facts: AttentionFacts) -> AttentionItem
     if item.kind == "paused":
         subjects = [PAUSE_SUBJECT]
     else:
-        subjects = list(filter(None, (item.candidate, item.subject, item.task)))
+        request = item.effect.request if item.effect else None
+        subjects = list(filter(None, (item.candidate, request, item.subject, item.task)))
     for subject in subjects:
         if blocked := facts.blocked_yeses.get(subject):
             cause = join_sentences(item.cause, blocked.text)

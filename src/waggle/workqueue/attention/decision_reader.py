@@ -8,17 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from waggle.base.utils.grouping import group_by
-from waggle.base.utils.text import shorten_id
+from msgspec import Struct
+
+from waggle.base.utils.text import quote_title, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.decision_log import may_have_crossed
 from waggle.core.log.view.last_word import Decisions, RecordedDecision
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import effects, removals
 from waggle.core.state.decision_text import describe_blocked_yes
-from waggle.core.state.effects import RecordedRequest
 from waggle.core.state.pauses import PAUSE_SUBJECT, read_pause_decisions
-from waggle.core.state.tasks import Task, list_tasks_by_id
+from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes import rulings
 from waggle.core.votes.changes import list_changes
 from waggle.core.winners import objections
@@ -32,16 +32,43 @@ Places = Sequence[tuple[str, int]]
 """The device and the timestamp of each entry that records a landing or the start of an effect."""
 
 
+class _Matter(Struct, frozen=True):
+    """Something that people have decided on."""
+
+    subject: str
+    thing: str
+    """What a sentence calls it."""
+    decisions: Decisions
+    task: str = ""
+    key: str = ""
+    """For an effect, its key."""
+
+
+class _DeniedEffect(Struct, frozen=True):
+    """An effect that a person has said no to at some time."""
+
+    key: str
+    request: str
+    task: str
+    """It is empty if the effect was asked for directly."""
+    decisions: Decisions
+    starts: Places
+
+
 def read_blocked_yeses(space: LocalSpace) -> dict[str, BlockedYes]:
     """Return the blocked yes on each candidate, request and task, and on the pause, by its id."""
     if not may_have_crossed(space.refresh_view()):
         return {}
     blocked = {}
-    for subject, thing, decisions in _iter_open_decisions(space):
-        if pair := decisions.find_blocked_yes():
+    for matter in _iter_open_matters(space):
+        if pair := matter.decisions.find_blocked_yes():
             yes, no = pair
-            text = describe_blocked_yes(yes, no, thing, space.replica)
-            blocked[subject] = BlockedYes(build_item_id(yes.id, no.id), text)
+            blocked[matter.subject] = BlockedYes(
+                id=build_item_id(yes.id, no.id),
+                text=describe_blocked_yes(yes, no, matter.thing, space.replica),
+                title=_read_title(space.read_snapshot(), matter),
+                yes=yes,
+            )
     return blocked
 
 
@@ -62,33 +89,64 @@ def list_late_noes(space: LocalSpace, statuses: Collection[CachedStatus]) -> lis
 
 
 def describe_crossed_decisions(space: LocalSpace) -> dict[str, str]:
-    """Return a text on each blocked yes and each late no, by a lasting id."""
-    texts = {blocked.id: blocked.text for blocked in read_blocked_yeses(space).values()}
-    late = list_late_noes(space, list_statuses(space.store_dir))
-    items = (build_late_item(late_no, space.replica) for late_no in late)
-    return texts | {item.id: item.cause for item in items}
+    """Return a text on each blocked yes and each late no that names its task, by a lasting id."""
+    texts = {item.id: (item.title, item.text) for item in read_blocked_yeses(space).values()}
+    for late_no in list_late_noes(space, list_statuses(space.store_dir)):
+        item = build_late_item(late_no, space.replica)
+        texts[item.id] = (item.title, item.cause)
+    return {
+        name: f"This sync has brought news about {_name_subject(title)}. {text}"
+        for name, (title, text) in texts.items()
+    }
 
 
-def _iter_open_decisions(space: LocalSpace) -> Iterator[tuple[str, str, Decisions]]:
-    """Yield the id, the name and the decisions of each thing whose yes may be blocked."""
+def _name_subject(title: str) -> str:
+    return quote_title(title) if title else "the pause"
+
+
+def _iter_open_matters(space: LocalSpace) -> Iterator[_Matter]:
+    """Yield each thing whose yes may be blocked."""
     view = space.read_snapshot()
-    yield PAUSE_SUBJECT, "the work", read_pause_decisions(view.db)
-    for task, decisions in _read_stops(view).items():
-        yield task, f"task {shorten_id(task)}", decisions
+    yield _Matter(PAUSE_SUBJECT, "the work", read_pause_decisions(view.db))
+    stops = _read_stops(view)
+    for task, decisions in stops.items():
+        yield _Matter(task, "the task", decisions, task=task)
     kept = removals.list_kept_tasks(view.db)
     for task in kept:
-        yield task, f"task {shorten_id(task)}", removals.read_removal_decisions(view, task)
-    changes = list_changes(view, kept | rulings.list_tasks_decided_both_ways(view.db))
+        yield _Matter(task, "the task", removals.read_removal_decisions(view, task), task=task)
+    withdrawn = removals.list_withdrawn_tasks(view.db)
+    decided = rulings.list_tasks_decided_both_ways(view.db)
+    decided |= rulings.filter_tasks_with_rulings(view.db, withdrawn)
+    changes = list_changes(view, kept | decided)
     landed = filter_landed_or_landing(view, [change.id for change in changes])
     finished = {change.task for change in changes if change.id in landed}
     for task in {change.task for change in changes} - finished:
-        for change, decisions in objections.read_change_decisions(space, task).items():
-            yield change, f"change {shorten_id(change)}", decisions
-    for refused in effects.list_refused_requests(view.db):
-        if not effects.list_acting_starts(view, refused.body.effect):
-            decisions = _read_request_decisions(space, refused)
-            for request in effects.iter_requests_for_key(view.db, refused.body.effect):
-                yield request.id, "the effect", decisions
+        for change, decisions in _read_change_decisions(space, task, withdrawn).items():
+            yield _Matter(change, f"change {shorten_id(change)}", decisions, task=task)
+    for effect in _iter_denied_effects(space, withdrawn, stops):
+        if not effect.starts:
+            for request in effects.iter_requests_for_key(view.db, effect.key):
+                yield _Matter(request.id, "the effect", effect.decisions, effect.task, effect.key)
+
+
+def _read_title(view: ViewSnapshot, matter: _Matter) -> str:
+    for task in list_tasks_by_id(view.db, [matter.task]):
+        return task.body.title
+    return matter.key
+
+
+def _read_change_decisions(
+    space: LocalSpace, task: str, withdrawn: Collection[str], *, compares_lines: bool = True
+) -> dict[str, Decisions]:
+    """Return the decisions on each change for `task`, also if that task is no longer wanted."""
+    by_change = objections.read_change_decisions(space, task, compares_lines=compares_lines)
+    if task not in withdrawn:
+        return by_change
+    removed = removals.read_removal_decisions(space.read_snapshot(), task).list_standing()
+    return {
+        change: Decisions([*decisions.noes, *removed], decisions.yeses)
+        for change, decisions in by_change.items()
+    }
 
 
 def _read_stops(view: ViewSnapshot) -> dict[str, Decisions]:
@@ -100,19 +158,12 @@ def _read_stops(view: ViewSnapshot) -> dict[str, Decisions]:
     return {task: steering.read_stop_decisions(view, task) for task in tasks}
 
 
-def _read_request_decisions(space: LocalSpace, request: RecordedRequest) -> Decisions:
-    from waggle.core.ledger.requests import read_request_decisions  # slow to load
-
-    return read_request_decisions(space, request.id)
-
-
-def _find_late_no(
-    standing: Sequence[RecordedDecision], later: Sequence[RecordedDecision], places: Places
-) -> RecordedDecision | None:
-    """Return one of the `standing` noes, unless it or a `later` decision knew of the `places`."""
-    for decision in (*standing, *later):
+def _find_late_no(decisions: Decisions, places: Places) -> RecordedDecision | None:
+    """Return one of the standing noes, unless some decision has known of one of the `places`."""
+    for decision in (*decisions.noes, *decisions.yeses):
         if any(decision.had_entry(replica, at) for replica, at in places):
             return None
+    standing = decisions.list_standing()
     # An older version has not recorded what it knew, and its user was told all that was known.
     return next((no for no in reversed(standing) if no.saw is not None), None)
 
@@ -130,14 +181,9 @@ def _iter_late_noes_to_changes(
         if not any(record.step == "landed" for record in records):
             continue
         for task in list_tasks_by_id(view.db, [task_by_change[change]]):
-            by_change = objections.read_change_decisions(space, task.id, compares_lines=False)
-            standing = by_change[change].list_standing()
-            if task.id in withdrawn:
-                standing += removals.read_removal_decisions(view, task.id).list_standing()
-            past = rulings.list_past_decisions(view.db, [task.id])
-            later = [item.record for item in past if item.candidate == change]
+            by_change = _read_change_decisions(space, task.id, withdrawn, compares_lines=False)
             places = [(record.replica, record.at) for record in records]
-            if no := _find_late_no(standing, later, places):
+            if no := _find_late_no(by_change[change], places):
                 fate = _find_fate(statuses, task.id, change)
                 yield LateNo(no=no, title=task.body.title, task=task.id, change=change, fate=fate)
 
@@ -157,35 +203,35 @@ def _find_fate(statuses: Collection[CachedStatus], task: str, change: str) -> La
 
 def _iter_late_noes_to_effects(space: LocalSpace, withdrawn: set[str]) -> Iterator[LateNo]:
     view = space.read_snapshot()
-    stops = _read_stops(view)
+    for effect in _iter_denied_effects(space, withdrawn, _read_stops(view)):
+        if effect.starts and (no := _find_late_no(effect.decisions, effect.starts)):
+            titles = [task.body.title for task in list_tasks_by_id(view.db, [effect.task])]
+            title = titles[0] if titles else effect.key
+            yield LateNo(no=no, title=title, task=effect.task or None, request=effect.request)
+
+
+def _iter_denied_effects(
+    space: LocalSpace, withdrawn: Collection[str], stops: Mapping[str, Decisions]
+) -> Iterator[_DeniedEffect]:
+    """Yield each effect that was ever refused, or whose task is `withdrawn` or has `stops`."""
+    view = space.read_snapshot()
     requests = effects.list_refused_requests(view.db)
-    for report in effects.list_reports(view.db, {*withdrawn, *stops}):
-        if report.body.starts and report.body.request and view.may_decide(report.replica):
-            requests += effects.list_requests_by_prefix(view.db, report.body.request)
-    for key, same_effect in group_by(requests, lambda request: request.body.effect).items():
-        places = effects.list_acting_starts(view, key)
-        if not places:
-            continue
-        request = same_effect[-1]
-        decisions = _read_request_decisions(space, request)
-        standing = decisions.list_standing()
-        task = _find_effect_task(view, key)
-        if task is not None:
-            standing += _list_noes_to_task(view, task, stops)
-        if no := _find_late_no(standing, decisions.yeses, places):
-            title = task.body.title if task else key
-            yield LateNo(no=no, title=title, task=task.id if task else None, request=request.id)
+    reported = {
+        report.body.request for report in effects.list_reports(view.db, {*withdrawn, *stops})
+    }
+    for request_id in sorted(filter(None, reported)):
+        requests += effects.list_requests_by_prefix(view.db, request_id)
+    if not requests:
+        return
+    from waggle.core.ledger.requests import read_request_decisions  # slow to load
 
-
-def _find_effect_task(view: ViewSnapshot, key: str) -> Task | None:
-    """Return the task for which the effect `key` was started, unless it was asked for directly."""
-    requests = [request.id for request in effects.iter_requests_for_key(view.db, key)]
-    tasks = effects.list_tasks_started_by(view.db, requests)
-    return next(iter(list_tasks_by_id(view.db, tasks)), None)
-
-
-def _list_noes_to_task(
-    view: ViewSnapshot, task: Task, stops: Mapping[str, Decisions]
-) -> list[RecordedDecision]:
-    removed = removals.read_removal_decisions(view, task.id).list_standing()
-    return [*removed, *stops.get(task.id, Decisions()).list_standing()]
+    by_key = {request.body.effect: request for request in requests}
+    tasks = effects.read_tasks_by_effect(view, by_key)
+    for key, request in by_key.items():
+        decisions = read_request_decisions(space, request.id)
+        task = tasks.get(key, "")
+        noes = [*decisions.noes, *stops.get(task, Decisions()).list_standing()]
+        if task in withdrawn:
+            noes += removals.read_removal_decisions(view, task).list_standing()
+        starts = effects.list_acting_starts(view, key)
+        yield _DeniedEffect(key, request.id, task, Decisions(noes, decisions.yeses), starts)

@@ -81,11 +81,14 @@ class TaskStop(Struct, frozen=True):
     is_by_user: bool
 
 
-class BlockedYes(Struct, frozen=True):
+class BlockedYes(Struct, frozen=True, kw_only=True):
     """A person's yes that does not count, because its device had not received someone's no."""
 
     id: str
     text: str
+    title: str
+    """The title of its task or the key of its effect; empty for a pause."""
+    yes: RecordedDecision
 
 
 LandedFate = Literal["stays", "reverting", "gone"]

@@ -10,6 +10,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import find_task
 from waggle.core.votes.briefings import select_unreviewed
 from waggle.core.votes.candidates import list_tasks_of
+from waggle.core.votes.rulings import get_rejection_times
 from waggle.workqueue.records.branch import list_candidates_landed_since
 
 
@@ -28,7 +29,9 @@ def list_unreviewed_changes(
     """Return the candidates without a review that are `to_land`, or landed after `since_ms`."""
     view = space.read_snapshot()
     landed = list_candidates_landed_since(view, make_timestamp(max(0, since_ms)))
-    candidates = list(dict.fromkeys([*to_land, *landed]))
+    rejected = get_rejection_times(view.db, list_tasks_of(view.db, landed))  # those get reverted
+    kept = (candidate for candidate in landed if candidate not in rejected)
+    candidates = list(dict.fromkeys([*to_land, *kept]))
     changes = []
     for candidate in select_unreviewed(view, candidates):
         for task in list_tasks_of(view.db, [candidate]):

@@ -15,6 +15,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import tasks
 from waggle.core.state.fields import is_bookkeeping
+from waggle.core.state.removals import is_removed
 from waggle.core.votes import candidates
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners import leaderboard
@@ -116,6 +117,8 @@ def reopen_race_task(
     db = space.refresh_view()
     found = tasks.list_tasks_by_id(db, [record.task])
     if not found:  # it is in another space
+        return False
+    if is_removed(space.read_snapshot(), record.task):  # the edit would restore it
         return False
     task = found[0]
     state = tasks.read_task_fields(db, task.id)["state"].latest_head

@@ -574,6 +574,8 @@ class BranchTester:
         self._landing_delay_s = RETRY_DELAY_S
         self.landed += snapshot.branch.candidates
         candidates = format_count(len(snapshot.branch.candidates), "candidate")
+        if snapshot.branch.reverted:
+            candidates += f" and the revert of {len(snapshot.branch.reverted)}"
         remote, name = snapshot.target.remote, snapshot.target.name
         where = f"pushed to {remote}/{name}" if remote else f"on {name}"
         self._notify("landed", f"{candidates} {where}")

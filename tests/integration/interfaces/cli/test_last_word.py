@@ -161,6 +161,24 @@ def test_a_removal_that_arrives_after_the_landing_is_listed_until_a_person_decid
     assert list_items(devices, "laptop") == []
 
 
+def test_rejecting_the_change_of_a_removed_task_does_not_restore_that_task(devices):
+    task, change = make_change(devices)
+    devices.json("server", "task", "remove", task)
+    devices.json("server", "reject", change, "--reason", "I do not want this feature")
+    assert devices.json("server", "task", "show", task)["task"]["stage"] == "removed"
+
+
+@pytest.mark.parametrize("no", [("reject", "--reason", "it rounds down"), ("task", "remove")])
+def test_a_yes_that_its_own_sync_shows_to_be_blocked_is_no_success(devices, no):
+    task, change = make_change(devices)
+    devices.json("server", *no, task)
+    devices.json("server", "sync")
+    turn_on_sync_after_write(devices, "laptop")
+    outcome = run(devices, "laptop", "approve", change)
+    assert (outcome.status, outcome.out) == (8, "")
+    assert "Two decisions conflict" in outcome.err
+
+
 def test_a_knowing_rejection_of_a_landed_change_is_not_too_late(devices):
     _, change = make_change(devices)
     devices.json("server", "land")

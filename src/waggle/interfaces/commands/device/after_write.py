@@ -5,11 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.clock import make_timestamp
 from waggle.base.utils.text import end_sentence
 from waggle.core.log.journal.identity import get_user_name
 from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
+from waggle.interfaces.commands.named_output import use_current_names
 from waggle.interfaces.commands.unsent_writes import has_unsent_write, has_worker
+from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.core.events import Event
@@ -27,11 +30,12 @@ def execute_for_person(
 ) -> tuple[Any, list[str]]:
     """Do as `context.execute` for a terminal or a page, and add the notices that end the output."""
     previous_write = context.last_write
+    started_at = make_timestamp(context.runtime.now_ms())
     result = context.execute(operation, request)
     # `apply` takes no key, but finishes or reopens a task.
     may_decide = operation.writes or operation.name == "apply"
     if may_decide and context.last_write is not previous_write and _is_person(context):
-        return result, _send_or_say_so(context)
+        return result, _send_or_say_so(context, started_at)
     return result, []
 
 
@@ -39,15 +43,38 @@ def _is_person(context: Context) -> bool:
     return not context.in_race and context.agent.name == get_user_name(context.environ)
 
 
-def _send_or_say_so(context: Context) -> list[str]:
+def _send_or_say_so(context: Context, started_at: int) -> list[str]:
     space = context.space
     if not has_unsent_write(space):
         return []
     if space.config.sync_after_write:
-        return _sync_once(context)
+        with use_current_names(context):
+            notices = _sync_once(context)
+            _require_yes_in_force(space, started_at)
+        return notices
     if _will_be_sent(space):
         return []
     return [UNSENT_NOTICE]
+
+
+def _require_yes_in_force(space: LocalSpace, started_at: int) -> None:
+    """Raise `unfinished` if the sync has brought a no against a yes written since `started_at`.
+
+    The command's result was worked out before that sync, and would say that the yes has worked.
+    """
+    if not is_package_present("workqueue"):
+        return
+    from waggle.workqueue.attention.decision_reader import read_blocked_yeses  # slow to load
+
+    for blocked in read_blocked_yeses(space).values():
+        if any(replica == space.replica and at >= started_at for replica, at in blocked.yes.places):
+            raise WaggleError(
+                "unfinished",
+                "what you did was recorded and sent, but it does not let the work go ahead. "
+                + blocked.text.removesuffix("."),
+                "This device has now synced both decisions. If you still want it to go ahead, "
+                "look at it again and decide once more.",
+            )
 
 
 def _will_be_sent(space: LocalSpace) -> bool:

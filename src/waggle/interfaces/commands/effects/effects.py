@@ -12,6 +12,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_count,
     format_epoch_ms,
+    join_sentences,
     quote_title,
     sanitize_line,
     shorten_id,
@@ -31,14 +32,12 @@ from waggle.core.ledger.resolution import resolve_effect
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.journal.wakeup import is_daemon_running
-from waggle.core.log.space import LocalSpace
 from waggle.core.state.decision_text import describe_lifted
 from waggle.core.state.effect_shapes import CoveredAnswer, EffectTask
-from waggle.core.state.effect_tasks import TASK_PREFIX, list_current_reports
+from waggle.core.state.effect_tasks import TASK_PREFIX
 from waggle.core.state.effects import (
     WITHIN_S_MAX,
     EffectApproval,
-    RecordedRequest,
     State,
     find_first_done_outcome,
     find_rejection_reason,
@@ -50,10 +49,14 @@ from waggle.core.sync.last_sync import LastSync
 from waggle.interfaces.commands import unsent_writes
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.effects.refusal import EFFECT_REFUSAL
+from waggle.interfaces.commands.effects.request_details import (
+    find_request_title,
+    require_covered_answers,
+)
 from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
 from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
-from waggle.interfaces.commands.states.effect_answers import format_covered_answers, read_coverage
+from waggle.interfaces.commands.states.effect_answers import format_covered_answers
 from waggle.interfaces.commands.states.effect_status import format_effect_tasks, list_effect_tasks
 
 KeyArg = Annotated[str, arg("KEY", "the effect's key")]
@@ -397,6 +400,8 @@ class Approved(Model, frozen=True, kw_only=True):
     """Whether a worker runs in this clone, which syncs by itself."""
     lifted: tuple[str, ...] = ()
     """For an approval, who had made each denial that it has lifted."""
+    hold: str = ""
+    """Why its task is on hold all the same, if it is."""
     has_started: bool = False
     """Whether the effect was started before this decision, which then changes nothing."""
 
@@ -406,9 +411,16 @@ def _format_approval(result: Approved) -> Iterator[str | UserAction]:
     if result.title:
         name = f"{quote_title(result.title)} (request {shorten_id(result.request)})"
     if result.has_started:
-        yield f"{name} was already started, so your decision is recorded but changes nothing."
+        yield (
+            f"{name} was already started, so your denial cannot stop it. The denial is recorded, "
+            "which ends any notice that an earlier one came too late."
+        )
+    elif result.allowed and result.hold:
+        yield join_sentences(f"{name} is approved, but it cannot run yet.", result.hold)
     elif result.allowed:
         yield f"{name} is approved, and may now run on a device that offers it."
+    elif result.needs_sync and not result.was_approved:
+        yield f"{name} is denied. It will not run on a device that has synced this decision."
     elif result.was_approved:
         yield (
             f"{name} is denied. A device that has not synced since may still act on the earlier "
@@ -448,7 +460,7 @@ def approve(
         return Approved(
             request=recorded.request,
             allowed=not recorded.refused,
-            title=_find_request_title(context.space, recorded.request),
+            title=find_request_title(context.space, recorded.request),
             was_approved=requests.was_approved_before(context.space, recorded),
         )
     space = context.space
@@ -460,7 +472,7 @@ def approve(
     was_approved = requests.is_approved(space, found.id) is True
     if not refuse:
         requests.validate_request(space.store_dir, found.body.offer, found.body.values)
-        answers = _require_covered_answers(space, found)
+        answers = require_covered_answers(space, found)
         warning = "".join(row.warning for row in tasks)
     key = context.load_operator_key()
     approval = requests.sign_approval(
@@ -482,37 +494,9 @@ def approve(
         was_approved=was_approved,
         has_worker=needs_sync and unsent_writes.has_worker(space),
         lifted=lifted,
+        hold="".join(row.why for row in tasks if row.state == "on hold"),
         has_started=started is not None,
     )
-
-
-def _find_request_title(space: LocalSpace, request_id: str) -> str:
-    """Return the title of a request's task, or else its key, or "" if the request has expired."""
-    for row in list_effect_tasks(space):
-        if row.request == request_id:
-            return row.title
-    for request in requests.iter_open_requests(space):
-        if request.id == request_id:
-            return request.body.effect
-    return ""
-
-
-def _require_covered_answers(
-    space: LocalSpace, request: RecordedRequest
-) -> tuple[CoveredAnswer, ...]:
-    """Return the answers of `request`. Raise `not_found` unless they are here and still chosen."""
-    for report in list_current_reports(space.read_snapshot()):
-        if report.body.request != request.id:
-            continue
-        coverage = read_coverage(space, request, report)
-        if coverage.problem:
-            raise WaggleError(
-                "not_found",
-                f"request {shorten_id(request.id)} was not approved, because {coverage.problem}",
-                f"{coverage.next_step} `waggle effects` then shows the text to approve.",
-            )
-        return coverage.answers
-    return ()  # it is not the request of a task
 
 
 # --- ledger --------------------------------------------------------------------------------------

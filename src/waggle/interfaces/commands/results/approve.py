@@ -84,6 +84,8 @@ class Decision(Model, frozen=True, kw_only=True):
     """Another candidate of the task, which now waits for the reviewer."""
     lifted: tuple[str, ...] = ()
     """For an approval, who had made each rejection that it has lifted, and why."""
+    has_landed: bool = False
+    """For an approval, whether the target branch already has the change."""
 
 
 def _build_decision_model(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
@@ -199,7 +201,9 @@ def _format_approval(decision: Decision) -> Iterator[str | UserAction]:
         yield "The reviewer has not seen this change. Your approval replaces that review."
     if decision.landed:
         yield from format_already_landed_warning(decision.landed)
-    if decision.state == "waiting" and decision.waits_for:
+    if decision.has_landed:
+        yield "This change has already landed, and stays on its branch."
+    elif decision.state == "waiting" and decision.waits_for:
         tasks = format_count(len(decision.waits_for), "other task")
         names = format_truncated_list([shorten_id(task) for task in decision.waits_for], 5)
         yield f"This change cannot land yet, because it waits for {tasks}: {names}."
@@ -287,7 +291,11 @@ def _select_candidates(
 
 def _describe_approval(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
     decision = _build_decision_model(context, candidate, snapshot)
-    return msgspec.structs.replace(decision, lifted=describe_lifted_noes(context.space, candidate))
+    return msgspec.structs.replace(
+        decision,
+        lifted=describe_lifted_noes(context.space, candidate),
+        has_landed=snapshot is not None and candidate in snapshot.branch.landed,
+    )
 
 
 def _list_released_tasks(

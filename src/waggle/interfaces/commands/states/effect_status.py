@@ -218,6 +218,12 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
         return _Standing(state, format_reason(reason), reason=reason, arose_ms=decided_ms)
     warning = explain_warnings(space, task, list_doubtful_replies(space, task, coverage.answers))
     reason = rule.explain_missing_approval(task.id, request, warning)
+    if request.is_approved is False and body.state != "refused" and report.replica != space.replica:
+        doubt = (
+            f"However, device {format_device(report.replica)} has not confirmed that yet, and can "
+            "start the effect on another approval until it has synced this denial."
+        )
+        reason = replace(reason, cause=join_sentences(reason.cause, doubt))
     why = rule.format_effect_reason(reason)
     state = request.unapproved_state
     return _Standing(state, why, coverage.answers, warning.cause, reason, decided_ms)

@@ -83,6 +83,7 @@ def format_removed_task(result: TaskWritten) -> Iterator[str | UserAction]:
         f"{_name_task(result)} was not removed, because it has an edit that you may not have seen."
     )
     yield from task.notes
+    yield "Until you edit or remove it, its change needs approval and its effect does not run."
     operands = (shorten_id(task.id),)
     yield UserAction(
         label="Read the task as it is now", command="task show", operands=operands, is_reading=True

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from waggle.base.utils.text import join_sentences, shorten_id
 from waggle.core.state import fields, removals
 from waggle.core.state.decision_text import describe_lifted
 from waggle.interfaces.commands.context import Context
@@ -10,14 +11,19 @@ from waggle.interfaces.commands.context import Context
 def announce_lifted_noes(context: Context, task: str, entry: str) -> None:
     """Emit a notice for each no to `task` that the new `entry` lifts."""
     view = context.space.read_snapshot()
-    matters = []
+    matters = {}
     if fields.list_removals(view.db, task):
-        matters.append(removals.read_removal_decisions(view, task))
+        matters["task remove"] = removals.read_removal_decisions(view, task)
     if view.has_entries("steering"):
         from waggle.agents.records.steering import read_stop_decisions  # slow to load
 
-        matters.append(read_stop_decisions(view, task))
-    for decisions in matters:
-        if any(yes.id == entry for yes in decisions.yeses):
-            for text in describe_lifted(decisions, "this task", view.replica):
-                context.emit("notice", text)
+        matters["stop"] = read_stop_decisions(view, task)
+    for command, decisions in matters.items():
+        is_yes = any(yes.id == entry for yes in decisions.yeses)
+        if is_yes and (texts := describe_lifted(decisions, "this task", view.replica)):
+            # Someone may only have meant to note why the task has to wait.
+            consequence = (
+                "Its agent or its effect can now start. If you do not want that, run "
+                f"`waggle {command} {shorten_id(task)}` again."
+            )
+            context.emit("notice", join_sentences(*texts, consequence))
