@@ -2,24 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Annotated
-
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import (
-    shorten_id,
-)
+from waggle.base.utils.text import shorten_id
 from waggle.core.ledger import requests
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_shapes import CoveredAnswer
 from waggle.core.state.effect_tasks import list_current_reports
-from waggle.core.state.effects import (
-    RecordedRequest,
-)
-from waggle.interfaces.commands.operation import arg
+from waggle.core.state.effects import RecordedRequest
 from waggle.interfaces.commands.states.effect_answers import read_coverage
 from waggle.interfaces.commands.states.effect_status import list_effect_tasks
-
-KeyArg = Annotated[str, arg("KEY", "the effect's key")]
 
 
 def find_request_title(space: LocalSpace, request_id: str) -> str:
