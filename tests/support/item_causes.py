@@ -341,6 +341,30 @@ def reject_change_too_late(workspace):
     workspace.json("sync")
 
 
+def approve_change_of_dropped_task(workspace):
+    add_remote(workspace)
+    task = add_task(workspace, "--review")
+    fix_in_queue(workspace)
+    laptop = _connect_laptop(workspace)
+    workspace.json("task", "edit", task, "--state", "dropped", **laptop)
+    workspace.json("sync", **laptop)
+    workspace.json("approve", task)
+    workspace.json("sync")
+
+
+def finish_dropped_dependency_of_effect(workspace):
+    offer_effect(workspace, 'run = ["true"]\napprove = false')
+    add_remote(workspace)
+    workspace.json("ledger", "init")
+    needed = add_task(workspace)
+    workspace.json("task", "add", "Go live", "--assignee", "deploy", "--depends", needed)
+    laptop = _connect_laptop(workspace)
+    workspace.json("task", "edit", needed, "--state", "dropped", **laptop)
+    workspace.json("sync", **laptop)
+    workspace.json("task", "done", needed)
+    workspace.waggle("work")
+
+
 def deny_effect_too_late(workspace):
     offer_effect(workspace)
     add_remote(workspace)

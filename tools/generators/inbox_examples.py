@@ -31,6 +31,7 @@ from waggle.core.log.view.last_word import RecordedDecision
 from waggle.core.log.view.statement_log import IgnoredDecision
 from waggle.core.membership.agent_status import AgentShape
 from waggle.core.state.answers import EffectUse
+from waggle.core.state.decision_text import describe_blocked_yes
 from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.state.effect_tasks import build_key_prefix
 from waggle.core.state.effects import EffectRequest, RecordedRequest
@@ -55,8 +56,10 @@ from waggle.core.winners.corrections import explain_overruled_uses
 from waggle.forge.errors import make_missing_label_error
 from waggle.forge.failure_text import describe_failure
 from waggle.isolation.clients.output.client_errors import describe_outage
+from waggle.workqueue.attention.decision_items import list_change_choices
 from waggle.workqueue.attention.facts import (
     AttentionFacts,
+    BlockedYes,
     InvalidLog,
     LateNo,
     OpenRace,
@@ -537,6 +540,21 @@ def _iter_late_examples() -> Iterator[Example]:
         places=(),
         saw={},
         reason="Open orders must keep their price.",
+    )
+    approval = replace(rejection, yes_verb="approved", writer=f"{_SERVER}/sam", reason="")
+    blocked = BlockedYes(
+        id=_make_id("conflict")[:12],
+        text=describe_blocked_yes(approval, rejection, "the change", _LAPTOP),
+        title=_TITLE,
+        yes=approval,
+        no=rejection,
+        task=_TASK,
+        actions=list_change_choices(_CANDIDATE, _TASK, is_withdrawn=False),
+    )
+    yield _build_example(
+        "decision conflict",
+        "You have rejected a change, and a colleague has approved it before a sync.",
+        blocked_yeses={_CANDIDATE: blocked},
     )
     landed = LateNo(no=rejection, title=_TITLE, task=_TASK, change=_CANDIDATE, fate="reverting")
     yield _build_example(

@@ -78,6 +78,13 @@ def build_rewire_action(task: str) -> UserAction:
     )
 
 
+def build_reopen_action(task: str) -> UserAction:
+    """Return the action that takes back the drop or the removal of `task`."""
+    name = shorten_id(task)
+    options = (SUPERSEDE_ALL, ("state", "open"))
+    return build_edit_action(task, f"Reopen {name}", *options, outcome=f"reopen task {name}")
+
+
 def build_remove_action(task: str, label: str, outcome: str) -> UserAction:
     """Return the action that removes `task`."""
     return UserAction(

@@ -29,11 +29,10 @@ def describe_blocked_yes(
     yes: RecordedDecision, no: RecordedDecision, thing: str, replica: str
 ) -> str:
     """Return why `yes` to `thing` does not count against `no`, as the device `replica` reads it."""
-    return add_reason(
+    return (
         f"Two decisions conflict: {describe_no(no, thing, replica)}, and "
         f"{yes.yes_verb} {_describe_origin(yes, replica)}. Neither device had synced the "
-        "other's decision, so the no stands until someone decides again.",
-        no,
+        "other's decision, so the no stands until someone decides again."
     )
 
 

@@ -50,6 +50,16 @@ def describe_ignored_decisions(
     return tuple(sentences)
 
 
+def summarize_ignored_decisions(space: LocalSpace, subject: str) -> str:
+    """Return what the people of trusted devices have decided on a task or request in vain."""
+    view = space.read_snapshot()
+    decisions = [
+        item for item in _list_ignored_decisions(space, [subject]) if view.trusts(item.replica)
+    ]
+    operators = _group_by_operator(space, decisions)[:OPERATORS_SHOWN_MAX]
+    return " ".join(operator.reason.cause for operator in operators)
+
+
 def list_passed_on_operators(space: LocalSpace) -> list[IgnoredOperator]:
     """Return the passed-on operators with ignored decisions. They are probably the user."""
     delegations = read_delegations(space.refresh_view(), frozenset(space.config.operators))

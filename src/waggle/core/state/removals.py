@@ -13,7 +13,7 @@ from waggle.core.log.view.last_word import Decisions
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import fields, task_lists
 from waggle.core.state.task_entries import FIELDS
-from waggle.core.state.tasks import find_task, read_task_fields
+from waggle.core.state.tasks import Task, find_task, read_task_fields
 
 
 def list_kept_tasks(db: sqlite3.Connection, among: Collection[str] | None = None) -> set[str]:
@@ -27,6 +27,15 @@ def list_kept_tasks(db: sqlite3.Connection, among: Collection[str] | None = None
 def list_withdrawn_tasks(db: sqlite3.Connection) -> set[str]:
     """Return the tasks that are dropped, or were ever removed."""
     return task_lists.list_dropped_task_ids(db) | fields.list_ever_removed_tasks(db, None)
+
+
+def is_kept_against_no(view: ViewSnapshot, task: Task) -> bool:
+    """Return whether only an edit that did not know of its drop or removal has kept `task`."""
+    if not task.visible or task.state == "dropped":
+        return False
+    if not (task.conflicts or fields.list_removals(view.db, task.id)):
+        return False
+    return bool(read_removal_decisions(view, task.id).list_standing())
 
 
 def is_removed(view: ViewSnapshot, task: str) -> bool:
@@ -52,21 +61,30 @@ def read_removal_decisions(view: ViewSnapshot, task: str) -> Decisions:
     noes = [no for no in list_recorded(db, [*drops, *removals]) if _is_person(view, no.writer)]
     if not noes:
         return Decisions()
-    # Only a new state ends a drop, and that leaves no drop among the current states.
-    if any(no.id in drops for no in noes):
-        return Decisions(noes)
-    return Decisions(noes, list_recorded(db, _list_restoring_edits(view, task)))
+    restoring = _list_restoring_edits(view, task)
+    decisions = Decisions(noes, list_recorded(db, restoring))
+    if not any(no.id in drops for no in noes):
+        return decisions
+    # Any edit ends a removal, but only another state ends a drop.
+    noes = [no for no in noes if no.id in drops or no in decisions.list_standing()]
+    other_states = [head.id for head in states if head.id in restoring]
+    return Decisions(noes, list_recorded(db, other_states))
 
 
 def _list_restoring_edits(view: ViewSnapshot, task: str) -> set[str]:
     edits = set()
     for field in FIELDS:
         for write in fields.list_field_history(view.db, task, field):
-            # Landing and counting answers record that a task is done under other names too.
-            is_progress = field == "state" and _get_state(write) == "done"
-            if _is_person(view, write.by) and write.mark != "sandbox" and not is_progress:
+            is_by_person = _is_person(view, write.by) and write.mark != "sandbox"
+            if is_by_person and (field != "state" or _is_wanted_state(write)):
                 edits.add(write.id)
     return edits
+
+
+def _is_wanted_state(write: fields.FieldWrite) -> bool:
+    # Landing and counting answers record a task's result under other names than a worker's.
+    state, result = msgspec.json.decode(write.value)
+    return state != "dropped" and result is None
 
 
 def _get_state(write: fields.FieldWrite) -> str:

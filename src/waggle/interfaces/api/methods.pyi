@@ -171,6 +171,7 @@ class _Effects:
         request: str,
         *,
         refuse: bool = ...,
+        reason: str = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Approved:

@@ -10,20 +10,27 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from waggle.base.actions import UserAction
 from waggle.base.utils.text import quote_title, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.decision_log import may_have_crossed
 from waggle.core.log.view.last_word import Decisions, RecordedDecision
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import effects, removals
-from waggle.core.state.decision_text import describe_blocked_yes
+from waggle.core.state.decision_text import add_reason, describe_blocked_yes
+from waggle.core.state.ignored_decisions import summarize_ignored_decisions
 from waggle.core.state.pauses import PAUSE_SUBJECT, read_pause_decisions
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes import rulings
 from waggle.core.votes.changes import list_changes
 from waggle.core.winners import objections
-from waggle.workqueue.attention.decision_items import build_late_item
-from waggle.workqueue.attention.facts import BlockedYes, LandedFate, LateNo
+from waggle.workqueue.attention.decision_items import (
+    build_late_item,
+    list_change_choices,
+    list_request_choices,
+    list_task_choices,
+)
+from waggle.workqueue.attention.facts import AttentionFacts, BlockedYes, LandedFate, LateNo
 from waggle.workqueue.attention.items import build_item_id
 from waggle.workqueue.records.branch import filter_landed_or_landing, read_landing_records
 from waggle.workqueue.scheduling.status_cache import CachedStatus, list_statuses
@@ -42,6 +49,7 @@ class _Matter(Struct, frozen=True):
     task: str = ""
     key: str = ""
     """For an effect, its key."""
+    actions: tuple[UserAction, ...] = ()
 
 
 class _DeniedEffect(Struct, frozen=True):
@@ -68,6 +76,9 @@ def read_blocked_yeses(space: LocalSpace) -> dict[str, BlockedYes]:
                 text=describe_blocked_yes(yes, no, matter.thing, space.replica),
                 title=_read_title(space.read_snapshot(), matter),
                 yes=yes,
+                no=no,
+                task=matter.task,
+                actions=matter.actions,
             )
     return blocked
 
@@ -90,7 +101,10 @@ def list_late_noes(space: LocalSpace, statuses: Collection[CachedStatus]) -> lis
 
 def describe_crossed_decisions(space: LocalSpace) -> dict[str, str]:
     """Return a text on each blocked yes and each late no that names its task, by a lasting id."""
-    texts = {item.id: (item.title, item.text) for item in read_blocked_yeses(space).values()}
+    texts = {
+        item.id: (item.title, add_reason(item.text, item.no))
+        for item in read_blocked_yeses(space).values()
+    }
     for late_no in list_late_noes(space, list_statuses(space.store_dir)):
         item = build_late_item(late_no, space.replica)
         texts[item.id] = (item.title, item.cause)
@@ -98,6 +112,32 @@ def describe_crossed_decisions(space: LocalSpace) -> dict[str, str]:
         name: f"This sync has brought news about {_name_subject(title)}. {text}"
         for name, (title, text) in texts.items()
     }
+
+
+def read_denials(
+    space: LocalSpace, requests: Sequence[effects.RecordedRequest]
+) -> dict[str, RecordedDecision]:
+    """Return the last standing denial of the effect of each of `requests`, by request."""
+    if not requests:
+        return {}
+    from waggle.core.ledger.requests import read_request_decisions  # slow to load
+
+    return {
+        request.id: denial
+        for request in requests
+        for denial in read_request_decisions(space, request.id).list_standing()
+    }
+
+
+def read_ignored_decisions(space: LocalSpace, facts: AttentionFacts) -> dict[str, str]:
+    """Return what colleagues who are not operators have decided on what waits for an approval."""
+    if not may_have_crossed(space.refresh_view()):
+        return {}
+    subjects = [task.task for queue in facts.queues for task in queue.for_you]
+    subjects += [request.id for request in facts.requests]
+    subjects += [effect.request for effect in facts.effects if effect.request]
+    summaries = {subject: summarize_ignored_decisions(space, subject) for subject in subjects}
+    return {subject: summary for subject, summary in summaries.items() if summary}
 
 
 def _name_subject(title: str) -> str:
@@ -113,7 +153,8 @@ def _iter_open_matters(space: LocalSpace) -> Iterator[_Matter]:
         yield _Matter(task, "the task", decisions, task=task)
     kept = removals.list_kept_tasks(view.db)
     for task in kept:
-        yield _Matter(task, "the task", removals.read_removal_decisions(view, task), task=task)
+        decisions = removals.read_removal_decisions(view, task)
+        yield _Matter(task, "the task", decisions, task=task, actions=list_task_choices(task))
     withdrawn = removals.list_withdrawn_tasks(view.db)
     decided = rulings.list_tasks_decided_both_ways(view.db)
     decided |= rulings.filter_tasks_with_rulings(view.db, withdrawn)
@@ -122,11 +163,18 @@ def _iter_open_matters(space: LocalSpace) -> Iterator[_Matter]:
     finished = {change.task for change in changes if change.id in landed}
     for task in {change.task for change in changes} - finished:
         for change, decisions in _read_change_decisions(space, task, withdrawn).items():
-            yield _Matter(change, f"change {shorten_id(change)}", decisions, task=task)
+            choices = list_change_choices(change, task, is_withdrawn=task in withdrawn - kept)
+            yield _Matter(
+                change, f"change {shorten_id(change)}", decisions, task=task, actions=choices
+            )
     for effect in _iter_denied_effects(space, withdrawn, stops):
-        if not effect.starts:
-            for request in effects.iter_requests_for_key(view.db, effect.key):
-                yield _Matter(request.id, "the effect", effect.decisions, effect.task, effect.key)
+        for request in effects.iter_requests_for_key(view.db, effect.key):
+            if not effect.starts and request.until_ms > space.runtime.now_ms():
+                is_withdrawn = effect.task in withdrawn - kept
+                choices = list_request_choices(request.id, effect.task, is_withdrawn=is_withdrawn)
+                yield _Matter(
+                    request.id, "the effect", effect.decisions, effect.task, effect.key, choices
+                )
 
 
 def _read_title(view: ViewSnapshot, matter: _Matter) -> str:
@@ -158,9 +206,11 @@ def _read_stops(view: ViewSnapshot) -> dict[str, Decisions]:
     return {task: steering.read_stop_decisions(view, task) for task in tasks}
 
 
-def _find_late_no(decisions: Decisions, places: Places) -> RecordedDecision | None:
-    """Return one of the standing noes, unless some decision has known of one of the `places`."""
-    for decision in (*decisions.noes, *decisions.yeses):
+def _find_late_no(
+    decisions: Decisions, places: Places, related: Sequence[RecordedDecision] = ()
+) -> RecordedDecision | None:
+    """Return a standing no, unless a decision, even a `related` one, knew of one of `places`."""
+    for decision in (*decisions.noes, *decisions.yeses, *related):
         if any(decision.had_entry(replica, at) for replica, at in places):
             return None
     standing = decisions.list_standing()
@@ -183,7 +233,8 @@ def _iter_late_noes_to_changes(
         for task in list_tasks_by_id(view.db, [task_by_change[change]]):
             by_change = _read_change_decisions(space, task.id, withdrawn, compares_lines=False)
             places = [(record.replica, record.at) for record in records]
-            if no := _find_late_no(by_change[change], places):
+            on_task = [item.record for item in rulings.list_past_decisions(view.db, [task.id])]
+            if no := _find_late_no(by_change[change], places, on_task):
                 fate = _find_fate(statuses, task.id, change)
                 yield LateNo(no=no, title=task.body.title, task=task.id, change=change, fate=fate)
 

@@ -12,6 +12,7 @@ from waggle.core.state.ignored_decisions import IgnoredOperator
 
 if TYPE_CHECKING:
     from waggle.agents.races.running import RunningAgent
+    from waggle.base.actions import UserAction
     from waggle.core.ledger.effect_doubts import EffectDoubt
     from waggle.core.log.journal.quarantine import QuarantinedEntry
     from waggle.core.log.view.last_word import RecordedDecision
@@ -89,6 +90,10 @@ class BlockedYes(Struct, frozen=True, kw_only=True):
     title: str
     """The title of its task or the key of its effect; empty for a pause."""
     yes: RecordedDecision
+    no: RecordedDecision
+    task: str = ""
+    actions: tuple[UserAction, ...] = ()
+    """How to confirm the no, and how to override it. Empty if another item is enough."""
 
 
 LandedFate = Literal["stays", "reverting", "gone"]
@@ -186,6 +191,10 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     blocked_yeses: Mapping[str, BlockedYes] = {}
     """By the id of the candidate, request or task, or "" for the pause."""
     late_noes: Sequence[LateNo] = ()
+    denials: Mapping[str, RecordedDecision] = {}
+    """The standing denial of the effect of each of `requests` that has one, by request."""
+    ignored_decisions: Mapping[str, str] = {}
+    """What people who are not operators have decided on what waits for approval, by its id."""
 
     fact_conflicts: Sequence[Register[Fact]] = ()
     task_conflicts: Sequence[TaskConflict] = ()

@@ -25,7 +25,7 @@ AttentionKind = Literal[
     "tie-break", "tie", "failed", "stopped", "review", "answer", "on hold", "answer conflict",
     "dependency", "effect", "in doubt", "landing", "objection", "winner", "file conflict",
     "task conflict", "fact conflict", "unresponsive", "fork", "invalid log", "untrusted",
-    "ignored decision", "too late", "secret", "unpushed", "upgrade",
+    "ignored decision", "decision conflict", "too late", "secret", "unpushed", "upgrade",
 ]  # fmt: skip
 
 
@@ -74,6 +74,7 @@ KINDS: dict[str, KindTraits] = {
     "invalid log": KindTraits("Invalid log", is_problem=True),
     "untrusted": KindTraits("Untrusted device"),
     "ignored decision": KindTraits("Ignored decision"),
+    "decision conflict": KindTraits("Decision conflict"),
     "too late": KindTraits("Decided too late", is_problem=True),
     "secret": KindTraits("Possible secret"),
     "unpushed": KindTraits("Not sent"),

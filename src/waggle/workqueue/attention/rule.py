@@ -15,7 +15,11 @@ from waggle.base.utils.text import format_count, join_sentences, quote_title, sh
 from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.task_actions import build_drop_action
 from waggle.core.votes.briefing_text import sort_riskiest_first
-from waggle.workqueue.attention.decision_items import add_blocked_yes, build_late_item
+from waggle.workqueue.attention.decision_items import (
+    add_blocked_yeses,
+    add_ignored_decisions,
+    build_late_item,
+)
 from waggle.workqueue.attention.device_items import list_device_items
 from waggle.workqueue.attention.facts import AttentionFacts
 from waggle.workqueue.attention.forge_items import merge_forge_items
@@ -45,7 +49,7 @@ def list_attention_items(facts: AttentionFacts) -> tuple[AttentionItem, ...]:
     items += _iter_invalid_routines(facts)
     for routine in facts.routines:
         items = _add_routine(items, routine)
-    items = [add_blocked_yes(item, facts) for item in items]
+    items = add_blocked_yeses([add_ignored_decisions(item, facts) for item in items], facts)
     items += [build_late_item(late_no, facts.replica) for late_no in facts.late_noes]
     items.sort(key=lambda item: -item.blocks)
     return tuple(map(add_onset_to_id, sort_riskiest_first(items)))

@@ -16,9 +16,9 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.log.format.device_labels import label_writer
+from waggle.core.state.decision_text import add_reason, describe_no
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.task_actions import (
-    SUPERSEDE_ALL,
     build_accept_action,
     build_approve_action,
     build_choose_action,
@@ -26,9 +26,9 @@ from waggle.core.task_actions import (
     build_depends_action,
     build_done_action,
     build_drop_action,
-    build_edit_action,
     build_reject_action,
     build_remark_action,
+    build_reopen_action,
     build_rewire_action,
     build_show_action,
     list_doubt_actions,
@@ -265,10 +265,7 @@ def _build_stuck_item(stuck: StuckTask) -> AttentionItem:
         outcome = f"let this task start without {name}"
         actions = [build_depends_action(task.id, remaining, "Start without it", outcome)]
     if first.state == "dropped":
-        options = (SUPERSEDE_ALL, ("state", "open"))
-        actions.append(
-            build_edit_action(first.id, f"Reopen {name}", *options, outcome=f"reopen task {name}")
-        )
+        actions.append(build_reopen_action(first.id))
     fate = _FATES_BY_DEPENDENCY_STATE.get(first.state, f"is {first.state}")
     cause = f"This task cannot start, because it depends on task {name}, which {fate}."
     drop = replace(build_drop_action(task.id), outcome="give up this task")
@@ -316,7 +313,7 @@ def _iter_effect_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         if effect.state in _KINDS_BY_EFFECT_STATE:
             yield _build_effect_item(effect, facts)
     for request in facts.requests:
-        yield _build_request_item(request, facts.replica)
+        yield _build_request_item(request, facts)
     yield from _iter_doubt_items(facts)
 
 
@@ -346,12 +343,17 @@ def _build_effect_item(effect: EffectTask, facts: AttentionFacts) -> AttentionIt
     return _identify_by_remedy(item) if kind == "on hold" else item
 
 
-def _build_request_item(request: RecordedRequest, replica: str) -> AttentionItem:
+def _build_request_item(request: RecordedRequest, facts: AttentionFacts) -> AttentionItem:
+    replica = facts.replica
     command_line = " ".join((request.body.offer, *request.body.values))
     cause = (
         f"{label_writer(request.by, replica)} has asked to run the effect “{command_line}”, which "
         f"needs your approval. The request expires at {format_item_time(request.until_ms)}."
     )
+    denial = facts.denials.get(request.id)
+    if denial is not None and request.id not in facts.blocked_yeses:
+        warning = f"Before that, {describe_no(denial, 'the same effect', replica)}."
+        cause = join_sentences(cause, add_reason(warning, denial))
     reason = Reason(cause, list_request_actions(request.id))
     item = build_item("effect", request.id, request.body.effect, reason)
     return replace(item, since_ms=request.requested_ms, device=get_writer_replica(request.by))

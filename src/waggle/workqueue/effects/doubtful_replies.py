@@ -15,6 +15,7 @@ from waggle.core.ledger.requests import is_approved
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_shapes import CoveredAnswer
 from waggle.core.state.effect_tasks import list_task_requests
+from waggle.core.state.effects import RecordedRequest
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.task_actions import build_approve_action
@@ -53,6 +54,13 @@ def has_refused_request(space: LocalSpace, key: str) -> bool:
     """Return whether the operator's last word on some request for the effect `key` is a refusal."""
     history = list_task_requests(space.read_snapshot(), key)
     return any(is_approved(space, request.id) is False for request in history)
+
+
+def has_lapsed_approval(space: LocalSpace, request: RecordedRequest) -> bool:
+    """Return whether an earlier request for the same effect as `request` is approved."""
+    history = list_task_requests(space.read_snapshot(), request.body.effect)
+    earlier = (item for item in history if item.requested_ms < request.requested_ms)
+    return any(is_approved(space, item.id) for item in earlier)
 
 
 def explain_warnings(space: LocalSpace, task: Task, doubts: Sequence[Reason]) -> Reason:

@@ -24,6 +24,7 @@ from waggle.core.task_actions import (
     build_goal_test_action,
     build_remark_action,
     build_remove_action,
+    build_reopen_action,
     build_rewire_action,
     list_dispute_actions,
     list_doubt_actions,
@@ -33,7 +34,7 @@ Obstacle = Literal[
     "", "doubt", "stopped", "late", "overtaken", "routine_disputed", "unordered",
     "unsettled_depends", "unsettled_review", "unsettled_state", "unknown_depends", "lost_depends",
     "rival_copy", "done_copy", "dependency_gone", "foreign_state", "outdated", "answer_disputed",
-    "answer_empty", "goal_test",
+    "answer_empty", "goal_test", "dependency_kept",
 ]  # fmt: skip
 """These are stored in reports. If the remedy of one changes its meaning, add a new one."""
 DEPENDS_SHOWN_MAX = 3
@@ -135,6 +136,7 @@ def _map_dependency_remedies(effect: HeldEffect) -> dict[str, list[UserAction]]:
         )
 
     return {
+        "dependency_kept": [build_reopen_action(other)],
         "foreign_state": [replace(confirm, options=(SUPERSEDE_ALL,))],
         "outdated": [
             reject(

@@ -18,7 +18,7 @@ from waggle.workqueue.effects.obstacles import Obstacle, list_request_actions
 from waggle.workqueue.integration.goal_failures import explain_goal_failure
 
 DependencyState = Literal[
-    "met", "unfinished", "gone", "unlanded", "removed", "reverted", "foreign_state",
+    "met", "unfinished", "gone", "kept", "unlanded", "removed", "reverted", "foreign_state",
     "foreign_depends", "outdated", "answer_changed", "answer_missing", "answer_empty",
     "answer_disputed", "goal_unmet",
 ]  # fmt: skip
@@ -28,6 +28,13 @@ _DEPENDENCY_RULES: dict[DependencyState, tuple[Obstacle, str]] = {
         (
             "This effect cannot run, because it depends on the task {other}, which was dropped, "
             "removed or replaced."
+        ),
+    ),
+    "kept": (
+        "dependency_kept",
+        (
+            "This effect depends on the task {other}, which a person dropped or removed. That "
+            "task is still here only because it was also edited by someone who did not know."
         ),
     ),
     "removed": (
@@ -144,6 +151,8 @@ class CommitRequest(Struct, frozen=True, kw_only=True):
     """Who has denied it, if anyone has, as the subject of a sentence."""
     follows_refusal: bool = False
     """Whether the operator has refused a request for the same task."""
+    follows_approval: bool = False
+    """Whether the operator had approved an earlier request for it."""
     due_ms: int = 0
     """When other devices have had their time to go first."""
 
@@ -418,6 +427,11 @@ def explain_missing_approval(task: str, request: CommitRequest, warning: Reason)
         cause = (
             "An earlier request to run this effect was denied. That request no longer applies, so "
             "waggle is asking again."
+        )
+    elif request.follows_approval:
+        cause = (
+            "An earlier approval no longer applies. That happens when the same effect has since "
+            "run for another task, or when what this one would act on has changed."
         )
     return Reason(join_sentences(cause, warning.cause), actions)
 

@@ -129,6 +129,7 @@ def _explain_wait(task: str, *, is_claimed: bool) -> Reason:
     )
     cause = (
         "This task was reopened, or its change was rejected, after its race. No worker will pick "
-        "it up unless you ask for that."
+        "it up unless you ask for that. An approval that was given without knowing this does not "
+        "count."
     )
     return Reason(cause, tuple(actions))

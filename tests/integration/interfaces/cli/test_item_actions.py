@@ -56,6 +56,8 @@ COMMAND_CASES = [
     (causes.write_invalid_log, "invalid log", "members distrust"),
     (causes.work_on_untrusted_device, "untrusted", "members trust"),
     (causes.decide_as_passed_on_operator, "ignored decision", "members trust"),
+    (causes.approve_change_of_dropped_task, "decision conflict", "reject"),
+    (causes.finish_dropped_dependency_of_effect, "on hold", "task edit"),
     (causes.reject_change_too_late, "too late", "reject"),
     (causes.deny_effect_too_late, "too late", "effects approve"),
     (causes.record_secret, "secret", "release"),

@@ -51,7 +51,12 @@ from waggle.interfaces.commands.states.queue_state import (
     read_queues,
 )
 from waggle.interfaces.commands.states.stage_reader import map_unfinished_tasks
-from waggle.workqueue.attention.decision_reader import list_late_noes, read_blocked_yeses
+from waggle.workqueue.attention.decision_reader import (
+    list_late_noes,
+    read_blocked_yeses,
+    read_denials,
+    read_ignored_decisions,
+)
 from waggle.workqueue.attention.facts import (
     Activity,
     AttentionFacts,
@@ -109,7 +114,11 @@ def _read_facts(context: Context) -> AttentionFacts:
     facts = replace(_read_device_facts(context), is_landing=is_landing)
     facts = _add_decisions(facts, context, queues, questions)
     facts = _add_progress(facts, space, queues, questions)
-    return replace(facts, activity=_read_activity(space, _list_waiting_tasks(facts)))
+    return replace(
+        facts,
+        activity=_read_activity(space, _list_waiting_tasks(facts)),
+        ignored_decisions=read_ignored_decisions(space, facts),
+    )
 
 
 # --- this device and its data --------------------------------------------------------------------
@@ -298,6 +307,7 @@ def _add_decisions(
 ) -> AttentionFacts:
     """Return `facts` with what the queues, races, effects, goals and routines wait for."""
     space = context.space
+    requests = list(_iter_undecided_requests(space, facts.now_ms))
     summaries = {name: summarize_queue(context, item) for name, item in queues.statuses.items()}
     return replace(
         facts,
@@ -308,7 +318,8 @@ def _add_decisions(
         race_questions=list_race_questions(space),
         races=read_open_races(space, has_queue=bool(queues.statuses)),
         effects=list_effect_tasks(space),
-        requests=list(_iter_undecided_requests(space, facts.now_ms)),
+        requests=requests,
+        denials=read_denials(space, requests),
         doubts=list_doubts(space),
         goals=list_goal_statuses(space),
         routines=list_routine_statuses(space),

@@ -64,14 +64,15 @@ def _require_yes_in_force(space: LocalSpace, started_at: int) -> None:
     """
     if not is_package_present("workqueue"):
         return
-    from waggle.workqueue.attention.decision_reader import read_blocked_yeses  # slow to load
+    from waggle.core.state.decision_text import add_reason  # these are slow to load
+    from waggle.workqueue.attention.decision_reader import read_blocked_yeses
 
     for blocked in read_blocked_yeses(space).values():
         if any(replica == space.replica and at >= started_at for replica, at in blocked.yes.places):
             raise WaggleError(
                 "unfinished",
                 "what you did was recorded and sent, but it does not let the work go ahead. "
-                + blocked.text.removesuffix("."),
+                + add_reason(blocked.text, blocked.no).removesuffix("."),
                 "This device has now synced both decisions. If you still want it to go ahead, "
                 "look at it again and decide once more.",
             )

@@ -41,6 +41,7 @@ from waggle.core.state.effects import (
     State,
     find_first_done_outcome,
     find_rejection_reason,
+    list_acting_starts,
 )
 from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.start_gate import find_start_block
@@ -54,7 +55,7 @@ from waggle.interfaces.commands.effects.request_details import (
     require_covered_answers,
 )
 from waggle.interfaces.commands.local_time import format_time
-from waggle.interfaces.commands.operation import Arg, Tool, arg, operation, opt
+from waggle.interfaces.commands.operation import Arg, ReasonOpt, Tool, arg, operation, opt
 from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
 from waggle.interfaces.commands.states.effect_answers import format_covered_answers
 from waggle.interfaces.commands.states.effect_status import format_effect_tasks, list_effect_tasks
@@ -362,6 +363,11 @@ def ask(
     body = requests.build_request(context.space.store_dir, effect, arguments, context.key, within)
     written, _ = context.append(body)
     is_done = find_first_done_outcome(context.space.refresh_view(), body.effect) is not None
+    if not is_done and requests.has_standing_refusal(context.space, written.id):
+        context.emit(
+            "notice",
+            "A person has denied this effect, so it runs only if one approves it after all.",
+        )
     return EffectRequested(request=written.id, key=body.effect, done=is_done)
 
 
@@ -402,6 +408,8 @@ class Approved(Model, frozen=True, kw_only=True):
     """For an approval, who had made each denial that it has lifted."""
     hold: str = ""
     """Why its task is on hold all the same, if it is."""
+    needs_daemon: bool = False
+    """Whether only `waggle up` runs it, because it belongs to no task."""
     has_started: bool = False
     """Whether the effect was started before this decision, which then changes nothing."""
 
@@ -428,6 +436,11 @@ def _format_approval(result: Approved) -> Iterator[str | UserAction]:
         )
     else:
         yield f"{name} is denied, so it will not run."
+    if result.allowed and result.needs_daemon:
+        yield (
+            "That device must be running `waggle up`, because a worker runs only the effects of "
+            "tasks."
+        )
     yield from result.lifted
     yield from format_covered_answers(result.answers)
     if result.warning:
@@ -448,6 +461,7 @@ def approve(
     ],
     *,
     refuse: Annotated[bool, opt("refuse the request instead")] = False,
+    reason: ReasonOpt = "",
 ) -> Approved:
     """Approve a requested effect.
 
@@ -464,8 +478,9 @@ def approve(
             was_approved=requests.was_approved_before(context.space, recorded),
         )
     space = context.space
-    started = requests.find_started_request(space, request) if refuse else None
-    found = started or requests.find_open_request(space, request)
+    find_request = requests.find_request_to_refuse if refuse else requests.find_open_request
+    found = find_request(space, request)
+    has_started = refuse and bool(list_acting_starts(space.read_snapshot(), found.body.effect))
     answers: tuple[CoveredAnswer, ...] = ()
     warning = ""
     tasks = [row for row in list_effect_tasks(space) if row.request == found.id]
@@ -476,7 +491,7 @@ def approve(
         warning = "".join(row.warning for row in tasks)
     key = context.load_operator_key()
     approval = requests.sign_approval(
-        space, key, found.id, is_refused=refuse, shows_answers=bool(answers)
+        space, key, found.id, is_refused=refuse, shows_answers=bool(answers), reason=reason
     )
     context.append(approval)
     needs_sync = unsent_writes.has_unsent_write(space) and not is_daemon_running(space.store_dir)
@@ -495,7 +510,8 @@ def approve(
         has_worker=needs_sync and unsent_writes.has_worker(space),
         lifted=lifted,
         hold="".join(row.why for row in tasks if row.state == "on hold"),
-        has_started=started is not None,
+        has_started=has_started,
+        needs_daemon=not found.body.offer.startswith(TASK_PREFIX),
     )
 
 

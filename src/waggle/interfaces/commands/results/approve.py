@@ -25,7 +25,7 @@ from waggle.base.utils.text import (
 )
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.state.tasks import Task
-from waggle.core.task_actions import build_approve_action, build_note_action
+from waggle.core.task_actions import build_approve_action, build_note_action, build_reopen_action
 from waggle.core.votes import candidates
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import last_shown, leaderboard, samples
@@ -210,6 +210,8 @@ def _format_approval(decision: Decision) -> Iterator[str | UserAction]:
     elif decision.state not in {None, "done"}:
         heading = f"This change is not ready to land. Its task is in the state “{decision.state}”."
         yield from format_heading_with_reason(heading, decision.why)
+        if decision.state == "dropped":
+            yield build_reopen_action(decision.task)
 
 
 def _format_approvals(result: Approvals) -> Iterator[str | UserAction]:

@@ -176,6 +176,7 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
     from waggle.workqueue.effects import rule
     from waggle.workqueue.effects.doubtful_replies import (
         explain_warnings,
+        has_lapsed_approval,
         has_refused_request,
         list_doubtful_replies,
     )
@@ -198,6 +199,7 @@ def _apply_later_decision(space: LocalSpace, task: Task, report: RecordedReport)
         is_approved_unread=is_approved_unread(space, recorded),
         denier=name_denier(space, recorded.id),
         follows_refusal=has_refused_request(space, recorded.body.effect),
+        follows_approval=has_lapsed_approval(space, recorded),
     )
     coverage = read_coverage(space, recorded, report)
     if coverage.is_outdated:

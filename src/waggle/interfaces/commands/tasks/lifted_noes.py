@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from waggle.base.utils.text import join_sentences, shorten_id
-from waggle.core.state import fields, removals
+from waggle.core.state import removals
 from waggle.core.state.decision_text import describe_lifted
 from waggle.interfaces.commands.context import Context
 
@@ -12,7 +12,7 @@ def announce_lifted_noes(context: Context, task: str, entry: str) -> None:
     """Emit a notice for each no to `task` that the new `entry` lifts."""
     view = context.space.read_snapshot()
     matters = {}
-    if fields.list_removals(view.db, task):
+    if removals.list_kept_tasks(view.db, [task]):
         matters["task remove"] = removals.read_removal_decisions(view, task)
     if view.has_entries("steering"):
         from waggle.agents.records.steering import read_stop_decisions  # slow to load
