@@ -12,6 +12,7 @@ from waggle.core.log.view.decision_log import list_recorded
 from waggle.core.log.view.last_word import Decisions
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import fields, task_lists
+from waggle.core.state.effect_tasks import is_effect_writer
 from waggle.core.state.task_entries import FIELDS
 from waggle.core.state.tasks import Task, find_task, read_task_fields
 
@@ -25,8 +26,9 @@ def list_kept_tasks(db: sqlite3.Connection, among: Collection[str] | None = None
 
 
 def list_withdrawn_tasks(db: sqlite3.Connection) -> set[str]:
-    """Return the tasks that are dropped, or were ever removed."""
-    return task_lists.list_dropped_task_ids(db) | fields.list_ever_removed_tasks(db, None)
+    """Return the tasks that may have a standing drop or removal, even if an edit has kept them."""
+    dropped = task_lists.list_dropped_task_ids(db)
+    return dropped | fields.list_ever_removed_tasks(db, None) | list_kept_tasks(db)
 
 
 def is_kept_against_no(view: ViewSnapshot, task: Task) -> bool:
@@ -36,6 +38,12 @@ def is_kept_against_no(view: ViewSnapshot, task: Task) -> bool:
     if not (task.conflicts or fields.list_removals(view.db, task.id)):
         return False
     return bool(read_removal_decisions(view, task.id).list_standing())
+
+
+def was_knowingly_restored(view: ViewSnapshot, task: str) -> bool:
+    """Return whether people who knew of each removal of `task` have edited it."""
+    decisions = read_removal_decisions(view, task)
+    return bool(decisions.noes) and not decisions.list_standing()
 
 
 def is_removed(view: ViewSnapshot, task: str) -> bool:
@@ -93,4 +101,5 @@ def _get_state(write: fields.FieldWrite) -> str:
 
 
 def _is_person(view: ViewSnapshot, writer: str) -> bool:
-    return view.may_decide(writer) and not get_writer_name(writer).startswith(WORKER_NAME_PREFIX)
+    is_worker = get_writer_name(writer).startswith(WORKER_NAME_PREFIX)
+    return view.may_decide(writer) and not is_worker and not is_effect_writer(writer)

@@ -11,10 +11,12 @@ from collections.abc import Callable, Collection, Sequence
 from functools import cache
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.git.locate import Repository
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
+from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.last_word import Decisions, RecordedDecision
 from waggle.core.log.view.registry import ExtensionPoint
@@ -106,6 +108,8 @@ def describe_lifted_noes(space: LocalSpace, candidate: str) -> tuple[str, ...]:
             noes.append(item.record)
         elif is_same:
             yeses.append(item.record)
+        elif not item.rejects and get_writer_replica(item.record.writer) != space.replica:
+            noes.append(replace(item.record, no_verb="passed over for another answer"))
     return describe_lifted(Decisions(noes, yeses), "this answer", space.replica)
 
 

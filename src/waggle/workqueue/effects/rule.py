@@ -423,7 +423,7 @@ def explain_missing_approval(task: str, request: CommitRequest, warning: Reason)
         approve = replace(approve, label="Approve after all", outcome=f"{outcome} after all")
         actions = (build_drop_action(task), approve)
         actions += warning.actions
-    elif request.follows_refusal:
+    elif request.follows_refusal and not request.follows_approval:
         cause = (
             "An earlier request to run this effect was denied. That request no longer applies, so "
             "waggle is asking again."

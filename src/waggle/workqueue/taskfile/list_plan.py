@@ -35,6 +35,7 @@ from waggle.workqueue.taskfile.item_warnings import explain_doubtful_item
 from waggle.workqueue.taskfile.line import FIXED_TAGS_REASON, TERMS_EDIT_HINT, extract_title_words
 from waggle.workqueue.taskfile.matching import (
     digest_text,
+    find_resembling_withdrawn,
     has_same_fixed_tags,
     has_tag_in_title,
     match_items,
@@ -188,6 +189,7 @@ def plan_import(
     outcome.refused = [describe_item(item, item.problem) for item in items if item.problem]
     _plan_missing_items(plan, task_list, records)
     outcome.notes += _list_status_notes(plan.steps)
+    outcome.notes += _warn_of_revived_tasks(plan, records)
     parents = {item.parent for item in items if item.parent and not is_finished(item)}
     if unknown_parents := sorted(parents - index_references(items).keys()):
         names = format_truncated_list(unknown_parents, 10)
@@ -197,6 +199,21 @@ def plan_import(
         )
     _report_unknown_dependencies(plan, task_list)
     return plan
+
+
+def _warn_of_revived_tasks(plan: ListPlan, records: Sequence[ImportedTask]) -> Iterator[str]:
+    """Yield a note for each new task that may repeat one which a person has given up."""
+    matched = set(plan.task_ids.values())
+    unmatched = [record for record in records if record.task.id not in matched]
+    for step in plan.steps:
+        if step.record is not None or is_finished(step.item):
+            continue
+        if earlier := find_resembling_withdrawn(step.item, unmatched):
+            yield (
+                f"Line {step.item.line} becomes a new task that can start, although it resembles "
+                f"task {shorten_id(earlier.task.id)}, which was dropped or removed. If that "
+                "decision still holds, drop the new task too."
+            )
 
 
 def _report_unknown_dependencies(plan: ListPlan, task_list: ParsedTaskList) -> None:

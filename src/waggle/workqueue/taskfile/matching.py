@@ -74,6 +74,19 @@ def match_items(
     return matcher.matches
 
 
+def find_resembling_withdrawn(
+    item: SourceTask, unmatched: Iterable[ImportedTask]
+) -> ImportedTask | None:
+    """Return a dropped or removed task among `unmatched` that the new `item` may only reword."""
+    for record in unmatched:
+        is_withdrawn = not record.task.visible or record.task.state == "dropped"
+        if is_withdrawn and not record.is_retired:
+            is_similar = _compare_titles(item.title, record.values.title) >= REWORDED_PERCENT_MIN
+            if is_similar or record.item == digest_item(item):
+                return record
+    return None
+
+
 def has_tag_in_title(record: ImportedTask) -> bool:
     """Return whether `record` was imported with something like a tag in its title."""
     return extract_title_words(record.values.title).split() != record.values.title.split()

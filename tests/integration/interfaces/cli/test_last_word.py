@@ -179,6 +179,30 @@ def test_a_yes_that_its_own_sync_shows_to_be_blocked_is_no_success(devices, no):
     assert "Two decisions conflict" in outcome.err
 
 
+def test_a_drop_that_arrives_after_the_effect_is_too_late(devices):
+    offers = devices.workspace.directory / "server/.git/waggle/effects.toml"
+    offers.write_text('[deploy]\nrun = ["true"]\napprove = false\n')
+    devices.json("server", "ledger", "init")
+    task = devices.json("laptop", "task", "add", "Go live", "--assignee", "deploy")["task"]["id"]
+    devices.sync()
+    devices.json("laptop", "task", "edit", task, "--state", "dropped")
+    run(devices, "server", "work")
+    devices.sync()
+    causes = {item["kind"]: item["cause"] for item in list_items(devices, "laptop")}
+    assert "the effect has started all the same" in causes["too late"]
+    assert not any("the no stands" in cause for cause in causes.values())
+
+
+def test_an_import_warns_of_a_line_that_rewords_a_dropped_task(workspace):
+    workspace.json("init")
+    workspace.write({"TODO.md": "- [seq:1] Publish the new fees\n"})
+    workspace.json("import", "TODO.md")
+    (task,) = workspace.json("task", "list")["tasks"]
+    workspace.json("task", "edit", task["id"], "--state", "dropped")
+    workspace.write({"TODO.md": "- [seq:1] Publish the new fees for the year 2027\n"})
+    assert f"resembles task {task['id'][:8]}" in workspace.waggle("import", "TODO.md").out
+
+
 def test_a_knowing_rejection_of_a_landed_change_is_not_too_late(devices):
     _, change = make_change(devices)
     devices.json("server", "land")

@@ -16,6 +16,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import quote_title, sanitize_line, shorten_id
 from waggle.core.events import RunStatus, format_run_status
 from waggle.core.state.tasks import Task
+from waggle.core.votes.candidates import exist_for_task
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt
 from waggle.interfaces.commands.race import message
@@ -150,6 +151,11 @@ def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None)
         for item in running
         if item.is_local
     ]
+    if exist_for_task(space.refresh_view(), task.id):
+        notes.append(
+            "A change that is already finished can still be approved and land. To prevent that, "
+            f"run `waggle reject {name} --reason TEXT`."
+        )
     notes.append(
         "No worker will start this task until you continue it. To continue it with a message for "
         f"the agent, run `waggle remark {name} TEXT`."

@@ -22,6 +22,7 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.log.format.device_labels import label_writer
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import claims, steps, task_lists, tasks
 from waggle.core.state.claim_rules import (
     get_claim_state,
@@ -38,6 +39,7 @@ from waggle.core.state.fields import (
     list_field_history,
 )
 from waggle.core.state.registers import Register
+from waggle.core.state.removals import was_knowingly_restored
 from waggle.core.state.task_entries import Field, State, TaskTerms, get_terms
 from waggle.core.state.task_lists import TaskDependency
 from waggle.core.state.task_stage import FINISHED_STAGES, TaskStage
@@ -216,11 +218,12 @@ def build_task_rows(context: Context, listed_tasks: Iterable[Task]) -> list[Task
 def _build_rows(
     context: Context, listed_tasks: Sequence[Task], stages: Mapping[str, TaskStage]
 ) -> list[TaskRow]:
-    db, now_ms, writer = context.space.refresh_view(), context.runtime.now_ms(), context.writer
+    view = context.space.read_snapshot()
+    db, now_ms, writer = view.db, context.runtime.now_ms(), context.writer
     links = read_forge_links(context.space)
     targets = _read_targets(context, listed_tasks)
     rows = [
-        _query_task_row(db, now_ms, writer, task, context.render_command, links.get(task.id))
+        _query_task_row(view, now_ms, writer, task, context.render_command, links.get(task.id))
         for task in listed_tasks
     ]
     goal_states = _read_goal_states(context, listed_tasks)
@@ -284,13 +287,14 @@ def build_task_row(context: Context, task: Task) -> TaskRow:
 
 
 def _query_task_row(
-    db: sqlite3.Connection,
+    view: ViewSnapshot,
     now_ms: int,
     writer: str,
     task: Task,
     render_command: Callable[[str], str],
     links: ForgeLinks | None,
 ) -> TaskRow:
+    db = view.db
     waits = list_unfinished_dependencies(db, task)
     fields = tasks.read_task_fields(db, task.id)
     winner = claims.find_winning_claim(db, task.id, now_ms)
@@ -314,7 +318,7 @@ def _query_task_row(
         conflicts=tuple(name for name, register in fields.items() if register.has_conflict),
         seen=encode_current_writes_token(fields),
         notes=(
-            *_format_removal_notes(db, task, fields),
+            *_format_removal_notes(view, task, fields),
             *_format_terms_notes(db, task),
             *format_unblock_hints(task, waits, render_command, _filter_replaced(db, waits)),
         ),
@@ -322,9 +326,9 @@ def _query_task_row(
     )
 
 
-def _format_removal_notes(db: sqlite3.Connection, task: Task, fields: Fields) -> Iterator[str]:
-    unseen_edits = find_edits_surviving_removal(db, task.id, fields)
-    if unseen_edits:
+def _format_removal_notes(view: ViewSnapshot, task: Task, fields: Fields) -> Iterator[str]:
+    unseen_edits = find_edits_surviving_removal(view.db, task.id, fields)
+    if unseen_edits and not was_knowingly_restored(view, task.id):
         editors = ", ".join(sorted({label_writer(head.by) for head in unseen_edits}))
         yield (
             "waggle kept this task, because whoever tried to remove it had not seen an edit by "

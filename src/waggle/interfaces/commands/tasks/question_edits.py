@@ -17,6 +17,13 @@ def warn_about_question_edit(context: Context, body: Body) -> None:
         return
     if isinstance(body, TaskRemove) or body.state == "dropped":
         _warn_about_started_effects(context, task)
+        if task.body.step:
+            context.emit(
+                "warning",
+                "This does not cancel what the program does: the next time it runs, it asks the "
+                "question again and acts on the new answer. To prevent that, give that question "
+                "the answer that you want with `waggle approve`.",
+            )
     elif task.body.step and (body.title or body.prompt is not None):
         context.emit(
             "warning",
