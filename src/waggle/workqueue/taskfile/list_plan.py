@@ -190,15 +190,19 @@ def plan_import(
     _plan_missing_items(plan, task_list, records)
     outcome.notes += _list_status_notes(plan.steps)
     outcome.notes += _warn_of_revived_tasks(plan, records)
+    outcome.notes += _warn_of_unknown_parents(items)
+    _report_unknown_dependencies(plan, task_list)
+    return plan
+
+
+def _warn_of_unknown_parents(items: Sequence[SourceTask]) -> Iterator[str]:
     parents = {item.parent for item in items if item.parent and not is_finished(item)}
     if unknown_parents := sorted(parents - index_references(items).keys()):
         names = format_truncated_list(unknown_parents, 10)
-        outcome.notes.append(
+        yield (
             f"Some tasks name a parent task that is not in the file: {names}. The sub-tasks are "
             "imported anyway, but no parent task waits for them."
         )
-    _report_unknown_dependencies(plan, task_list)
-    return plan
 
 
 def _warn_of_revived_tasks(plan: ListPlan, records: Sequence[ImportedTask]) -> Iterator[str]:
