@@ -14,15 +14,17 @@ from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import fields, task_lists
 from waggle.core.state.effect_tasks import is_effect_writer
 from waggle.core.state.task_entries import FIELDS
-from waggle.core.state.tasks import Task, find_task, read_task_fields
+from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 
 
 def list_kept_tasks(db: sqlite3.Connection, among: Collection[str] | None = None) -> set[str]:
     """Return the tasks that an edit may have kept in spite of a removal or a drop."""
-    kept = task_lists.list_tasks(db, -1, conflicts=True, ids=among)
-    if removed := fields.list_ever_removed_tasks(db, among):
-        kept += task_lists.list_tasks(db, -1, ids=removed)
-    return {task.id for task in kept if task.state != "dropped"}
+    suspects = task_lists.list_conflicted_task_ids(db, among)
+    suspects |= fields.list_ever_removed_tasks(db, among)
+    if not suspects:
+        return set()
+    tasks = list_tasks_by_id(db, suspects)
+    return {task.id for task in tasks if task.visible and task.state != "dropped"}
 
 
 def list_withdrawn_tasks(db: sqlite3.Connection) -> set[str]:

@@ -128,6 +128,17 @@ def list_tasks(
     return [row_to_task(db, row) for row in db.execute(query, (*values, *labels, id_list, limit))]
 
 
+def list_conflicted_task_ids(db: sqlite3.Connection, among: Iterable[str] | None) -> set[str]:
+    """Return those of the visible tasks `among`, or of all, whose fields have a conflict."""
+    if among is None:
+        rows = db.execute("SELECT id FROM task WHERE visible = 1 AND conflicts > 0")
+    else:
+        query = """SELECT task.id FROM json_each(?) CROSS JOIN task ON task.id = value
+          WHERE +visible = 1 AND conflicts > 0"""
+        rows = db.execute(query, (encode_json_array(among),))
+    return {task for (task,) in rows}
+
+
 def list_dropped_task_ids(db: sqlite3.Connection) -> set[str]:
     """Return the ids of the dropped tasks that are not removed."""
     query = "SELECT id FROM task WHERE visible = 1 AND state = 'dropped'"

@@ -11,7 +11,6 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import join_sentences, shorten_id
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
-from waggle.interfaces.commands.tasks.lifted_noes import announce_lifted_noes
 
 SEND_TIMEOUT_S = 20.0
 
@@ -29,6 +28,8 @@ class SentMessage(Model, frozen=True, kw_only=True):
     missed: list[str]
     """The candidates of a race whose agents had finished, and which were made without it."""
     durable: Durable = Durable()
+    lifted: tuple[str, ...] = ()
+    """Who had made each stop that it has lifted."""
 
 
 def format_sent_message(result: SentMessage) -> Iterator[str]:
@@ -45,6 +46,7 @@ def format_sent_message(result: SentMessage) -> Iterator[str]:
         yield join_sentences(
             f"{subject} is saved, but it has not been delivered yet.", result.waiting
         )
+    yield from result.lifted
     for candidate in map(shorten_id, result.missed):
         yield (
             f"Candidate {candidate} was finished before your message arrived. Its agent will "
@@ -57,7 +59,7 @@ def append_and_send(context: Context, body: AgentMessage | AgentStop) -> tuple[s
     space = context.space
     written, _ = context.append(body)
     space.commit_journal()
-    announce_lifted_noes(context, body.task, written.id)
+
     is_alone = not space.read_snapshot().has_peers
     is_sent = is_alone or build_background_sync(context).send_own_log(SEND_TIMEOUT_S)
     running = list_running_agents(space, body.task)

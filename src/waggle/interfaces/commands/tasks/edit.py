@@ -62,7 +62,7 @@ from waggle.interfaces.commands.tasks.add import (
     validate_agent_name,
 )
 from waggle.interfaces.commands.tasks.edit_text import TaskList, TaskWritten
-from waggle.interfaces.commands.tasks.lifted_noes import announce_lifted_noes
+from waggle.interfaces.commands.tasks.lifted_noes import describe_lifted_task_noes
 from waggle.interfaces.commands.tasks.question_edits import warn_about_question_edit
 
 if TYPE_CHECKING:
@@ -231,7 +231,8 @@ def _write_task_edit(
     update_fences(context.space, [body.task])
     warn_about_question_edit(context, body)
     if isinstance(body, TaskEdit) and not context.in_race:
-        announce_lifted_noes(context, body.task, written.id)
+        for text in describe_lifted_task_noes(context.space, body.task, written.id):
+            context.emit("notice", text)
     if isinstance(body, TaskEdit) and body.state in {"done", "dropped"}:
         goal_endings.warn_about_ended_goal(context, body.task)
     kinds = {item.KIND for item in (body, *extra_bodies) if item}

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from waggle.base.utils.text import join_sentences, shorten_id
+from waggle.core.log.space import LocalSpace
 from waggle.core.state import removals
 from waggle.core.state.decision_text import describe_lifted
-from waggle.interfaces.commands.context import Context
 
 
-def announce_lifted_noes(context: Context, task: str, entry: str) -> None:
-    """Emit a notice for each no to `task` that the new `entry` lifts."""
-    view = context.space.read_snapshot()
+def describe_lifted_task_noes(space: LocalSpace, task: str, entry: str) -> Iterator[str]:
+    """Yield a text on each kind of no to `task` that the new `entry` lifts."""
+    view = space.read_snapshot()
     matters = {}
     if removals.list_kept_tasks(view.db, [task]):
         matters["task remove"] = removals.read_removal_decisions(view, task)
@@ -26,4 +28,4 @@ def announce_lifted_noes(context: Context, task: str, entry: str) -> None:
                 "Its agent or its effect can now start. If you do not want that, run "
                 f"`waggle {command} {shorten_id(task)}` again."
             )
-            context.emit("notice", join_sentences(*texts, consequence))
+            yield join_sentences(*texts, consequence)

@@ -46,6 +46,7 @@ from waggle.interfaces.commands.results import lookup, output
 from waggle.interfaces.commands.results.leading_candidate import find_leading_candidate
 from waggle.interfaces.commands.results.output import CandidateShape
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.tasks.lifted_noes import describe_lifted_task_noes
 from waggle.interfaces.commands.worker.run_text import format_failed_run
 from waggle.interfaces.commands.worker.single_run import run_single_attempt
 from waggle.isolation.worktree import commits
@@ -258,6 +259,7 @@ def _remark_on_task(
     return SentMessage(
         task=task.id,
         message=sent,
+        lifted=tuple(describe_lifted_task_noes(space, task.id, sent)),
         delivered_to=[run.name for run in local_runs if run.slot in receivers],
         waiting=waiting,
         missed=[run.candidate for run in others if is_race and run.candidate],
