@@ -388,10 +388,12 @@ def _match_resource(uri: str) -> tuple[Resource, dict[str, str]]:
 
 
 def _clear_hidden_fields(result: Struct, hidden: tuple[str, ...]) -> Struct:
-    empty = {name: type(getattr(result, name))() for name in hidden}
+    empty = {}
+    # A command may have several result types, and not each of them has every hidden field.
     for field in msgspec.structs.fields(result) if hidden else ():
-        if field.name in hidden and field.default is None:  # False would be a claim
-            empty[field.name] = None
+        if field.name in hidden:
+            is_optional = field.default is None  # then False would be a claim
+            empty[field.name] = None if is_optional else type(getattr(result, field.name))()
     return msgspec.structs.replace(result, **empty)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
+from typing import get_args
 
 import msgspec
 import pytest
@@ -86,8 +87,9 @@ def test_fixed_and_hidden_fields_exist(item: Tool | Resource) -> None:
     operation = load_command(item.operation)
     fields = {project.name for project in msgspec.structs.fields(operation.request_type)}
     assert {name for name, _ in item.fixed} <= fields
+    result_types = get_args(operation.result_type) or (operation.result_type,)
     assert not item.hidden or set(item.hidden) <= {
-        project.name for project in msgspec.structs.fields(operation.result_type)
+        field.name for result_type in result_types for field in msgspec.structs.fields(result_type)
     }
 
 

@@ -153,6 +153,7 @@ def _format_new_candidate(
     tool=Tool(
         "Message a task's or candidate's agent.",
         arguments=(Arg("result", "task or candidate id", name="target"), Arg("text", "messages")),
+        hidden=("lifted",),
     ),
     race_refusal="an agent in a race cannot start other agents",
 )
