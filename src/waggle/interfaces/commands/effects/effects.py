@@ -52,6 +52,7 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.effects.refusal import EFFECT_REFUSAL
 from waggle.interfaces.commands.effects.request_details import (
     find_request_title,
+    needs_daemon,
     require_covered_answers,
 )
 from waggle.interfaces.commands.local_time import format_time
@@ -476,6 +477,7 @@ def approve(
             allowed=not recorded.refused,
             title=find_request_title(context.space, recorded.request),
             was_approved=requests.was_approved_before(context.space, recorded),
+            needs_daemon=needs_daemon(context.space, recorded.request),
         )
     space = context.space
     find_request = requests.find_request_to_refuse if refuse else requests.find_open_request
@@ -511,7 +513,7 @@ def approve(
         lifted=lifted,
         hold="".join(row.why for row in tasks if row.state == "on hold"),
         has_started=has_started,
-        needs_daemon=not found.body.offer.startswith(TASK_PREFIX),
+        needs_daemon=needs_daemon(space, found.id),
     )
 
 

@@ -1,4 +1,4 @@
-"""What `effects approve` needs to know about a request: its title, and its answers."""
+"""What `effects approve` needs to know about a request: its title, its kind and its answers."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.ledger import requests
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_shapes import CoveredAnswer
-from waggle.core.state.effect_tasks import list_current_reports
-from waggle.core.state.effects import RecordedRequest
+from waggle.core.state.effect_tasks import TASK_PREFIX, list_current_reports
+from waggle.core.state.effects import RecordedRequest, list_requests_by_prefix
 from waggle.interfaces.commands.states.effect_answers import read_coverage
 from waggle.interfaces.commands.states.effect_status import list_effect_tasks
 
@@ -22,6 +22,12 @@ def find_request_title(space: LocalSpace, request_id: str) -> str:
         if request.id == request_id:
             return request.body.effect
     return ""
+
+
+def needs_daemon(space: LocalSpace, request_id: str) -> bool:
+    """Return whether a request belongs to no task, so that only `waggle up` runs it."""
+    found = list_requests_by_prefix(space.refresh_view(), request_id)
+    return any(not request.body.offer.startswith(TASK_PREFIX) for request in found)
 
 
 def require_covered_answers(
