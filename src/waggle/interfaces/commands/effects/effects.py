@@ -49,12 +49,8 @@ from waggle.core.state.tasks import find_task
 from waggle.core.sync.last_sync import LastSync
 from waggle.interfaces.commands import unsent_writes
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.effects import request_details
 from waggle.interfaces.commands.effects.refusal import EFFECT_REFUSAL
-from waggle.interfaces.commands.effects.request_details import (
-    find_request_title,
-    needs_daemon,
-    require_covered_answers,
-)
 from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.operation import Arg, ReasonOpt, Tool, arg, operation, opt
 from waggle.interfaces.commands.output.last_sync import find_last_sync, format_last_sync
@@ -475,9 +471,9 @@ def approve(
         return Approved(
             request=recorded.request,
             allowed=not recorded.refused,
-            title=find_request_title(context.space, recorded.request),
+            title=request_details.find_request_title(context.space, recorded.request),
             was_approved=requests.was_approved_before(context.space, recorded),
-            needs_daemon=needs_daemon(context.space, recorded.request),
+            needs_daemon=request_details.needs_daemon(context.space, recorded.request),
         )
     space = context.space
     find_request = requests.find_request_to_refuse if refuse else requests.find_open_request
@@ -489,7 +485,7 @@ def approve(
     was_approved = requests.is_approved(space, found.id) is True
     if not refuse:
         requests.validate_request(space.store_dir, found.body.offer, found.body.values)
-        answers = require_covered_answers(space, found)
+        answers = request_details.require_covered_answers(space, found)
         warning = "".join(row.warning for row in tasks)
     key = context.load_operator_key()
     approval = requests.sign_approval(
@@ -513,7 +509,7 @@ def approve(
         lifted=lifted,
         hold="".join(row.why for row in tasks if row.state == "on hold"),
         has_started=has_started,
-        needs_daemon=needs_daemon(space, found.id),
+        needs_daemon=request_details.needs_daemon(space, found.id),
     )
 
 
