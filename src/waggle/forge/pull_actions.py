@@ -83,7 +83,7 @@ class PushBranch(Action, frozen=True, kw_only=True):
         expected = self.head.commit if self.head else ""
         try:
             base, tip = self._build_commits(git, snapshot.target.commit)
-            commit = round_.rewrite(base, tip, expected)
+            commit = round_.rewrite(base, tip, expected, snapshot.target.commit)
             if self.number is None or _find_open_pull(round_, self.number):
                 git.push_branch(self.branch, commit, expected)
         except WaggleError as error:

@@ -23,8 +23,8 @@ from waggle.workqueue.settings.forge_settings import ForgeSettings, is_repositor
 FORGE_AGENT = Agent(name="waggle-forge")
 """The author of the reconciler's entries."""
 
-CommitRewriter = Callable[[str, str, str], str]
-"""Applies hooks and signing: (base, tip, previous tip of the branch) -> new tip."""
+CommitRewriter = Callable[[str, str, str, str], str]
+"""Applies hooks and signing: (base, tip, previous tip of the branch, target) -> new tip."""
 
 _MARKER = re.compile(r"^<!-- waggle:[0-9a-f]{24} -->\s*\Z", re.MULTILINE)
 """Only a whole last line counts, so a reply that quotes waggle's comment has no marker."""
@@ -63,7 +63,7 @@ class Round:
         self.tests = tests
         self.onto = onto
         self.is_dry_run = is_dry_run
-        self.rewrite: CommitRewriter = rewrite or (lambda _base, tip, _previous_tip: tip)
+        self.rewrite: CommitRewriter = rewrite or (lambda _base, tip, _previous, _target: tip)
         self.confirm_lease: Callable[[], None] = lambda: None
         """Raises `busy` if another device has taken over the lease."""
         self.merge_cache = MergeCache(space.repository)

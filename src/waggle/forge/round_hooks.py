@@ -14,7 +14,9 @@ from waggle.core.log.space import LocalSpace
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.landing.commit_hooks import HookScope
 from waggle.workqueue.landing.landing import (
+    RewrittenTip,
     announce_skipped_push_hook,
     rewrite_with_hooks_and_signing,
 )
@@ -44,7 +46,8 @@ def prepare_rewrite(
     base: str,
     tip: str,
     previous_tip: str,
-) -> Coroutine[Any, Any, str]:
+    target: str,
+) -> Coroutine[Any, Any, RewrittenTip]:
     """Set up the hooks' sandbox, and return a coroutine that rewrites `base..tip` in it."""
     directory = os.path.join(
         create_worktrees_dir(checkout.environ), space.replica[:12], options.name
@@ -68,4 +71,5 @@ def prepare_rewrite(
         directory,
         environments=environments,
         previous_tip=previous_tip or None,
+        scope=HookScope(target=target),
     )

@@ -173,6 +173,6 @@ def test_signing_off_a_merge_keeps_both_parents(project: Project) -> None:
     )
     test_env = runner.TestEnvironment(repository=repository, sandbox=sandbox, environ=project.env)
     rewrite = rewrite_with_hooks_and_signing(test_env, parents[0], merge, project.env, directory)
-    signed = asyncio.run(rewrite)
+    signed = asyncio.run(rewrite).commit
     assert project.git("log", "-1", "--format=%P", signed).split() == parents
     assert "Signed-off-by" in project.git("log", "-1", signed)

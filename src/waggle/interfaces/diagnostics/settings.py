@@ -67,7 +67,7 @@ def verify_settings(
     """
     findings = []
     try:
-        loaded = policy.parse_policy(content)
+        loaded = policy.parse_policy(content, needs_budget=True)
         findings += [
             make_warning("settings", item, "Check its spelling.")
             for item in loaded.unknown_settings

@@ -15,14 +15,12 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import Struct
 
-from waggle.base.git.hook_config import ConfiguredHook
+from waggle.base.git.hook_config import HOOK_NAMES, ConfiguredHook
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
 from waggle.isolation.worktree import commits, run_dirs
 from waggle.isolation.worktree.run_dirs import Worktree
 
-HOOK_NAMES = ("pre-commit", "prepare-commit-msg", "commit-msg")
-"""The hooks that can refuse a commit, in the order in which git runs them."""
 _MANAGER_FILES = (
     ".husky", ".pre-commit-config.yaml", "lefthook.yml", "lefthook.yaml", ".lefthook.yml",
     ".lefthook",
@@ -48,6 +46,8 @@ class CommitHooks(Struct, frozen=True, kw_only=True):
     """The hooks in git's configuration, in the order in which git runs them."""
     programs: tuple[str, ...] = ()
     """The absolute paths of the programs that `configured` start by a path."""
+    skipped: tuple[str, ...] = ()
+    """The events whose hook file must not run. Their configured hooks still do."""
 
 
 def find_commit_hooks(
@@ -166,6 +166,7 @@ def digest_hooks(repository: Repository, hooks: CommitHooks, base: str) -> str:
     git = commits.open_common_git(repository)
     digest = hashlib.sha256(git.run("ls-tree", "--full-tree", base, "--", *hooks.definitions))
     digest.update(os.fsencode(f"{hooks.directory} {hooks.names}"))
+    digest.update(" ".join(hooks.skipped).encode())
     for hook in hooks.configured:
         digest.update(ascii(hook).encode())
     programs = filter(is_readable_file, hooks.programs)

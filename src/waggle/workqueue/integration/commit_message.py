@@ -19,6 +19,8 @@ CANDIDATE_TRAILER, REVERT_TRAILER, AGENT_TRAILER = (
     "Waggle-Agent",
 )
 """Trailers that name the candidate of a commit, the candidates that it reverts, and the agent."""
+REVERT_PREFIX = "Take back "
+"""How a revert starts on the integration branch. All versions must build the same commit."""
 SUBJECT_CHARS_MAX = 120
 _CACHED_MESSAGES_MAX = 4096
 """Every snapshot of the queue needs the message of every commit on the branch."""
@@ -42,6 +44,19 @@ def build_commit_message(title: str, message: str, agent: str, candidate: str) -
     return append_trailers(
         text, [f"{AGENT_TRAILER}: {format_subject(agent)}", f"{CANDIDATE_TRAILER}: {candidate}"]
     )
+
+
+def reword_revert(message: str) -> str:
+    """Return `message` with the subject that `git revert` would write, if it is waggle's revert.
+
+    Tools that check commit messages, such as commitlint, make an exception for that subject.
+    """
+    subject, _, body = message.partition("\n")
+    trailers = list_waggle_trailers(message)
+    only_reverts = trailers and all(line.startswith(REVERT_TRAILER) for line in trailers)
+    if not (only_reverts and subject.startswith(REVERT_PREFIX)):
+        return message
+    return f'Revert "{subject.removeprefix(REVERT_PREFIX)}"\n{body}'
 
 
 def format_subject(text: str) -> str:

@@ -7,6 +7,7 @@ gets: a throw-away checkout and no network. Only their decision and the message 
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import os
 import re
 import shlex
@@ -51,6 +52,7 @@ from waggle.workqueue.integration.commit_message import (
 )
 from waggle.workqueue.landing.hook_records import HookRecords, MessageEdit
 from waggle.workqueue.settings.git_policy import find_required_signoff_trailer
+from waggle.workqueue.settings.skip_hooks import apply_skip_hooks
 
 HOOKS_TIMEOUT_S = 600.0
 """The time limit for all hooks of one commit together."""
@@ -75,9 +77,11 @@ _MISSING_TOOL = re.compile(
 """What shells, git and hook managers print when a program is missing or must be downloaded."""
 _HOOK_SETTING = re.compile(r"core\.(whitespace|commentchar)=.*|(hooks|gerrit)\.\w+=(true|false)")
 """Settings that hooks commonly read and that cannot hold a secret."""
+_PATCH_POSITION = re.compile(rb"^(@@ .*|index .*\n(?=--- ))", re.MULTILINE)
+"""The parts of a patch that depend on the rest of a text file. Binary files keep their ids."""
 _SCRIPT = """\
-state=$1 base=$2 commit=$3 directory=$4
-shift 4
+state=$1 base=$2 commit=$3 directory=$4 skipped=$5
+shift 5
 git update-ref refs/heads/waggle/next "$base" || exit
 git symbolic-ref HEAD refs/heads/waggle/next || exit
 [ "$directory" = .git/hooks ] || git config core.hooksPath "$directory" || exit
@@ -93,7 +97,11 @@ for hook; do
         prepare-commit-msg) arguments='.git/COMMIT_EDITMSG message' ;;
         commit-msg) arguments=.git/COMMIT_EDITMSG ;;
     esac
-    GIT_EDITOR=: git hook run --ignore-missing "$hook" -- $arguments
+    case " $skipped " in
+        *" $hook "*) options='-c core.hooksPath=/dev/null' ;;
+        *) options= ;;
+    esac
+    GIT_EDITOR=: git $options hook run --ignore-missing "$hook" -- $arguments
     status=$?
     show_changes >"$state/after"
     cmp -s "$state/before" "$state/after" || { mv "$state/after" "$state/diff"; exit 1; }
@@ -120,6 +128,24 @@ class HookOutcome(Struct, frozen=True, kw_only=True):
     """What the user can do about `blocker`."""
     has_passed_pre_commit: bool = False
     """Whether `pre-commit` passed in the run that this describes, even if a later hook did not."""
+    skipped: tuple[str, ...] = ()
+    """The hooks that did not run because of `skip_hooks`."""
+    is_tree_unchecked: bool = False
+    """Whether `pre-commit` has accepted the changed lines only in another tree."""
+
+
+class HookScope(Struct, frozen=True, kw_only=True):
+    """What a run of the hooks may leave out. By default, it leaves out nothing."""
+
+    target: str = ""
+    """The commit of the target whose `skip_hooks` applies, if that setting does."""
+    checks_message: bool = True
+    """Whether the message hooks run, and not only `pre-commit`."""
+    accepts_other_tree: bool = False
+    """Whether it is enough that `pre-commit` has accepted the same lines in another tree."""
+
+
+FULL_SCOPE = HookScope()
 
 
 def build_commit_hook_prompt_hint(repository: Repository) -> str:
@@ -140,6 +166,7 @@ async def run_commit_hooks(
     directory: str,
     log: str,
     environments: EnvironmentCache | None = None,
+    scope: HookScope = FULL_SCOPE,
 ) -> HookOutcome:
     """Run the commit hooks on the change from `base` to `commit` with the full `message`.
 
@@ -148,8 +175,12 @@ async def run_commit_hooks(
     """
     repository = test_env.repository
     hooks = await asyncio.to_thread(find_commit_hooks, repository, base, test_env.environ)
+    if hooks.names and scope.target:
+        hooks = await asyncio.to_thread(
+            apply_skip_hooks, repository, hooks, scope.target, base, commit
+        )
     if not hooks.names:
-        return HookOutcome(message=message)
+        return HookOutcome(message=message, skipped=hooks.skipped)
     signoff = await asyncio.to_thread(
         find_required_signoff_trailer, repository, base, test_env.environ
     )
@@ -160,10 +191,10 @@ async def run_commit_hooks(
     given, trailers = clean_message(message), list_waggle_trailers(message)
     # Several agents may submit the same tree at the same time.
     async with _RUN_LOCKS.setdefault(records.key, asyncio.Lock()):
-        edit = records.find_edit(given)
+        edit = records.find_edit(given) if scope.checks_message else None
         # On another base the hooks check the original again, so that they edit nothing twice.
         original = edit.original if edit else given
-        if due := _list_due_hooks(hooks, records, edit):
+        if due := _list_due_hooks(hooks, records, edit, scope):
             if environments is not None:
                 test_env = await environments.prepare(commit)
             shown = message if original == given else append_trailers(original, trailers)
@@ -175,28 +206,30 @@ async def run_commit_hooks(
             finally:
                 await asyncio.to_thread(run_dirs.remove_run_dir, directory)
             if outcome.has_passed_pre_commit:
-                records.record_pass(None)
+                records.record_pre_commit_pass()
             if outcome.rejection or outcome.blocker:
                 return replace(outcome, message=message)
             if due != (_PRE_COMMIT,):
                 edit = edit or MessageEdit(given, _remove_signoff(outcome.message, given, signoff))
                 records.record_edit(edit)
                 records.record_pass(original)
-    if edit is None or edit.edited == given:
-        return HookOutcome(message=message)
-    return HookOutcome(message=append_trailers(edit.edited, trailers))
+    if edit is not None and edit.edited != given:
+        message = append_trailers(edit.edited, trailers)
+    is_unchecked = _PRE_COMMIT in hooks.names and _PRE_COMMIT not in due
+    is_unchecked = is_unchecked and not records.has_passed(None)
+    return HookOutcome(message=message, skipped=hooks.skipped, is_tree_unchecked=is_unchecked)
 
 
 def _list_due_hooks(
-    hooks: CommitHooks, records: HookRecords, edit: MessageEdit | None
+    hooks: CommitHooks, records: HookRecords, edit: MessageEdit | None, scope: HookScope
 ) -> tuple[str, ...]:
-    """Return the hooks without a stored pass. `pre-commit` never sees the message."""
-    passed = set()
-    if records.has_passed(None):
-        passed.add(_PRE_COMMIT)
-    if edit is not None and records.has_passed(edit.original):
-        passed |= {*hooks.names} - {_PRE_COMMIT}
-    return tuple(name for name in hooks.names if name not in passed)
+    """Return the hooks in `scope` without a stored pass. `pre-commit` never sees the message."""
+    settled = set()
+    if records.has_passed(None) or (scope.accepts_other_tree and records.has_patch_passed()):
+        settled.add(_PRE_COMMIT)
+    if not scope.checks_message or (edit is not None and records.has_passed(edit.original)):
+        settled |= {*hooks.names} - {_PRE_COMMIT}
+    return tuple(name for name in hooks.names if name not in settled)
 
 
 def _remove_signoff(edited: str, original: str, signoff: str) -> str:
@@ -219,9 +252,7 @@ def _open_records(
     repository, policy = test_env.repository, test_env.sandbox.policy
     changes = commits.list_file_changes(repository, base, commit)
     variables = filter_variables(test_env.environ, policy.variables.__contains__, network=False)
-    inputs = (
-        commits.get_tree_id(repository, commit),  # with `changes`, that fixes the base's too
-        setup_key,
+    environment = (
         _read_hook_settings(repository),
         _describe_named_programs(test_env, hooks),
         test_env.sandbox.name,
@@ -229,8 +260,21 @@ def _open_records(
         list_lasting_variables(variables),
         read_last_install_time_ms(test_env, mounts.list_provisionable_paths(repository)),
     )
-    change_key = ascii((digest_hooks(repository, hooks, base), changes, signoff))
-    return HookRecords(repository, change_key, ascii(inputs))
+    hooks_key = digest_hooks(repository, hooks, base)
+    tree = commits.get_tree_id(repository, commit)  # with `changes`, that fixes the base's too
+    return HookRecords(
+        repository,
+        change_key=ascii((hooks_key, changes, signoff)),
+        inputs_key=ascii((tree, setup_key, *environment)),
+        patch_key=ascii((hooks_key, _digest_patch(repository, base, commit), *environment)),
+    )
+
+
+def _digest_patch(repository: Repository, base: str, commit: str) -> str:
+    """Return a hash of the lines that a change adds and removes, wherever they are in a file."""
+    options = ("--patch", "--unified=0", "--full-index", "--no-renames")
+    patch = commits.run_diff_tree(repository, base, commit, *options)
+    return hashlib.sha256(_PATCH_POSITION.sub(b"@@", patch)).hexdigest()
 
 
 def _read_hook_settings(repository: Repository) -> dict[str, str]:
@@ -276,7 +320,8 @@ async def _run_hooks(
     )
     state = test_env.sandbox.to_sandbox_path(checkout, os.path.join(checkout.tmp, "hooks"))
     directory = hooks.checkout_path or hooks.directory
-    command = shlex.join(["sh", f"{state}/run", state, base, staged, directory, *hooks.names])
+    arguments = (state, base, staged, directory, " ".join(hooks.skipped), *hooks.names)
+    command = shlex.join(["sh", f"{state}/run", *arguments])
     variables = {"PRE_COMMIT_HOME": f"{state}/pre-commit"}
     process_end = await runner.run_in_sandbox(
         test_env,

@@ -12,7 +12,7 @@ from waggle.base.utils import local_files
 from waggle.base.utils.files import prune_cache
 
 _RECORDS_MAX = 4000
-"""How many records a device keeps. A commit has up to four."""
+"""How many records a device keeps. A commit has up to five."""
 
 
 class MessageEdit(Struct, frozen=True):
@@ -25,14 +25,18 @@ class MessageEdit(Struct, frozen=True):
 class HookRecords:
     """The stored results for one commit. A missing record means that the hook has to run."""
 
-    def __init__(self, repository: Repository, change_key: str, inputs_key: str) -> None:
+    def __init__(
+        self, repository: Repository, change_key: str, inputs_key: str, patch_key: str
+    ) -> None:
         """Use the records of one commit.
 
         `change_key` identifies the hooks and the change, on whatever base. `inputs_key` identifies
-        everything else that decides their result, except the message.
+        everything else that decides their result, except the message. `patch_key` identifies the
+        hooks, their environment and the changed lines, whatever else the files contain.
         """
         self._store_dir = repository.store_dir
         self._change_key = change_key
+        self._patch_name = self._build_name(f"patch {patch_key}")
         self.key = f"{change_key}{inputs_key}"
 
     def has_passed(self, message: str | None) -> bool:
@@ -43,6 +47,15 @@ class HookRecords:
     def record_pass(self, message: str | None) -> None:
         """Record that the message hooks have accepted `message`, or with None, `pre-commit`."""
         self._write(self._build_pass_name(message), True)  # noqa: FBT003 - it is the content
+
+    def has_patch_passed(self) -> bool:
+        """Return whether `pre-commit` has accepted the same changed lines, in any tree."""
+        return local_files.HOOK_RECORD.load(self._store_dir, bool, self._patch_name) is True
+
+    def record_pre_commit_pass(self) -> None:
+        """Record that `pre-commit` has accepted this tree, and so its changed lines."""
+        self.record_pass(None)
+        self._write(self._patch_name, True)  # noqa: FBT003 - it is the content
 
     def find_edit(self, message: str) -> MessageEdit | None:
         """Return the edit that has `message` as its input or its result, on any base."""

@@ -1,7 +1,8 @@
 """Pass commits that leave `waggle/next` through the user's git policy, and land them.
 
-`waggle/next` is unsigned so that every device builds the same commits. Signatures, sign-offs and
-the edits of message hooks are added here, commit by commit. The trees stay the tested ones.
+`waggle/next` is unsigned so that every device builds the same commits. Signatures, sign-offs, the
+edits of message hooks and git's wording of a revert are added here, commit by commit. The trees
+stay the tested ones.
 """
 
 from __future__ import annotations
@@ -11,9 +12,10 @@ import os
 import re
 import shlex
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.errors import FailedError, WaggleError
 from waggle.base.git.locate import Repository
@@ -26,10 +28,15 @@ from waggle.isolation.worktree.commits import open_common_git
 from waggle.isolation.worktree.hooks import find_commit_hooks, has_push_hook
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
-from waggle.workqueue.integration.branch import parse_landed_candidates
-from waggle.workqueue.integration.commit_message import append_trailers
+from waggle.workqueue.integration.branch import parse_landed_candidates, parse_trailers
+from waggle.workqueue.integration.commit_message import append_trailers, reword_revert
 from waggle.workqueue.integration.refs import move_refs_to_rewritten_tip
-from waggle.workqueue.landing.commit_hooks import run_commit_hooks
+from waggle.workqueue.landing.commit_hooks import (
+    FULL_SCOPE,
+    HookOutcome,
+    HookScope,
+    run_commit_hooks,
+)
 from waggle.workqueue.landing.host_notices import HostNotice
 from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.settings.git_policy import find_required_signoff_trailer, requires_signature
@@ -53,6 +60,15 @@ class MovedTarget(Struct, frozen=True):
 
     commit: str
     host_notice: HostNotice | None
+    skipped_hooks: tuple[str, ...]
+
+
+class RewrittenTip(Struct, frozen=True):
+    """The last of the commits that may be pushed."""
+
+    commit: str
+    skipped_hooks: tuple[str, ...] = ()
+    """The hooks that did not run because of `skip_hooks`."""
 
 
 class _Commit(Struct, frozen=True, kw_only=True):
@@ -63,6 +79,7 @@ class _Commit(Struct, frozen=True, kw_only=True):
     """Its further parents."""
     author: str
     """The header's value: name, address and date."""
+    committer: str
     message: str
     is_signed: bool
 
@@ -76,28 +93,38 @@ async def land_commits(
     *,
     environments: EnvironmentCache | None = None,
     run_hooks: bool = True,
+    may_skip_hooks: bool = True,
 ) -> MovedTarget:
     """Have `mover` land the tested `tip`, after hooks and signing.
 
     Raise the same errors as applying the policy and moving the target. The target moves atomically.
     """
-    commit = await rewrite_with_hooks_and_signing(
+    scope = HookScope(target=mover.target.commit) if may_skip_hooks else FULL_SCOPE
+    rewritten = await rewrite_with_hooks_and_signing(
         test_env,
         mover.target.commit,
         tip,
         environ,
         directory,
         environments=environments,
-        run_hooks=run_hooks,
+        scope=scope if run_hooks else None,
     )
-    repository = test_env.repository
+    repository, commit = test_env.repository, rewritten.commit
     if run_hooks and mover.target.remote:
         await asyncio.to_thread(announce_skipped_push_hook, repository, environ, mover.warn)
     notice = await asyncio.to_thread(mover.move_and_record, commit, environ)
     await asyncio.to_thread(
         move_refs_to_rewritten_tip, repository, mover.target.selector, tip, commit
     )
-    return MovedTarget(commit, notice)
+    return MovedTarget(commit, notice, rewritten.skipped_hooks)
+
+
+def describe_skipped_hooks(names: Sequence[str]) -> str:
+    """Return a sentence about the hooks `names` that a landing has skipped, or "" without any."""
+    if not names:
+        return ""
+    hooks = f"{' and '.join(names)} {'hook' if len(names) == 1 else 'hooks'}"
+    return f"waggle skipped the project's {hooks}, as `skip_hooks` in .waggle.toml asks."
 
 
 def announce_skipped_push_hook(
@@ -121,20 +148,23 @@ async def rewrite_with_hooks_and_signing(
     directory: str,
     *,
     environments: EnvironmentCache | None = None,
-    run_hooks: bool = True,
+    scope: HookScope | None = FULL_SCOPE,
     previous_tip: str | None = None,
-) -> str:
-    """Return the tip of the commits `base..tip` after hooks, sign-off and signing.
+) -> RewrittenTip:
+    """Return the tip of the commits `base..tip` after hooks, rewording, sign-off and signing.
 
-    Commits that need no change keep their ids, and equal ones of `previous_tip` are reused. Hooks
-    run below `directory`, with the setup from `environments`. Raise `failed` if a hook refuses, and
-    `environment` if a hook cannot run or signing fails. No ref moves.
+    Commits that need no change keep their ids, and equal ones of `previous_tip` are reused. The
+    hooks in `scope`, or none if it is None, run below `directory` with the setup from
+    `environments`. Raise `failed` if a hook refuses, and `environment` if a hook cannot run or
+    signing fails. No ref moves.
     """
     repository = test_env.repository
-    if not await asyncio.to_thread(_needs_hooks_or_signing, repository, base, tip, environ):
-        return tip
-    sign = await asyncio.to_thread(requires_signature, repository, environ)
     originals = await asyncio.to_thread(_read_commits, repository, base, tip)
+    has_revert = any(reword_revert(commit.message) != commit.message for commit in originals)
+    has_policy = await asyncio.to_thread(_needs_hooks_or_signing, repository, base, tip, environ)
+    if not (has_revert or has_policy):
+        return RewrittenTip(tip)
+    sign = await asyncio.to_thread(requires_signature, repository, environ)
     earlier = await asyncio.to_thread(_read_commits, repository, base, previous_tip or base)
     reusable = {
         (commit.parent, commit.tree, commit.message): commit.id
@@ -142,33 +172,34 @@ async def rewrite_with_hooks_and_signing(
         if commit.is_signed == sign
     }
     # All hooks come first, so that nobody unlocks a key for commits that will not land.
-    messages = [
-        await _run_hooks_and_get_message(test_env, commit, directory, environments)
-        if run_hooks
-        else commit.message
-        for commit in originals
-    ]
-    parent = base
-    for commit, message in zip(originals, messages, strict=True):
+    outcomes = [HookOutcome(message=commit.message) for commit in originals]
+    if scope and has_policy:
+        outcomes = await _HookRunner(test_env, directory, environments, scope).check(originals)
+    parent, is_users = base, sign
+    for commit, outcome in zip(originals, outcomes, strict=True):
         signoff = await asyncio.to_thread(
             find_required_signoff_trailer, repository, commit.parent, environ
         )
-        final = append_trailers(message, [signoff] if signoff else [])
-        parent = reusable.get((parent, commit.tree, final)) or await _write_commit(
-            repository, commit, parent, final, environ, sign=sign
+        message = append_trailers(outcome.message, [signoff] if signoff else [])
+        # Rewording alone needs no git identity, and gives the same commits on every device.
+        is_users = is_users or message != commit.message
+        message = reword_revert(message)
+        parent = reusable.get((parent, commit.tree, message)) or await _write_commit(
+            repository, commit, parent, message, environ, sign=sign, is_users=is_users
         )
-    return parent
+    skipped = dict.fromkeys(name for outcome in outcomes for name in outcome.skipped)
+    return RewrittenTip(parent, tuple(skipped))
 
 
 async def run_hooks_on_commits(
     test_env: TestEnvironment, base: str, tip: str, directory: str, environments: EnvironmentCache
 ) -> None:
-    """Run the hooks on `base..tip` as a landing would, which then reuses their passes.
+    """Run the hooks on `base..tip` as a landing on `base` would, which then reuses their passes.
 
     Raise `failed` if a hook refuses, and `environment` if one cannot run.
     """
-    for commit in await asyncio.to_thread(_read_commits, test_env.repository, base, tip):
-        await _run_hooks_and_get_message(test_env, commit, directory, environments)
+    commits = await asyncio.to_thread(_read_commits, test_env.repository, base, tip)
+    await _HookRunner(test_env, directory, environments, HookScope(target=base)).check(commits)
 
 
 def _needs_hooks_or_signing(
@@ -197,6 +228,7 @@ def _read_commits(repository: Repository, base: str, tip: str) -> list[_Commit]:
                     parent=parent,
                     merged=tuple(merged),
                     author=headers["author"],
+                    committer=headers["committer"],
                     message=message,
                     is_signed=any(name.startswith("gpgsig") for name in headers),
                 )
@@ -204,55 +236,101 @@ def _read_commits(repository: Repository, base: str, tip: str) -> list[_Commit]:
     return commits
 
 
-async def _run_hooks_and_get_message(
-    test_env: TestEnvironment,
-    commit: _Commit,
-    directory: str,
-    environments: EnvironmentCache | None,
-) -> str:
-    """Run the hooks on `commit` and return its message as they leave it."""
-    candidates = parse_landed_candidates([commit.message])
-    if not candidates:  # a revert, which `git revert` does not submit to these hooks either
-        return commit.message
-    candidate = shorten_id(candidates[0])
-    subject = commit.message.partition("\n")[0]
-    change = f"{quote_title(subject)} ({candidate})"
-    os.makedirs(directory, exist_ok=True)
-    scratch = tempfile.mkdtemp(prefix="hooks-", dir=directory)
-    checkout, log = os.path.join(scratch, "run"), os.path.join(scratch, "hooks.log")
-    try:
-        outcome = await run_commit_hooks(
-            test_env, commit.parent, commit.id, commit.message, checkout, log, environments
-        )
-    except SetupError as error:
-        raise WaggleError(
-            "environment",
-            f"nothing landed, because your commit hooks could not check the change {change}. The "
-            f"project has to be set up before they run, and that failed: {error.message}",
-            f"{error.next_step} {_SKIP_HOOKS}",
-        ) from error
-    finally:
-        await asyncio.to_thread(run_dirs.remove_run_dir, scratch)
+class _HookRunner(Struct, frozen=True):
+    """Runs the hooks on the commits of one landing."""
+
+    test_env: TestEnvironment
+    directory: str
+    environments: EnvironmentCache | None
+    scope: HookScope
+
+    async def check(self, commits: Sequence[_Commit]) -> list[HookOutcome]:
+        """Return the outcome for each of `commits`. Raise if a hook refuses one or cannot run.
+
+        `pre-commit` sees each change by itself, because a later one may remove a secret that stays
+        in the history. For that it may have run on another base. It then runs once more, on the
+        tip, because changes that pass by themselves can fail together.
+        """
+        lenient = replace(self.scope, accepts_other_tree=True)
+        outcomes = [await self._check_commit(commit, lenient) for commit in commits]
+        pairs = zip(commits, outcomes, strict=True)
+        unchecked = [commit for commit, outcome in pairs if outcome.is_tree_unchecked]
+        if not unchecked:
+            return outcomes
+        branch = replace(commits[-1], parent=unchecked[0].parent)
+        whole = await self._run(branch, replace(self.scope, checks_message=False))
+        if not (whole.rejection or whole.blocker):
+            return outcomes
+        # This finds the commit to blame. There is none if the hook only objects to having all
+        # changes in one commit, which is not how they land.
+        return [await self._check_commit(commit, self.scope) for commit in commits]
+
+    async def _check_commit(self, commit: _Commit, scope: HookScope) -> HookOutcome:
+        if not parse_trailers(commit.message):  # it only merges the target into a pull request
+            return HookOutcome(message=commit.message)
+        candidate = next(iter(parse_landed_candidates([commit.message])), "")
+        # `git revert` does not submit its message to `commit-msg` either.
+        outcome = await self._run(commit, replace(scope, checks_message=bool(candidate)))
+        if outcome.blocker or outcome.rejection:
+            raise _make_hook_error(commit, candidate, outcome)
+        return outcome
+
+    async def _run(self, commit: _Commit, scope: HookScope) -> HookOutcome:
+        os.makedirs(self.directory, exist_ok=True)
+        scratch = tempfile.mkdtemp(prefix="hooks-", dir=self.directory)
+        checkout, log = os.path.join(scratch, "run"), os.path.join(scratch, "hooks.log")
+        change = (commit.parent, commit.id, commit.message)
+        try:
+            return await run_commit_hooks(
+                self.test_env, *change, checkout, log, self.environments, scope
+            )
+        except SetupError as error:
+            blocker = (
+                f"The project has to be set up before they run, and that failed: {error.message}"
+            )
+            return HookOutcome(message=commit.message, blocker=blocker, next_step=error.next_step)
+        finally:
+            await asyncio.to_thread(run_dirs.remove_run_dir, scratch)
+
+
+def _make_hook_error(commit: _Commit, candidate: str, outcome: HookOutcome) -> WaggleError:
+    """Return why `commit` cannot land. It has `candidate`, or is a revert if that is ""."""
+    change = "the revert of a rejected change"
+    if candidate:
+        subject = commit.message.partition("\n")[0]
+        change = f"the change {quote_title(subject)} ({shorten_id(candidate)})"
     if outcome.blocker:
-        raise WaggleError(
+        return WaggleError(
             "environment",
-            f"nothing landed, because your commit hooks could not check the change {change}. "
+            f"nothing landed, because your commit hooks could not check {change}. "
             f"{outcome.blocker}",
             f"{outcome.next_step} {_SKIP_HOOKS}",
         )
-    if outcome.rejection:
-        # The reason reaches the next agent, and the user pastes it into a shell.
-        reason = " ".join(re.sub(r"[^\w.,:;()/+=-]", " ", outcome.rejection).split())[:200]
-        rejected = HookRejectedError(
+    problem = (
+        f"nothing landed, because your commit hooks did not accept {change}: {outcome.rejection}"
+    )
+    if not candidate:
+        return WaggleError(
             "failed",
-            f"nothing landed, because your commit hooks did not accept the change {change}: "
-            f"{outcome.rejection}",
-            f"Run `waggle reject {candidate} --reason {shlex.quote(reason)}`. Any other changes "
-            "can then land, and `waggle work` has an agent try this change's task again.",
+            problem,
+            "Revert the change yourself with `git revert`, and correct what the hook objects to. "
+            f"{_SKIP_HOOKS}",
         )
-        rejected.candidate, rejected.rejection = candidates[0], outcome.rejection
-        raise rejected
-    return outcome.message
+    # The reason reaches the next agent, and the user pastes it into a shell.
+    reason = " ".join(re.sub(r"[^\w.,:;()/+=-]", " ", outcome.rejection).split())[:200]
+    rejected = HookRejectedError(
+        "failed",
+        problem,
+        f"Run `waggle reject {shorten_id(candidate)} --reason {shlex.quote(reason)}`. Any other "
+        "changes can then land, and `waggle work` has an agent try this change's task again.",
+    )
+    rejected.candidate, rejected.rejection = candidate, outcome.rejection
+    return rejected
+
+
+def _build_identity_variables(role: str, header: str) -> dict[str, str]:
+    name, email, date = re.split(r" <|> ", header)
+    return {f"GIT_{role}_NAME": name, f"GIT_{role}_EMAIL": email, f"GIT_{role}_DATE": f"@{date}"}
 
 
 async def _write_commit(
@@ -263,11 +341,13 @@ async def _write_commit(
     environ: Mapping[str, str],
     *,
     sign: bool,
+    is_users: bool,
 ) -> str:
-    """Write `original` on `parent` with `message` and the user as its committer."""
-    name, email, date = re.split(r" <|> ", original.author)
-    author = {"GIT_AUTHOR_NAME": name, "GIT_AUTHOR_EMAIL": email, "GIT_AUTHOR_DATE": f"@{date}"}
-    git = Git(repository.git_dir, environ={**build_noninteractive_env(environ), **author})
+    """Write `original` on `parent` with `message`. The user is its committer if it `is_users`."""
+    identity = _build_identity_variables("AUTHOR", original.author)
+    if not is_users:
+        identity |= _build_identity_variables("COMMITTER", original.committer)
+    git = Git(repository.git_dir, environ={**build_noninteractive_env(environ), **identity})
     parents = (word for commit in (parent, *original.merged) for word in ("-p", commit))
     options = ("--gpg-sign" if sign else "--no-gpg-sign", *parents, original.tree)
     command = git.build_command(("-c", "i18n.commitEncoding=UTF-8", "commit-tree", *options))

@@ -42,7 +42,7 @@ from waggle.isolation.sandbox import service_spec
 from waggle.isolation.sandbox.network import hosts
 from waggle.isolation.sandbox.service_spec import SERVICES_MAX, Service, Services, TrySettings
 from waggle.isolation.worktree.commits import open_common_git, read_blobs
-from waggle.workqueue.settings import env_table, policy_file
+from waggle.workqueue.settings import env_table, hook_names, policy_file
 from waggle.workqueue.settings.command_entries import GLOBS_MAX, read_test_entries
 from waggle.workqueue.settings.forge_settings import (
     ForgeSettings,
@@ -108,6 +108,8 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     budget: Budget = Budget()
     signoff: bool = False
     """Whether landed commits get a `Signed-off-by` trailer for the user who lands them."""
+    skip_hooks: tuple[str, ...] | None = None
+    """The tracked commit hooks that do not run. If it is unset, `init` may propose some."""
     network: Annotated[tuple[str, ...], Meta(max_length=HOSTS_MAX)] | None = None
     """The hosts that agents can reach besides the defaults. If unset, their network is open."""
     forge: ForgeSettings | None = None
@@ -127,7 +129,8 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     def explain_required_review(self, changed: Iterable[str]) -> str:
         """Return why a change to these paths needs a person's approval, or "" if it does not."""
         paths = list(changed)
-        protected = filter_protected_paths(paths, (POLICY_FILE, *self.review))
+        hook_globs = hook_names.list_hook_globs(self.skip_hooks or ())
+        protected = filter_protected_paths(paths, (POLICY_FILE, *self.review, *hook_globs))
         protected = list(dict.fromkeys([*protected, *self.filter_service_files(paths)]))
         if not protected:
             return ""
@@ -182,18 +185,19 @@ class LoadedPolicy(Struct, frozen=True, kw_only=True):
 # --- reading -------------------------------------------------------------------------------------
 
 
-def read_policy(repository: Repository, commit: str) -> LoadedPolicy:
+def read_policy(repository: Repository, commit: str, *, needs_budget: bool = False) -> LoadedPolicy:
     """Return the policy in a commit of the target branch, or an empty one if it has no file.
 
     Unknown settings produce warnings. Raise `invalid`, with the line number, for any other mistake.
+    A misspelt budget is such a mistake only for a caller that `needs_budget`.
     """
     data = _read_regular_file(repository, commit, POLICY_FILE)
     if data is None:
         raise _make_policy_error(commit, 0, "it is not a regular file")
-    return parse_policy(data, commit)
+    return parse_policy(data, commit, needs_budget=needs_budget)
 
 
-def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
+def parse_policy(data: bytes, commit: str = "", *, needs_budget: bool = False) -> LoadedPolicy:
     """Return the policy in the content of a policy file, as `read_policy` does."""
     text, document = _parse_policy_file(data, commit)
     _require_valid_network(text, document, commit)
@@ -213,7 +217,8 @@ def parse_policy(data: bytes, commit: str = "") -> LoadedPolicy:
     if "forge" in document and (missing := list_missing_settings(document["forge"])):
         line = find_first_matching_line(text, lambda prefix: "forge" in prefix)
         raise _make_policy_error(commit, line, f"[forge] must set {', '.join(missing)}")
-    _require_no_misspelt_budget(text, document, commit)
+    if needs_budget:
+        _require_no_misspelt_budget(text, document, commit)
     unknown = [
         f"{POLICY_FILE}, line "
         f"{find_first_matching_line(text, partial(_has_unknown_setting, path))}: "
@@ -424,6 +429,8 @@ def _make_policy_error(commit: str, line: int, problem: str) -> WaggleError:
 def _find_policy_error(document: Mapping[str, Any]) -> str | None:
     """Return a description of the first error in a policy, or None if it is valid."""
     if "forge" in document and (problem := find_invalid_setting(document["forge"])):
+        return problem
+    if problem := hook_names.explain_invalid_names(document.get("skip_hooks", [])):
         return problem
     try:
         policy = _convert_policy({**document, "forge": None, "try": None})

@@ -37,7 +37,7 @@ from waggle.workqueue.integration.model import GATE_VERSION
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
 from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.landing.host_notices import HostNotice
-from waggle.workqueue.landing.landing import HookRejectedError, land_commits
+from waggle.workqueue.landing.landing import HookRejectedError, describe_skipped_hooks, land_commits
 from waggle.workqueue.landing.landing_holds import (
     explain_project_hold,
     require_fetched_log,
@@ -129,7 +129,7 @@ class BranchTester:
         self.active_job: asyncio.Task[None] | None = None
         self._landing: asyncio.Task[None] | None = None
         """The latest landing. It is the active job too, unless it has taken too long."""
-        self.landed: list[str] = []
+        self.landed: dict[str, tuple[str, ...]] = {}  # as in `Branch.kept_both`
         self.host_notices: list[HostNotice] = []
         """What the host has said about the latest landings, with each text only once."""
         self._last_refusal = "", ""
@@ -572,13 +572,15 @@ class BranchTester:
             self._landing_delay_s = min(2 * self._landing_delay_s, LANDING_DELAY_S_MAX)
             return
         self._landing_delay_s = RETRY_DELAY_S
-        self.landed += snapshot.branch.candidates
+        self.landed |= snapshot.branch.kept_both
         candidates = format_count(len(snapshot.branch.candidates), "candidate")
         if snapshot.branch.reverted:
             candidates += f" and the revert of {len(snapshot.branch.reverted)}"
         remote, name = snapshot.target.remote, snapshot.target.name
         where = f"pushed to {remote}/{name}" if remote else f"on {name}"
         self._notify("landed", f"{candidates} {where}")
+        if moved.skipped_hooks:
+            self._notify("notice", describe_skipped_hooks(moved.skipped_hooks))
         if moved.host_notice:
             self._report_host_notice(moved.host_notice)
         self._wakeup.set()

@@ -11,7 +11,7 @@ import asyncio
 import contextlib
 import os
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cache, partial
 
 from msgspec import Struct, field
@@ -44,6 +44,7 @@ from waggle.core.sync.trial_push import try_push
 from waggle.core.votes.candidate_entries import HELD_FOR_MAX, MESSAGE_CHARS_MAX
 from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.verdicts import Verdict
+from waggle.core.votes.warning_list import list_omissions, read_flags
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import is_same_change
 from waggle.testrunner.suites.clean_runs import wants_clean_run
@@ -62,7 +63,7 @@ from waggle.workqueue.integration.model import (
     AttemptPlan,
 )
 from waggle.workqueue.integration.task_targets import load_targets
-from waggle.workqueue.landing.commit_hooks import run_commit_hooks
+from waggle.workqueue.landing.commit_hooks import HookScope, run_commit_hooks
 from waggle.workqueue.scheduling import joining
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.workqueue.settings.policy import WorkPolicy
@@ -96,6 +97,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
         verdict: Verdict,
         started: Event,
         *,
+        flags: Sequence[str] = (),
         approved: tuple[str, str] | None = None,
     ) -> ReviewerVote | None:
         """Emit `started`, and return the vote of `reviewer` on `change`, or log its failure."""
@@ -115,6 +117,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
                 space.get_run_path(task.id, get_log_name(reviewer, label)),
                 lambda answer: answer.record_cost(space, self.by, "reviewer", task.id),
                 verdict=verdict,
+                flags=flags,
                 approved=approved,
                 attachments=list_answer_files(space, task),
             )
@@ -192,9 +195,14 @@ class Delivery:
         """Publish `submission` with its verdict, after the commit hooks and the reviewer."""
         self.context.publishing.add((self.task.id, self.run.slot))
         try:
-            return await self._judge_and_publish(submission)
+            return await self._judge_and_publish(self._add_earlier_omissions(submission))
         finally:
             self.context.publishing.discard((self.task.id, self.run.slot))
+
+    def _add_earlier_omissions(self, submission: Submission) -> Submission:
+        """Return `submission` with the warnings about what the candidate that it rebases lacks."""
+        earlier = list_omissions(read_flags(self.space.read_snapshot(), self.plan.rebases))
+        return replace(submission, flags=tuple(dict.fromkeys((*submission.flags, *earlier))))
 
     async def _judge_and_publish(self, submission: Submission) -> DeliveryResult:
         message = submission.claims.message or self.plan.message or None
@@ -221,7 +229,7 @@ class Delivery:
                 gate_result = to_rejected_result(self.space, gate_result, refusal)
             if _may_land(gate_result.verdict):
                 gate_result, submission = await self._run_hooks(gate_result, submission)
-        gate_result, vote = await self._review_or_defer(gate_result, submission.commit)
+        gate_result, vote = await self._review_or_defer(gate_result, submission)
         own = gate_result.own
         are_branch_tests = tests is self.context.tests and not tests.runner.settings.slow_commands
         if (
@@ -313,6 +321,7 @@ class Delivery:
             os.path.join(runner.directory, f"test-hooks-{self.task.id[:12]}-{self.run.slot}"),
             self.space.get_run_path(self.task.id, f"{self.run.label}.hooks.log"),
             runner.environments,
+            HookScope(target=self.context.tests.onto),
         )
         if outcome.blocker:  # not the candidate's fault; `land` runs the hooks again
             self._emit(
@@ -330,7 +339,7 @@ class Delivery:
         return gate_result, submission
 
     async def _review_or_defer(
-        self, gate_result: GateResult, commit: str
+        self, gate_result: GateResult, submission: Submission
     ) -> tuple[GateResult, ReviewerVote | None]:
         """Return the result after the review and the vote, or else with the review owed."""
         plan, verdict, reviewers = self.plan, gate_result.verdict, self.context.reviewers
@@ -344,9 +353,10 @@ class Delivery:
         vote = await self.context.request_review(
             reviewer,
             self.task,
-            (self.base, commit),
+            (self.base, submission.commit),
             verdict,
             Event(event="reviewing", task=self.task.id, slot=self.run.slot, agent=self.run.name),
+            flags=submission.flags,
             approved=plan.rebased_change if plan.was_approved else None,
         )
         if vote is None:

@@ -65,7 +65,8 @@ class HookChecks:
         except HookRejectedError as error:
             return error
         except WaggleError as error:
-            # No pass was stored, so `land` tries again and explains why the hooks cannot run.
-            if error.code != "environment":
+            # No pass was stored, so `land` tries again. It explains why the hooks cannot run, or
+            # have refused a revert, for which no candidate is to blame.
+            if error.code not in {"environment", "failed"}:
                 raise
         return None

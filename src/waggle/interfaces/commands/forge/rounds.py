@@ -16,6 +16,7 @@ from waggle.forge.failure_text import describe_failure
 from waggle.forge.round_hooks import RoundOptions, prepare_rewrite
 from waggle.interfaces.commands.context import Context
 from waggle.workqueue.attention.forge_waits import ROUND_SUBJECT
+from waggle.workqueue.landing.landing import describe_skipped_hooks
 
 if TYPE_CHECKING:
     from waggle.forge.reconciler import ReportedAction
@@ -60,10 +61,14 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
     """Run a round, emit its actions and return its problems. Raise if no driver can be opened."""
     from waggle.forge import reconciler  # slow to load, and most workers have no forge
 
-    def rewrite(base: str, tip: str, previous_tip: str) -> str:
-        return context.run_async(
-            prepare_rewrite(context.checkout, context.space, options, base, tip, previous_tip)
+    def rewrite(base: str, tip: str, previous_tip: str, target: str) -> str:
+        commits = (base, tip, previous_tip, target)
+        rewritten = context.run_async(
+            prepare_rewrite(context.checkout, context.space, options, *commits)
         )
+        if rewritten.skipped_hooks:
+            context.emit("forge", describe_skipped_hooks(rewritten.skipped_hooks))
+        return rewritten.commit
 
     try:
         driver = open_forge_driver(

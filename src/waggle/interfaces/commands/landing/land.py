@@ -16,6 +16,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.state.task_lists import has_forge_tasks
 from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import get_task_id
+from waggle.core.votes.warning_list import describe_kept_both
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.landing.landed import Landed, format_landed
@@ -27,6 +28,7 @@ from waggle.interfaces.commands.landing.output import (
 )
 from waggle.interfaces.commands.landing.risky_changes import (
     list_risky_changes,
+    list_warned_changes,
 )
 from waggle.interfaces.commands.landing.suites import (
     build_winner_suite,
@@ -51,6 +53,7 @@ from waggle.workqueue.integration.task_targets import (
 )
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan, saved_settings
+from waggle.workqueue.landing.commit_hooks import HookScope
 from waggle.workqueue.landing.landing import (
     MovedTarget,
     announce_skipped_push_hook,
@@ -270,6 +273,7 @@ def _land_snapshot(context: Context, snapshot: Snapshot, *, run_hooks: bool) -> 
         update_command=build_update_command(context.repository, target, moved.commit),
         high_risk=list_risky_changes(context.space, candidates),
         host_notice=moved.host_notice,
+        skipped_hooks=moved.skipped_hooks,
     )
 
 
@@ -294,6 +298,7 @@ def _build_branch_report(context: Context, snapshot: Snapshot) -> Landed:
         signed=requires_signature(context.repository, context.environ),
         tested=bool(commands),
         test_commands=commands,
+        warned=list_warned_changes(context.space, snapshot.branch.kept_both),
     )
 
 
@@ -354,6 +359,7 @@ def _land_commits_on_target(
     work_settings: WorkSettings,
     *,
     run_hooks: bool = True,
+    may_skip_hooks: bool = True,
 ) -> MovedTarget:
     environments, directory = open_hook_environments(context, work_settings, onto.commit)
     mover = TargetMover(
@@ -372,6 +378,7 @@ def _land_commits_on_target(
             directory,
             environments=environments,
             run_hooks=run_hooks,
+            may_skip_hooks=may_skip_hooks,
         )
     )
 
@@ -381,14 +388,19 @@ def land_race_candidate(
 ) -> Landed:
     """Land a race's candidate on the user's current branch, once it is tested there."""
     run_tests = partial(run_and_record_tests, context)
-    target, tip, work_settings = plan_race_landing(
+    target, plan, work_settings = plan_race_landing(
         context.space, context.repository, task, candidate_id, work_settings, excuses, run_tests
     )
-    before = target.commit
+    before, tip = target.commit, plan.tip
     if tip != before and before == task.body.base:  # on any other base, all tests have just run
         suite = build_winner_suite(context, task)
         context.run_async(require_winner_to_pass_clean(suite, task, before, tip))
-    moved = _land_commits_on_target(context, target, tip, [candidate_id], work_settings)
+    # A race's own tests can replace the checks that a hook in `skip_hooks` would only repeat.
+    moved = _land_commits_on_target(
+        context, target, tip, [candidate_id], work_settings, may_skip_hooks=False
+    )
+    if paths := plan.kept_both.get(candidate_id):
+        context.emit("warning", describe_kept_both(paths))
     return Landed(
         branch=target.name,
         commit=moved.commit,
@@ -438,7 +450,7 @@ def _push_branch(
         load_or_create_work_settings(context.checkout, context.space, snapshot.target.selector),
         snapshot.target.commit,
     )
-    commit = context.run_async(
+    rewritten = context.run_async(
         rewrite_with_hooks_and_signing(
             environments.base_env,
             snapshot.target.commit,
@@ -446,7 +458,7 @@ def _push_branch(
             context.environ,
             directory,
             environments=environments,
-            run_hooks=run_hooks,
+            scope=HookScope(target=snapshot.target.commit) if run_hooks else None,
             previous_tip=branch.commit,
         )
     )
@@ -456,11 +468,12 @@ def _push_branch(
     )
     if run_hooks and branch.remote:
         announce_skipped_push_hook(repository, context.environ, partial(context.emit, "warning"))
-    update_and_push_branch(repository, branch, commit, context.environ)
+    update_and_push_branch(repository, branch, rewritten.commit, context.environ)
     return replace(
         planned,
         branch=name,
-        commit=commit,
+        commit=rewritten.commit,
+        skipped_hooks=rewritten.skipped_hooks,
         before=branch.commit,
         text=text,
         in_pull_requests=in_pull_requests,
@@ -483,6 +496,7 @@ def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidat
         _build_branch_report(context, snapshot),
         commit=plan.tip,
         results=plan.candidates,
+        warned=list_warned_changes(context.space, plan.kept_both),
         taken_back=(),
         already_failing=plan.already_failing,
         skipped_tests=plan.skipped_tests,
