@@ -50,13 +50,7 @@ def report_baseline(tests: QueueTests, problem: WaggleError | None) -> Diagnoses
     baselines = [runner.latest_baseline for runner in tests.runners]
     if any(tested and tested.suite.failing for tested in baselines):
         yield from _suggest_sandbox_causes(tests.test_env.sandbox)
-    if cost := tests.describe_full_runs():
-        yield make_note(
-            CODE,
-            cost,
-            "To save time, waggle can run single test files instead, but only those of Python "
-            "and JavaScript. You do not need to do anything.",
-        )
+    yield from _report_repeated_work(tests)
     if problem is not None:
         yield make_error(CODE, problem.message, problem.next_step)
     elif tests.start_error:
@@ -69,6 +63,24 @@ def report_baseline(tests: QueueTests, problem: WaggleError | None) -> Diagnoses
         )
     elif warnings := tests.list_baseline_warnings():
         yield make_warning(CODE, WORKER_WARNINGS_TITLE, "\n".join(warnings))
+
+
+def _report_repeated_work(tests: QueueTests) -> Diagnoses:
+    """Say why a change would need more test runs or setups than it does in most projects."""
+    if cost := tests.describe_full_runs():
+        yield make_note(
+            CODE,
+            cost,
+            "To save time, waggle can run single test files instead, but only those of Python "
+            "and JavaScript. You do not need to do anything.",
+        )
+    if tests.onto and (reason := tests.runner.environments.explain_repeated_setups(tests.onto)):
+        yield make_note(
+            CODE,
+            reason,
+            "That takes time, but it keeps the tests from using outdated code. You do not need to "
+            "do anything.",
+        )
 
 
 def check_any_test_ran(tests: QueueTests, commit: str) -> Diagnoses:

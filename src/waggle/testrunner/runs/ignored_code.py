@@ -12,6 +12,7 @@ from waggle.base.git.locate import Repository
 from waggle.isolation.sandbox import mounts
 from waggle.isolation.sandbox.ignored_files import is_generated_dir
 from waggle.isolation.sandbox.symlinks import is_package_environment
+from waggle.isolation.worktree.hooks import find_commit_hooks
 from waggle.testrunner.changes.path_classifier import is_test_path
 from waggle.testrunner.ecosystems.build_output import (
     COMPILED_SUFFIXES,
@@ -35,13 +36,19 @@ class IgnoredCode(Struct, frozen=True, kw_only=True):
 def find_ignored_code(repository: Repository) -> IgnoredCode:
     """Return the ignored code in the working tree of `repository`."""
     root = repository.work_tree or os.devnull
+    hooks_dir = find_commit_hooks(repository).checkout_path
     own, environments = [], []
     for path in mounts.list_provisionable_paths(repository):
         if is_package_environment(os.path.join(root, path)):
             environments.append(path)
-        elif may_be_generated(root, path):
+        elif may_be_generated(root, path) and not _holds_only_hooks(root, path, hooks_dir):
             own.append(path)
     return IgnoredCode(own=tuple(own), environments=tuple(environments))
+
+
+def _holds_only_hooks(root: str, path: str, hooks_dir: str | None) -> bool:
+    """Return whether all code in `path` is in `hooks_dir`, which a tool such as husky fills."""
+    return all(os.path.dirname(file) == hooks_dir for file in iter_output_files(root, path))
 
 
 def may_be_generated(root: str, path: str) -> bool:

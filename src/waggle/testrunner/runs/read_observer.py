@@ -50,7 +50,7 @@ class ReadObserver:
         self._tracked = frozenset(tracked if self._is_observable else ())
         self._tracked_dirs = collect_parent_dirs(self._tracked)
         self._target_refs = read_target_refs(tree.tree)
-        self._records_reads = _records_reads(tree.run_dir)
+        self._records_reads = records_reads(tree.run_dir)
         untracked = self._iter_files(omitted=self._tracked)
         self._initial_mtimes = {path: status.st_mtime_ns for path, status in untracked}
         self._watched_ignored: frozenset[str] = frozenset()
@@ -254,7 +254,7 @@ class ReadObserver:
         return False
 
 
-def _records_reads(directory: str) -> bool:
+def records_reads(directory: str) -> bool:
     """Return whether reading a control file in `directory` changes its access time."""
     with tempfile.NamedTemporaryFile(dir=directory, buffering=0) as control:
         control.write(b"control")

@@ -1,6 +1,6 @@
 """Give each commit the test environment that its own dependencies require.
 
-DIR/env-KEY.json     names the finished environment of a key
+DIR/env-KEY.json     names the finished environment of a key, and what its setup has read
 DIR/env-KEY-XXXX/    one setup run; a discarded one stays until `remove_unused`
 DIR/compiled/        the baseline's compiled dependencies
 
@@ -46,6 +46,7 @@ from waggle.testrunner.runs.command_results import OUTPUT_LINES_MAX
 from waggle.testrunner.runs.run_cache import RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.setup_plans import SetupPlan, SetupPlanner
+from waggle.testrunner.setup.setup_reads import run_setup_command
 from waggle.testrunner.setup.shared_checkout import SharedCheckout
 
 SETUP_TIMEOUT_S = 1800.0
@@ -133,6 +134,8 @@ class _FinishedSetup(Struct, frozen=True, kw_only=True):
     commit: str
     sandbox: str
     """The kind of sandbox that it ran in, with its `[env]`. Others cannot use its files."""
+    schemas: tuple[str, ...] | None = None
+    """What `SetupPlanner.select_schemas` gave for its reads, or None if they were not observed."""
 
 
 class ProvisionalSetups:
@@ -247,9 +250,20 @@ class EnvironmentCache:
         return self._planner.plan_clean_setup(commit) is not None
 
     def _plan_setup(self, commit: str) -> SetupPlan:
-        if self.is_clean and (plan := self._planner.plan_clean_setup(commit)):
-            return plan
-        return self._planner.plan_setup(commit)
+        plan = self._planner.plan_clean_setup(commit) if self.is_clean else None
+        if plan is None:
+            return self._planner.plan_setup(commit)
+        if plan.base_key and (earlier := self._read_record(plan.base_key)):
+            return self._planner.plan_clean_setup(commit, earlier.schemas) or plan
+        return plan
+
+    def explain_repeated_setups(self, commit: str) -> str:
+        """Return why changes that leave the dependencies alone would repeat the setup, or "".
+
+        This relies on what the setup of `commit` has read, if it has run.
+        """
+        record = self._read_record(self.compute_key(commit))
+        return self._planner.explain_repeats(commit, record.schemas if record else ())
 
     def compute_key(self, commit: str) -> str:
         """Return the key of the commit's environment. Equal keys share one environment."""
@@ -268,6 +282,8 @@ class EnvironmentCache:
             failure = shared_state.failures.get(commit)
             if failure is not None and failure is not earlier_failure:
                 raise failure
+            # The run that this one waited for may have shown that fewer files matter.
+            plan = await asyncio.to_thread(self._plan_setup, commit)
             try:
                 prepared = self._find_finished_setup(plan.key) or await self._run_setup_with_retry(
                     plan, commit
@@ -347,9 +363,12 @@ class EnvironmentCache:
         """Delete all environments but those of the commits in `keep`. Nothing may be using them."""
         commits = tuple(keep)
         views = (self, self.without_ignored_code())
-        keys = await asyncio.to_thread(
-            lambda: {view.compute_key(commit) for view in views for commit in commits}
+        plans = await asyncio.to_thread(
+            lambda: [view._plan_setup(commit) for view in views for commit in commits]  # noqa: SLF001
         )
+        keys = {key for plan in plans for key in (plan.key, plan.base_key)}
+        records = (read_cache_file(self._get_record_path(p.key), _FinishedSetup) for p in plans)
+        current_dirs = {record.directory for record in records if record}
         unused = []
         for name in self._list_settled_names():
             match = _ENTRY_NAME.fullmatch(name)
@@ -360,7 +379,7 @@ class EnvironmentCache:
             if name.endswith(".json"):
                 if match[1] not in keys:
                     os.remove(path)
-            elif match[1] not in keys or not self._is_current(match[1], name):
+            elif name not in current_dirs:
                 unused.append(path)
         for path in unused:  # removing installed packages can take minutes
             await asyncio.to_thread(process.kill_orphans, os.path.join(path, "run.process"))
@@ -384,13 +403,13 @@ class EnvironmentCache:
     def _get_record_path(self, key: str) -> str:
         return os.path.join(self._directory, f"env-{key}.json")
 
-    def _is_current(self, key: str, directory: str) -> bool:
+    def _read_record(self, key: str) -> _FinishedSetup | None:
         record = read_cache_file(self._get_record_path(key), _FinishedSetup)
-        return record is not None and record.directory == directory
+        return record if record and record.sandbox == self._sandbox else None
 
     def _find_finished_setup(self, key: str) -> Worktree | None:
-        record = read_cache_file(self._get_record_path(key), _FinishedSetup)
-        if record is None or record.sandbox != self._sandbox:
+        record = self._read_record(key)
+        if record is None:
             return None
         directory = os.path.join(self._setups_dir, record.directory, "run")
         tree = Worktree(run_dir=directory, base=record.commit)
@@ -400,9 +419,9 @@ class EnvironmentCache:
         """Run the setup, and retry once if it fails, because networks are unreliable."""
         for _ in range(SETUP_ATTEMPTS - 1):
             with contextlib.suppress(SetupError):  # the last attempt reports it
-                return self._record_setup(plan, await self._run_setup(plan, commit))
+                return await self._run_and_record_setup(plan, commit)
         try:
-            return self._record_setup(plan, await self._run_setup(plan, commit))
+            return await self._run_and_record_setup(plan, commit)
         except SetupError as error:
             error.is_machine_fault = await self._does_target_fail_alike(plan, commit, error)
             raise
@@ -418,14 +437,20 @@ class EnvironmentCache:
             return False  # that command may never have worked on the target
         try:
             # With what the user has downloaded, the target would not need the network.
-            tree = await self._run_setup(plan, self.target, is_cold=error.blocker == _UNREACHABLE)
+            is_cold = error.blocker == _UNREACHABLE
+            tree, _ = await self._run_setup(plan, self.target, is_cold=is_cold)
         except SetupError as target_error:
             return target_error.blocker == error.blocker
         await asyncio.to_thread(_remove_environment, os.path.dirname(tree.run_dir))
         return False
 
-    async def _run_setup(self, plan: SetupPlan, commit: str, *, is_cold: bool = False) -> Worktree:
-        """Run the setup on `commit`. If `is_cold`, it gets none of the user's packages."""
+    async def _run_setup(
+        self, plan: SetupPlan, commit: str, *, is_cold: bool = False
+    ) -> tuple[Worktree, frozenset[str] | None]:
+        """Run the setup on `commit`, and return its checkout and the files that it has read.
+
+        If `is_cold`, it gets none of the user's packages.
+        """
         command, hidden = plan.command or "", plan.withheld
         for dir_path in (self._directory, self._setups_dir, self._log_dir):
             os.makedirs(dir_path, exist_ok=True)
@@ -447,7 +472,7 @@ class EnvironmentCache:
             env, os.path.join(directory, "run"), commit, withheld=hidden
         )
         with NetworkGateway() as gateway:
-            process_end = await runner.run_setup_command(
+            process_end, read = await run_setup_command(
                 env, tree, command, log, SETUP_TIMEOUT_S, gateway
             )
         if process_end.exit:
@@ -461,13 +486,28 @@ class EnvironmentCache:
                 timed_out=process_end.timed_out,
                 denied_hosts=gateway.denied_hosts,
             )
-        return tree
+        return tree, read
 
-    def _record_setup(self, plan: SetupPlan, tree: Worktree) -> Worktree:
-        """Make `tree` the environment of `plan`, and return it."""
+    async def _run_and_record_setup(self, plan: SetupPlan, commit: str) -> Worktree:
+        """Run the setup on `commit`, make it the environment of that commit, and return it."""
+        tree, read = await self._run_setup(plan, commit)
+        earlier = self._read_record(plan.base_key) if plan.base_key else None
+        schemas = None
+        if read is not None:
+            # A candidate whose generator reads less must not hide a schema from later changes.
+            read |= {*(earlier.schemas or ())} if earlier else set()
+            command = plan.command or ""
+            schemas = await asyncio.to_thread(self._planner.select_schemas, commit, command, read)
         directory = os.path.basename(os.path.dirname(tree.run_dir))
-        record = _FinishedSetup(directory=directory, commit=tree.base, sandbox=self._sandbox)
+        record = _FinishedSetup(
+            directory=directory, commit=tree.base, sandbox=self._sandbox, schemas=schemas
+        )
+        if plan.base_key:
+            write_cache_file(self._get_record_path(plan.base_key), msgspec.json.encode(record))
+            plan = await asyncio.to_thread(self._plan_setup, commit)
         write_cache_file(self._get_record_path(plan.key), msgspec.json.encode(record))
+        if plan.base_key and not earlier and (reason := self.explain_repeated_setups(commit)):
+            self._notify(reason)
         return tree
 
 

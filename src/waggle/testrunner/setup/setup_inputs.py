@@ -62,6 +62,8 @@ class SetupInputs(Struct, frozen=True, kw_only=True):
     """The names of the package directories that its installers fill, wherever they are."""
     external_scripts: tuple[str, ...] = ()
     """The text of the scripts outside the repository that it runs."""
+    unknown_step: str = ""
+    """The first command because of which it may read the whole tree, if a single one is."""
 
 
 def find_setup_inputs(
@@ -80,6 +82,7 @@ def find_setup_inputs(
         created=frozenset(tracer.created),
         environment_names=frozenset(tracer.environment_names),
         external_scripts=tuple(tracer.external_scripts),
+        unknown_step=tracer.unknown_step,
     )
 
 
@@ -95,6 +98,7 @@ class _SetupTracer:
         self._directories = {""}
         """Everywhere a relative path may start. Tracking `cd` exactly would need a shell."""
         self.whole_tree = False
+        self.unknown_step = ""
         self.only_downloads = True
         self.environment_names: set[str] = set()
         self.created: set[str] = set()
@@ -125,7 +129,10 @@ class _SetupTracer:
         try:
             for command in script.commands:
                 argv = command.argv or ["cat"]  # "done < deps.txt" reads that file
+                was_known = not self.whole_tree
                 self._trace_command([*command.assignments, *argv, *command.redirections])
+                if was_known and self.whole_tree:
+                    self.unknown_step = self.unknown_step or " ".join(argv)
         except (ValueError, RecursionError):  # endless expansion or nesting
             self.whole_tree = True
 

@@ -18,6 +18,7 @@ from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
 from waggle.base.shared_types import POLICY_FILE
 from waggle.base.utils.files import read_file
+from waggle.base.utils.text import format_test_names
 from waggle.testrunner.changes.commit_files import CommitFiles, read_blobs
 from waggle.testrunner.changes.path_classifier import is_test_path
 from waggle.testrunner.ecosystems import ECOSYSTEMS
@@ -36,6 +37,7 @@ from waggle.testrunner.setup.setup_inputs import SetupInputs, find_setup_inputs
 
 USER_ENVIRONMENT_KEY = "0"
 PLANS_CACHED_MAX = 1024
+NAMES_MAX = 3
 _SAMPLE_PROJECT = re.compile(
     r"(?:^|/)_*(?:tests?|testdata|fixtures?|examples?|templates?|vendor|node_modules)_*/"
 )
@@ -56,6 +58,8 @@ class SetupPlan(Struct, frozen=True, kw_only=True):
     """Files whose dependencies differ from the user's checkout, and that nothing installs."""
     missing_installer: str = ""
     """The program that would install one of them if it were on PATH."""
+    base_key: str = ""
+    """The key without the files that its install scripts may read, or "" if it has no others."""
 
 
 class SetupPlanner:
@@ -72,7 +76,11 @@ class SetupPlanner:
         self.plan_setup = functools.lru_cache(PLANS_CACHED_MAX)(self._plan_setup)
         """Return the setup of a commit, given by its id."""
         self.plan_clean_setup = functools.lru_cache(PLANS_CACHED_MAX)(self._plan_clean_setup)
-        """Return the setup that replaces the user's ignored code, or None if nothing does."""
+        """Return the setup that replaces the user's ignored code, or None if nothing does.
+
+        It takes a commit, and the result of `select_schemas` for an earlier run with that
+        `base_key`. Without the latter, every file that may be a schema is part of the key.
+        """
 
     def force_locked_installs(self) -> None:
         """Plan a locked install for all dependencies, since the user has not installed them."""
@@ -109,7 +117,48 @@ class SetupPlanner:
         is_stale = bool(inputs.created) and self._does_commit_remove_package(files, inputs)
         return _make_plan(self._command, files, inputs, inputs.created if is_stale else ())
 
-    def _plan_clean_setup(self, commit: str) -> SetupPlan | None:
+    def select_schemas(self, commit: str, command: str, read: Iterable[str]) -> tuple[str, ...]:
+        """Return one file of each kind that `command` has `read` in `commit` without naming it."""
+        inputs = self._find_inputs(command, CommitFiles(self._repository, commit))
+        unnamed = sorted({*read} - inputs.paths, reverse=True)
+        schemas = (path for path in unnamed if _may_be_schema(path, self._ignored_code))
+        return tuple(sorted({_get_kind(path): path for path in schemas}.values()))
+
+    def explain_repeats(self, commit: str, schemas: Sequence[str] | None) -> str:
+        """Return why the queue repeats the setup for changes to other files than dependencies.
+
+        `schemas` is the result of `select_schemas`, or None if the reads were not observed. Return
+        "" if nothing shows that it does.
+        """
+        plan = self.plan_clean_setup(commit) or self.plan_setup(commit)
+        if plan.command is None:
+            return ""
+        inputs = self._find_inputs(plan.command, CommitFiles(self._repository, commit))
+        if inputs.whole_tree:
+            step = inputs.unknown_step or plan.command
+            return (
+                "The setup runs again for every change, because it runs "
+                f"`{step}`, which may build something from any file of the project."
+            )
+        if not plan.base_key:
+            return ""
+        if schemas:
+            return (
+                f"The setup reads {format_test_names(schemas, NAMES_MAX)}, and may generate code "
+                "from that. It therefore runs again for every change to a file with the same "
+                "ending."
+            )
+        if schemas is None and self._ignored_code.own:
+            return (
+                "The setup runs again for every change to the source, because it may generate "
+                f"{self._ignored_code.own[0]}, which git ignores. waggle could not observe "
+                "which files the setup reads."
+            )
+        return ""
+
+    def _plan_clean_setup(
+        self, commit: str, read_schemas: tuple[str, ...] | None = None
+    ) -> SetupPlan | None:
         ignored = self._ignored_code
         if not (ignored.own or ignored.environments):
             return None
@@ -130,13 +179,15 @@ class SetupPlanner:
             inputs = self._find_inputs(command, files)
         if not (ignored.own or installed):
             return None
-        if not inputs.only_downloads:
+        plan = _make_plan(command, files, inputs, {*ignored.own, *installed})
+        if not (inputs.only_downloads or inputs.whole_tree):
             # The install script of a dependency can read a schema that no command names.
             schemas = {path for path in files.entries if _may_be_schema(path, ignored)}
-            inputs = replace(inputs, paths=inputs.paths | schemas)
-        plan = _make_plan(command, files, inputs, {*ignored.own, *installed})
+            plan = _add_schemas(plan, files, schemas, read_schemas)
         usual = self.plan_setup(commit)
-        return replace(usual, key=plan.key, command=command, withheld=plan.withheld)
+        return replace(
+            plan, uninstalled=usual.uninstalled, missing_installer=usual.missing_installer
+        )
 
     @functools.cached_property
     def _ignored_code(self) -> IgnoredCode:
@@ -260,6 +311,28 @@ def _may_be_schema(path: str, ignored: IgnoredCode) -> bool:
     return bool(ignored.own) and not is_test_path(path)
 
 
+def _get_kind(path: str) -> str:
+    return posixpath.splitext(path)[1] or posixpath.basename(path)
+
+
+def _add_schemas(
+    plan: SetupPlan, files: CommitFiles, schemas: set[str], read: Iterable[str] | None
+) -> SetupPlan:
+    """Return `plan` with those `schemas` in its key that are of a kind that a run has `read`.
+
+    A whole kind counts, because a generator would find a new file next to those that it has read.
+    The first file of a new kind changes the base key, since no run has had the chance to read it.
+    """
+    base_key = _hash_inputs(plan.key, sorted(set(map(_get_kind, schemas))))
+    if read is not None:
+        read_kinds = set(map(_get_kind, read))
+        schemas = {path for path in schemas if _get_kind(path) in read_kinds}
+    key = base_key
+    if schemas:
+        key = _hash_inputs(base_key, _list_versions(files, schemas))
+    return replace(plan, key=key, base_key=base_key)
+
+
 def _is_lock_file(path: str) -> bool:
     return getattr(find_format(path), "is_lock", False)
 
@@ -306,9 +379,14 @@ def _make_plan(
     hidden = tuple(sorted(withheld))
     # The settings that affect a setup are compared by value, so an edit of the others costs none.
     tree_paths = files.entries.keys() - {POLICY_FILE} if inputs.whole_tree else set()
-    paths = sorted(tree_paths | inputs.paths)
-    content = [(path, files.entries[path].mode, files.entries[path].blob) for path in paths]
-    key = hashlib.sha256(
-        ascii((command, hidden, content, inputs.external_scripts)).encode()
-    ).hexdigest()[:20]
+    content = _list_versions(files, tree_paths | inputs.paths)
+    key = _hash_inputs(command, hidden, content, inputs.external_scripts)
     return SetupPlan(key=key, command=command, withheld=hidden)
+
+
+def _list_versions(files: CommitFiles, paths: Iterable[str]) -> list[tuple[str, str, str]]:
+    return [(path, files.entries[path].mode, files.entries[path].blob) for path in sorted(paths)]
+
+
+def _hash_inputs(*inputs: object) -> str:
+    return hashlib.sha256(ascii(inputs).encode()).hexdigest()[:20]
