@@ -218,7 +218,7 @@ class PullCommits:
         tree = self._merge_cache.create_memory_tree(onto)
         self._revert_candidates(tree, reverted)
         for candidate in named:
-            tree.merge(*self._get_published_change(candidate))
+            tree.merge(*self._get_published_change(candidate), is_replay=True)
         return self._write_tree(tree)
 
     # --- extending -------------------------------------------------------------------------------

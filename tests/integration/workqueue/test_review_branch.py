@@ -36,7 +36,7 @@ class Queue:
         self.candidates: dict[str, QueuedCandidate] = {}
         self.now_ms = 1_767_225_600_000
 
-    def commit(self, base: str, files: dict[str, str]) -> str:
+    def commit(self, base: str, files: dict[str, str], message: str = "x") -> str:
         changes = tuple(
             PathChange(
                 path=path,
@@ -45,7 +45,7 @@ class Queue:
             )
             for path, text in files.items()
         )
-        step = NewCommit(changes=changes, message="x", name="x", email="x@x", at_s=0)
+        step = NewCommit(changes=changes, message=message, name="x", email="x@x", at_s=0)
         return write_commits(self.repository, base, [step])[0].commit
 
     def tick(self) -> int:
@@ -191,6 +191,20 @@ def test_approving_everything_gives_exactly_the_review_branch(queue: Queue, seed
         )
     queue.candidates = dict(random.sample(list(queue.candidates.items()), len(queue.candidates)))
     assert queue.build()[0].commits == with_review.commits
+
+
+def test_a_revert_keeps_the_changes_that_an_earlier_version_landed(queue: Queue) -> None:
+    queue.add("a", {"shared": "0\nttl = 1\n"})
+    queue.add("b", {"shared": "0\nttl = 2\n"})
+    queue.add("c", {"shared": "0\nttl = 3\n"})
+    queue.add("d", {"shared": "0\nttl = 4\n"}, on="a")
+    assert queue.list_branches()[0] == "a d"
+    # `a` can be reverted only together with `d`, so `b` and `c` are merged again too.
+    files = {"shared": "0\nttl = 4\nttl = 2\nttl = 3\n"}
+    landed = queue.commit(queue.target, files, f"Squash\n\nWaggle-Result: {'a' * 64}")
+    queue.update("a", rejected_at=queue.tick())
+    branch, _ = build_branches(queue.merge_cache, queue.queue_state, landed, [*"adbc"])
+    assert branch.kept_both == {"b": (), "c": ("shared",)}
 
 
 def test_a_damaged_candidate_is_set_aside_and_named(queue: Queue) -> None:

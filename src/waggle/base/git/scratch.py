@@ -44,6 +44,8 @@ _ISOLATION = {
     "GIT_CONFIG_NOSYSTEM": "1",
     "GIT_ATTR_NOSYSTEM": "1",
 }
+_BUILT_IN_DRIVERS = frozenset({b"unspecified", b"set", b"unset", b"text", b"binary", b"union"})
+"""The values of the `merge` attribute that name no program."""
 _STAGE = re.compile(rb"([0-7]{6}) [0-9a-f]{40} ([123])\t(.*)", re.DOTALL)
 _STRUCTURAL_CONFLICT = re.compile(rb"CONFLICT ?\((?!contents?\))")
 _MOVED_ASIDE = re.compile(r"~(HEAD|[0-9a-f]{40})(_\d+)?$")
@@ -153,6 +155,12 @@ class ScratchRepository:
         with (self._git_dir / "info/attributes").open("ab") as attributes:
             attributes.write(b"* conflict-marker-size=%d\n" % MARKER_CHARS)
         return self.merge()
+
+    def has_custom_driver(self, path: str) -> bool:
+        """Return whether the attributes of the last merge name a custom merge driver for `path`."""
+        output = self.git.run("check-attr", "-z", "merge", "--", path)
+        _path, _attribute, value, *_ = output.split(b"\0")
+        return value not in _BUILT_IN_DRIVERS
 
     def _merge_in_memory(self) -> MergeOutcome:
         arguments = ("merge-tree", "--write-tree", "-z", self._ours, self._theirs)

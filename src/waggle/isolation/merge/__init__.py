@@ -2,6 +2,7 @@
 
 tree_merge   applies candidates to a commit, one after another
 authorship   whether candidates or people added some lines
+insertions   whether two insertions at one place can both be kept
 three_way    the three-way merge of two trees
 tree_diff    the differences between two trees
 tree_reader  cached lookups of paths in trees

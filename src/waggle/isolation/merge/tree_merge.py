@@ -42,6 +42,7 @@ from waggle.isolation.merge.three_way import (
     PathChange,
     Resolver,
     keep_both_insertions,
+    keep_independent_insertions,
     load_change,
     merge_trees,
     remove_insertion,
@@ -57,6 +58,7 @@ from waggle.isolation.merge.tree_diff import (
     read_tree_id,
 )
 from waggle.isolation.merge.tree_reader import TreeReader
+from waggle.isolation.worktree.commits import to_display_path
 
 __all__ = [
     "MemoryTree",
@@ -65,6 +67,7 @@ __all__ = [
     "NewCommit",
     "PathChange",
     "WrittenCommit",
+    "list_kept_both",
     "write_commits",
 ]
 
@@ -222,18 +225,20 @@ class MemoryTree:
         other._history = self._history
         return other
 
-    def merge(self, before: str, after: str) -> ChangesOrConflict:
+    def merge(self, before: str, after: str, *, is_replay: bool = False) -> ChangesOrConflict:
         """Merge the change from commit `before` to commit `after`, and return what changed here.
 
         The result is empty if the tree has the whole change already. On a conflict the tree stays
         as it was. It also does when a missing or corrupt object raises WaggleError.
 
         Two insertions at the same place are both kept if the tree's came from candidates: changes
-        that were merged into it, or commits with waggle's trailer.
+        that were merged into it, or commits with waggle's trailer. They must also be independent,
+        unless this `is_replay` of a merge that was published: earlier versions did not check that.
         """
         if after in self._removed_commits:
             raise RemovedCommitError(after)
-        return self._merge_change(before, after, keep_both_insertions)
+        resolve = keep_both_insertions if is_replay else keep_independent_insertions
+        return self._merge_change(before, after, resolve)
 
     def preview_merge(self, before: str, after: str) -> tuple[tuple[PathChange, ...], list[str]]:
         """Return the changes that a merge leaves in a work tree, and the paths that conflict.
@@ -446,6 +451,11 @@ class MemoryTree:
                     data = self.cache.objects.read_bytes(file.blob, MERGED_BYTES_MAX)
                 contents[path] = data
         return contents
+
+
+def list_kept_both(changes: Iterable[PathChange]) -> tuple[str, ...]:
+    """Return the files, as people read them, in which `merge` kept two insertions at one place."""
+    return tuple(to_display_path(change.path) for change in changes if change.is_resolved)
 
 
 def _apply_change_to_tree(root: TreeBuilder, change: PathChange) -> None:

@@ -40,9 +40,11 @@ from waggle.isolation.merge.tree_merge import (
     MergeConflict,
     NewCommit,
     PathChange,
+    list_kept_both,
 )
 from waggle.workqueue.integration.commit_message import (
     CANDIDATE_TRAILER,
+    REVERT_PREFIX,
     REVERT_TRAILER,
     build_commit_message,
     format_subject,
@@ -90,13 +92,28 @@ class Branch(Struct, frozen=True, kw_only=True):
         """The candidates that would land, in order."""
         return tuple(item.candidate for item in self.commits if item.candidate)
 
+    @property
+    def kept_both(self) -> dict[str, tuple[str, ...]]:
+        """For each of `candidates`: the files in which its merge kept two insertions."""
+        return {
+            item.candidate: list_kept_both(item.new_commit.changes)
+            for item in self.commits
+            if item.candidate
+        }
+
 
 def build_branches(
-    merge_cache: MergeCache, queue_state: QueueState, onto: str, history: Sequence[str]
+    merge_cache: MergeCache,
+    queue_state: QueueState,
+    onto: str,
+    history: Sequence[str],
+    *,
+    is_replay: bool = False,
 ) -> tuple[Branch, Branch]:
     """Return `waggle/next` and `waggle/review` on the target's commit `onto`.
 
-    `history` lists the candidates that the target contains, oldest first.
+    `history` lists the candidates that the target contains, oldest first. For `is_replay`, see
+    `MemoryTree.merge`.
     """
     on_target = [item for item in history if item in queue_state.candidates]
     landed = frozenset(on_target)
@@ -107,6 +124,8 @@ def build_branches(
     ]
     merge_cache.prefetch_diffs([(item.base, item.commit) for item in mergeable])
     builder = _BranchBuilder(merge_cache, queue_state, onto, on_target)
+    if is_replay:
+        builder.replayed.update(queue_state.candidates)
     return builder.build_integration_branch(), builder.build_review_branch()
 
 
@@ -118,6 +137,8 @@ class _BranchBuilder:
         self.queue_state = queue_state
         self.onto = onto
         self.on_target = on_target
+        self.replayed = set(on_target)
+        """The candidates that were merged before, and must not conflict because of a newer rule."""
         self.tree = merge_cache.create_memory_tree(onto)
         self.commits: list[BranchCommit] = []
         self.candidate_by_task: dict[str, str] = {}
@@ -230,8 +251,9 @@ class _BranchBuilder:
                 clause += f": {names}"
                 reason = join_sentences(reason, f"What fails: {names}")
         else:
+            is_replay = candidate.id in self.replayed
             try:
-                changes = tree.merge(candidate.base, candidate.commit)
+                changes = tree.merge(candidate.base, candidate.commit, is_replay=is_replay)
             except WaggleError as error:  # one damaged candidate must not stop the queue
                 clause = f"it cannot be merged: {error.message}"
                 reason = end_sentence(
@@ -334,8 +356,7 @@ class _BranchBuilder:
         trailers = "".join(f"{REVERT_TRAILER}: {candidate.id}\n" for candidate in candidates)
         return tree, NewCommit(
             changes=tuple(changed[path] for path in sorted(changed)),
-            # All versions must build the same commit, so this wording cannot change.
-            message=f"Take back {format_subject(names)}\n\n{trailers}",
+            message=f"{REVERT_PREFIX}{format_subject(names)}\n\n{trailers}",
             at_s=when_ms // 1000,
             **_parse_identity(""),
         )

@@ -15,7 +15,7 @@ from waggle.base.git.subprocess_git import EMPTY_TREE
 from waggle.base.utils.grouping import group_pairs
 from waggle.isolation.merge.tree_merge import MergeCache, write_commits
 from waggle.isolation.worktree.commits import open_common_git
-from waggle.workqueue.integration.branch import build_branches
+from waggle.workqueue.integration.branch import Branch, build_branches
 from waggle.workqueue.integration.history import History
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.integration.remote_branches import run_transfer
@@ -118,12 +118,21 @@ class SquashFinder(Struct, frozen=True):
             for task in map(self.queue.tasks.__getitem__, task_ids)
         }
         queue = QueueState(tasks=tasks, candidates={item.id: item for item in candidates})
-        _, branch = build_branches(self.merge_cache, queue, parent, ())
+        # An earlier version, which kept any two insertions, may have built the squashed branch.
+        _, current = build_branches(self.merge_cache, queue, parent, ())
+        _, replayed = build_branches(self.merge_cache, queue, parent, (), is_replay=True)
+        prefix = self._match_prefix(commit, parent, current)
+        if replayed.commits != current.commits:
+            prefix = max(prefix, self._match_prefix(commit, parent, replayed), key=len)
+        return [queue.candidates[item] for item in prefix]
+
+    def _match_prefix(self, commit: str, parent: str, branch: Branch) -> tuple[str, ...]:
+        """Return the candidates of the longest prefix of `branch` that `commit` introduces."""
         tips = write_commits(self.repository, parent, [item.new_commit for item in branch.commits])
         for length in range(len(tips), 0, -1):
             if self._adds(commit, parent, parent, tips[length - 1].commit):
-                return [queue.candidates[item] for item in branch.candidates[:length]]
-        return []
+                return branch.candidates[:length]
+        return ()
 
     def _may_introduce(self, commit: str, parent: str, candidate: QueuedCandidate) -> bool:
         """Return whether the files that `commit` touches make it worth a merge with `candidate`."""

@@ -21,6 +21,8 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.claims import group_active_claims_by_task
 from waggle.workqueue.integration.target_files import get_target_dir, list_further_targets
 
+_STATUS_VERSION = 2
+"""It changes with the rules for merging, so that no status of an earlier version is shown."""
 RETRY_MS = 600_000
 """A rebuild is repeated after this long, for what cannot be watched, such as a failed transfer."""
 UNRELATED_ENTRIES_MAX = 256
@@ -81,6 +83,7 @@ def _hash_inputs(space: LocalSpace) -> str:
     view = space.read_snapshot()
     claims = group_active_claims_by_task(view.db, space.runtime.now_ms()).values()
     inputs = (
+        _STATUS_VERSION,
         space.view.version,
         view.replica,
         view.trust_digest,
