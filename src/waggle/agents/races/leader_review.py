@@ -17,6 +17,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.outcome import Outcome
+from waggle.core.votes.warning_list import read_flags
 
 
 def describe_open_choice(outcome: Outcome) -> str:
@@ -59,6 +60,7 @@ async def grade_leader(
         space.get_run_path(task.id, reviewer.get_log_name(leader.id)),
         lambda answer: answer.record_cost(space, reviewer.by, "reviewer", task.id),
         verdict=leader.verdict,
+        flags=read_flags(space.read_snapshot(), leader.id),
         attachments=list_answer_files(space, task),
     )
     if vote.rejects:

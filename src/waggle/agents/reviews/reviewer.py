@@ -42,6 +42,7 @@ from waggle.core.votes.verdicts import (
     iter_evidence_lines,
 )
 from waggle.core.votes.votes import Vote
+from waggle.core.votes.warning_list import list_warnings
 from waggle.isolation.clients.output import reply
 from waggle.isolation.clients.output.final_message import split_follow_ups, truncate_middle
 from waggle.isolation.worktree import commits
@@ -237,6 +238,7 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
     on_answer: Callable[[ClientAnswer], object],
     *,
     verdict: Verdict,
+    flags: Sequence[str] = (),
     approved: tuple[str, str] | None = None,
     attachments: Sequence[str] = (),
 ) -> ReviewerVote:
@@ -244,7 +246,7 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
 
     `on_answer` receives the answer, with its cost, however the reviewer exits. Raise
     NoDecisionError if it reaches no decision. `approved` is the version that was approved before a
-    rebase. `attachments` are the files that `prompt` names.
+    rebase. `attachments` are the files that `prompt` names. `flags` are the candidate's warnings.
     """
     commit, request = await asyncio.to_thread(
         _build_review_commit_and_prompt,
@@ -253,6 +255,7 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
         spec,
         prompt,
         verdict,
+        flags,
         approved,
     )
     ask = partial(
@@ -440,6 +443,7 @@ def _build_review_commit_and_prompt(
     spec: str,
     task: str,
     verdict: Verdict,
+    flags: Sequence[str],
     approved: tuple[str, str] | None,
 ) -> tuple[str, str]:
     """Return the commit that the reviewer works in, and its prompt."""
@@ -464,6 +468,7 @@ def _build_review_commit_and_prompt(
         diff=load_prompt_diff(repository, change, verdict.edited_tests, is_whole=is_whole),
         base=base,
         files=files,
+        flags=flags,
     )
     return commits.commit_with_paths_reverted(repository, *change, restored), request
 
@@ -477,13 +482,15 @@ def format_review_prompt(
     diff: str,
     access: str,
     rebase: str = "",
+    flags: Sequence[str] = (),
 ) -> str:
     """Return the prompt for the review of one change. `access` says which files it can open."""
     evidence = [
         format_verdict(verdict),
         *_describe_test_run(verdict),
-        *iter_evidence_lines(verdict),
+        *iter_evidence_lines(verdict),  # it has the verdict's own warnings
     ]
+    evidence += [f"warning: {warning}" for warning in list_warnings(None, flags)]
     return _PROMPT.format(
         rebase=rebase,
         task=task,

@@ -28,6 +28,7 @@ from waggle.agents.runs.submission import (
     NOTE_CHARS_MAX,
     Publish,
 )
+from waggle.agents.runs.uncaptured_files import UncapturedWork
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import write_private_file
 from waggle.base.utils.waiting import finish_despite_cancellation
@@ -126,7 +127,7 @@ class AgentRun:
         self.checkpointer = Checkpointer(
             space, task.id, self.base, run.label, self.by, self._emit_checkpoint, sandbox
         )
-        self.uncaptured: list[str] = []
+        self.uncaptured = UncapturedWork()
         """Descriptions of the work in the run directory that no candidate contains."""
         self.keep_reason: str | None = None
         """The reason why the run directory must be kept, if there is one."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import glob
 import os
 from collections.abc import Collection
 
@@ -41,6 +40,7 @@ from waggle.base.utils.waiting import finish_despite_cancellation
 from waggle.core.events import EndStatus
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
+from waggle.core.votes.warning_list import OMISSION_START
 from waggle.core.winners.publishing import AuthorKind, Claims, hash_task_prompt
 from waggle.isolation.clients.files import ClientWarning
 from waggle.isolation.clients.output import answer_reader, answer_text, final_message
@@ -170,9 +170,9 @@ class AttemptRunner(AgentRun):
 
     def _end_without_changes(self, status: EndStatus, process_end: ProcessEnd) -> None:
         note = "made no changes"
-        if self.uncaptured:
+        if self.uncaptured.kept:
             note += " that a candidate can include; its directory is kept because it has "
-            note += "; ".join(self.uncaptured)
+            note += "; ".join(self.uncaptured.kept)
         elif self.shared_file_edits:
             paths = edit_offers.format_edited_paths(list(self.shared_file_edits))
             note += f" to the repository, and edited only shared files: {paths}"
@@ -404,8 +404,8 @@ class AttemptRunner(AgentRun):
             committed = {change.path for change in changes}
         # This reads the space, which the other runs use too, so it must not move to a thread.
         shared_paths = self._collect_shared_edits(tree, committed)
-        artifact_lists = glob.glob(
-            os.path.join(glob.escape(os.path.dirname(self.log_path)), "*.made")
+        artifact_lists = await asyncio.to_thread(
+            uncaptured_files.find_artifact_lists, os.path.dirname(self.log_path)
         )
         self.uncaptured = await asyncio.to_thread(
             uncaptured_files.record_uncaptured_work,
@@ -416,8 +416,8 @@ class AttemptRunner(AgentRun):
             artifact_lists,
             captured_paths=shared_paths,
         )
-        if self.uncaptured:
-            self.keep_reason = f"it has {'; '.join(self.uncaptured)}"
+        if self.uncaptured.kept:
+            self.keep_reason = f"it has {'; '.join(self.uncaptured.kept)}"
         return commit
 
     def _build_warning_flags(self, process_end: ProcessEnd, commit: str) -> list[str]:
@@ -446,10 +446,7 @@ class AttemptRunner(AgentRun):
                 f"The change is unusually large (over {self.options.chain_bytes_max} bytes). "
                 "Check it for generated files."
             )
-        flags += [
-            f"The change does not include some of what the agent made, namely {description}."
-            for description in self.uncaptured
-        ]
+        flags += [f"{OMISSION_START}{description}." for description in self.uncaptured.missed]
         flags += iter_change_warnings(self.space.repository, self.base, commit, self.task)
         if self.run_context.brokers.has_seen_candidates(self.run):
             flags.append(
@@ -509,8 +506,9 @@ class AttemptRunner(AgentRun):
         """Return what the agent reported about its change, including its commit message."""
         closing_texts = said.list_closing_texts(final_message.find_commit_message)
         messages = [self._drop_echo(text) for text in closing_texts]
-        for closing in reversed(messages):
-            report = reports.complete_report(self.space, report, closing)
+        echoed_prompt = self.prompt if self.command.output_format is None else ""
+        for closing in reversed(closing_texts):
+            report = reports.complete_report(self.space, report, closing, echoed_prompt)
         text = report.message or read_agent_message(self.space.repository, tree, self.base)
         text, committed_follow_ups = final_message.split_follow_ups(text or "")
         message = reports.sanitize_commit_message(self.space, text) if text else ""

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from waggle.base.git.locate import Repository
 from waggle.base.utils.text import format_count
 from waggle.core.state.tasks import Task
+from waggle.core.votes.warning_list import STRAY_FILES_START
 from waggle.isolation.worktree import capture
 from waggle.isolation.worktree.commits import format_paths
 from waggle.testrunner.changes.checkout import count_removed_test_files
@@ -26,6 +27,6 @@ def iter_change_warnings(
         yield f"The change removes {format_count(removed_count, 'test file')}."
     if leftovers := list_leftovers(load_stray_files(repository, base, commit, task)):
         yield (
-            "The change adds stray files that look like leftovers, such as backups or logs: "
+            f"{STRAY_FILES_START} that look like leftovers, such as backups or logs: "
             f"{format_paths(leftovers)}."
         )

@@ -7,17 +7,19 @@ stashes. Ignored files need nothing else in the directory, so only they outlast 
 
 from __future__ import annotations
 
+import glob
 import os
 from collections.abc import Collection, Sequence
 from urllib.parse import quote, unquote
 
 import msgspec
+from msgspec import Struct
 
 from waggle.agents.runs import side_commits
 from waggle.base.git.locate import Repository
 from waggle.base.utils.files import read_cache_file, remove_if_present, write_private_file
 from waggle.base.utils.text import format_truncated_list
-from waggle.isolation.sandbox import ignored_files, mounts
+from waggle.isolation.sandbox import build_output, ignored_files, mounts
 from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.worktree import capture
 from waggle.isolation.worktree.commits import to_display_path
@@ -30,6 +32,23 @@ _IGNORED_PATHS_FILE = "leftover-paths.json"
 """The ignored files, percent-encoded. It exists only if they are all the work that was missed."""
 
 
+class UncapturedWork(Struct, frozen=True):
+    """Descriptions of what a candidate lacks, one for each kind of work."""
+
+    kept: Sequence[str] = ()
+    """Everything that the run directory is kept for."""
+    missed: Sequence[str] = ()
+    """The same without what looks like build output, which is not worth a warning."""
+
+
+def find_artifact_lists(task_dir: str) -> list[str]:
+    """Return the files that list what the tests generate, for the task with logs in `task_dir`."""
+    own_lists = glob.glob(os.path.join(glob.escape(task_dir), "*.made"))
+    # A race has its own baseline. The queue's tasks share the target's, which is logged by tree.
+    runs_dir = glob.escape(os.path.dirname(task_dir))
+    return own_lists or glob.glob(os.path.join(runs_dir, "*", "base-*", "*.made"))
+
+
 def record_uncaptured_work(
     repository: Repository,
     sandbox: Sandbox,
@@ -37,38 +56,22 @@ def record_uncaptured_work(
     candidate_commit: str | None,
     artifact_lists: Sequence[str] = (),
     captured_paths: Collection[str] = (),
-) -> list[str]:
+) -> UncapturedWork:
     """Describe the work in `tree` that `candidate_commit` lacks, and save that in a marker file.
 
     `artifact_lists` are the files that list what the project's tests generate. `captured_paths`
     reach the candidate by another route.
     """
-    descriptions = []
-    if submodules := capture.find_changed_submodules(repository, tree):
-        descriptions.append(
-            f"work in submodules: {format_truncated_list(submodules, NAMES_SHOWN_MAX)}"
-        )
-    if files := [
-        file
-        for file in ignored_files.list_ignored_paths_changed_by_run(
-            repository, tree, artifact_lists
-        )
-        if file not in captured_paths
-    ]:
-        descriptions.append(
-            "files that git ignores: "
-            f"{format_truncated_list(list(map(to_display_path, files)), NAMES_SHOWN_MAX)}"
-        )
+    submodules = capture.find_changed_submodules(repository, tree)
+    ignored = ignored_files.list_ignored_paths_changed_by_run(repository, tree, artifact_lists)
+    files = [file for file in ignored if file not in captured_paths]
     names = [
         name if repo_dir == os.curdir else f"{name} in {to_display_path(repo_dir)}"
         for repo_dir, name in side_commits.find_uncaptured_commits(
             repository, sandbox, tree, candidate_commit
         )
     ]
-    if names:
-        descriptions.append(
-            f"work on other branches or in stashes: {format_truncated_list(names, NAMES_SHOWN_MAX)}"
-        )
+    descriptions = _describe_work(submodules, files, names)
     paths_file = os.path.join(tree.run_dir, _IGNORED_PATHS_FILE)
     if files and not (submodules or names):
         encoded = [quote(os.fsencode(file)) for file in files]
@@ -80,7 +83,23 @@ def record_uncaptured_work(
         write_private_file(path, msgspec.json.encode(descriptions).decode())
     else:
         remove_if_present(path)  # the marker of an earlier check
-    return descriptions
+    sources = [file for file in files if not build_output.is_build_output(tree.tree, file)]
+    return UncapturedWork(descriptions, _describe_work(submodules, sources, names))
+
+
+def _describe_work(
+    submodules: Sequence[str], files: Sequence[str], branches: Sequence[str]
+) -> list[str]:
+    kinds = {
+        "work in submodules": submodules,
+        "files that git ignores": [to_display_path(file) for file in files],
+        "work on other branches or in stashes": branches,
+    }
+    return [
+        f"{kind}: {format_truncated_list(names, NAMES_SHOWN_MAX)}"
+        for kind, names in kinds.items()
+        if names
+    ]
 
 
 def mark_unsaved(directory: str) -> None:

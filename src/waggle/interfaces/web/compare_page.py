@@ -25,6 +25,7 @@ from waggle.core.votes.ballot import BallotCandidate, summarize_checks
 from waggle.core.votes.checks import CheckResult
 from waggle.core.votes.outcome import Outcome, Place
 from waggle.core.votes.verdicts import Verdict
+from waggle.core.votes.warning_list import list_warnings, read_flags
 from waggle.core.winners import leaderboard
 from waggle.core.winners.task_answers import build_task_answers, list_untrusted_devices
 from waggle.interfaces import system
@@ -77,6 +78,7 @@ class CandidateRow(Struct, frozen=True, kw_only=True):
     visible: PassCount | None
     hidden: PassCount | None
     flags: Sequence[str] = ()
+    warnings: Sequence[str] = ()
     denied_hosts: Sequence[str] = ()
     rank: int = 0
     confidence: int | None = None
@@ -192,7 +194,7 @@ def _group_identical_candidates(outcome: Outcome) -> list[list[Place]]:
 def _build_candidate_rows(
     context: Context, task: Task, groups: Sequence[Sequence[Place]]
 ) -> list[CandidateRow]:
-    db = context.space.refresh_view()
+    db, view = context.space.refresh_view(), context.space.read_snapshot()
     run_by_candidate = {run.candidate: run for run in list_runs(db, task.id) if run.candidate}
     local_slots = {run.candidate: run.slot for run in list_runs(db, task.id, context.space.replica)}
     logged_counts = _read_logged_pass_counts(context, task)
@@ -228,6 +230,7 @@ def _build_candidate_rows(
                 visible=visible,
                 hidden=hidden,
                 flags=tuple(_iter_candidate_warnings(first, run)),
+                warnings=list_warnings(first.verdict, read_flags(view, first.id)),
                 denied_hosts=filter_valid_entries(
                     host for place in group for host in place.candidate.denied_hosts
                 ),

@@ -35,7 +35,7 @@ from waggle.core.votes import briefing_text, finding_text
 from waggle.core.votes.ballot import read_ballot
 from waggle.core.votes.evidence import format_test_summary
 from waggle.core.votes.skipped_tests import describe_skipped_tests
-from waggle.core.votes.verdicts import Verdict, iter_warning_lines
+from waggle.core.votes.warning_list import list_warnings
 from waggle.interfaces import system
 from waggle.interfaces.api.space import Space
 from waggle.interfaces.commands.attention.reader import Attention, read_attention
@@ -154,7 +154,7 @@ class Site:
             test_name=format_test_name,
             verdict_evidence=verdict_text.format_evidence,
             verdict_counts=verdict_text.format_label_counts,
-            verdict_warnings=_list_verdict_warnings,
+            list_warnings=list_warnings,
             verdict_key=verdict_text.get_label_key,
             describe_next_actor=describe_next_actor,
             pull_request_labels=list_state_labels,
@@ -297,11 +297,6 @@ def count_accepted_entries(heads: Mapping[str, Head]) -> int:
 def _keep_verbatim(value: object) -> Markup:
     """Prepare a value that a form sends back. Escapes of invisible characters would be stored."""
     return escape("" if value is None else value)
-
-
-def _list_verdict_warnings(verdict: Verdict) -> list[str]:
-    explained = verdict_text.explain_caveats(verdict)
-    return list(iter_warning_lines(explained, verdict_text.NAMES_SHOWN))
 
 
 def _reveal_invisible_characters(value: object) -> object:

@@ -46,5 +46,6 @@ strays              finds the descendants that detached themselves
 capped_log          a size-limited file for their output
 split_output        keeps their standard output apart, and copies both streams to that file
 ignored_files       the git-ignored files that they create
+build_output        which of those files need no warning
 symlinks            symlinks that lead from the user's working tree to something a run needs
 """

@@ -123,6 +123,10 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
     """Items that share this get one notification, such as a routine's failures in a row."""
     verdict: Verdict | None = None
     """The verdict on `candidate`."""
+    flags: tuple[str, ...] = ()
+    """The warnings that `candidate` was published with."""
+    kept_both: tuple[str, ...] = ()
+    """The files in which merging `candidate` kept both its lines and those of another change."""
     finding: RankingFinding = RankingFinding()
     """What the task's candidates show about each other."""
     briefing: Briefing = Briefing()

@@ -37,6 +37,10 @@ class WaitingTask(Model, frozen=True, kw_only=True):
     """What its agents answered instead of changing files, if that is what it waits with."""
     is_approved: bool = False
     """Whether a person has approved `result`."""
+    flags: tuple[str, ...] = ()
+    """The warnings that `result` was published with, such as work that it lacks."""
+    kept_both: tuple[str, ...] = ()
+    """The files in which merging `result` kept both its lines and those of another change."""
 
 
 class QueueSummary(Model, frozen=True, kw_only=True):

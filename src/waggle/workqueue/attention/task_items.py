@@ -180,6 +180,8 @@ def _add_details(item: AttentionItem, task: WaitingTask) -> AttentionItem:
         task=task.task,
         candidate=task.result,
         verdict=task.verdict,
+        flags=task.flags,
+        kept_both=task.kept_both,
         finding=task.finding,
         briefing=task.briefing,
         offered_answers=task.offered_answers,

@@ -15,6 +15,7 @@ from waggle.core.log.journal.journal import Written
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.warning_list import list_omissions, read_flags
 from waggle.core.winners import leaderboard
 from waggle.core.winners.publishing import Claims
 from waggle.isolation.merge.tree_diff import FileEntry
@@ -23,6 +24,7 @@ from waggle.isolation.merge.tree_merge import (
     MergeConflict,
     NewCommit,
     PathChange,
+    list_kept_both,
     write_commits,
 )
 from waggle.isolation.worktree import commits
@@ -48,8 +50,10 @@ def merge_candidates(
     first: BallotCandidate,
     second: BallotCandidate,
     use_first: Mapping[str, bool],
-) -> str:
-    """Merge the second candidate's change into the first, and return the new commit.
+) -> tuple[str, tuple[str, ...]]:
+    """Merge the second candidate's change into the first.
+
+    Return the new commit, and the files in which the insertions of both were kept.
 
     `use_first` names the paths to take whole: from `first` if True, and from `second` if False.
     """
@@ -82,7 +86,7 @@ def merge_candidates(
         email="candidate@waggle.invalid",
         at_s=0,
     )
-    return write_commits(repository, ours, [new_commit])[0].commit
+    return write_commits(repository, ours, [new_commit])[0].commit, list_kept_both(changes)
 
 
 def publish_merge(
@@ -96,12 +100,14 @@ def publish_merge(
     """Publish `commit` with the reports of its `parts`; raise `invalid` if it is nothing new."""
     authors = " and ".join(format_writer(candidate.author, space.replica) for candidate in parts)
     claims = Claims(summary=f"merge of the candidates by {authors}")
+    flags = [flag for part in parts for flag in read_flags(space.read_snapshot(), part.id)]
     written = publish_commit(
         space,
         task,
         commit,
         by,
         claims=combine_reports(space, claims, [part.id for part in parts]),
+        flags=list(dict.fromkeys(list_omissions(flags))),
         key=key,
     )
     if written is None:

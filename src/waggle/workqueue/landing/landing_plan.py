@@ -5,9 +5,10 @@ No ref of the user's moves here; landing.py does that.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
@@ -21,7 +22,13 @@ from waggle.base.utils.text import (
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.stored_reasons import describe_failing_tests, explain_reason
-from waggle.isolation.merge.tree_merge import MergeCache, MergeConflict, NewCommit, write_commits
+from waggle.isolation.merge.tree_merge import (
+    MergeCache,
+    MergeConflict,
+    NewCommit,
+    list_kept_both,
+    write_commits,
+)
 from waggle.isolation.worktree import commits
 from waggle.workqueue.integration.blame import explain_test_count_shortfall, list_unpassed_goals
 from waggle.workqueue.integration.branch import build_candidate_commit
@@ -47,7 +54,9 @@ class LandingPlan(Struct, frozen=True, kw_only=True):
 
     tip: str
     candidates: list[str]
-    already_failing: tuple[str, ...]
+    kept_both: Mapping[str, tuple[str, ...]]
+    """As in `Branch`."""
+    already_failing: tuple[str, ...] = ()
     """Tests that fail on `tip` and are excused because the target failed them too."""
     skipped_tests: SkippedTests | None = None
     """The tests that were skipped when `tip` passed."""
@@ -132,7 +141,8 @@ def plan_and_test_candidate_landing(
     base = snapshot.target.commit
     candidates = [*_list_unlanded_dependencies(snapshot.for_review_branch(), candidate), candidate]
     _refuse_forge_candidates(snapshot.queue, candidates)
-    tip = _merge_candidates_onto(snapshot.queue, repository, base, candidates)
+    plan = _merge_candidates_onto(snapshot.queue, repository, base, candidates)
+    tip = plan.tip
     tree = commits.get_tree_id(repository, tip)
     goals = list_unpassed_goals(snapshot.queue, snapshot.branch, candidates, tree)
     if goals or (settings.branch_tests and not snapshot.queue.is_cleared_to_land(tree)):
@@ -153,9 +163,8 @@ def plan_and_test_candidate_landing(
             "One test may be hiding another that has the same name. To have an agent rebase the "
             "change, run `waggle work`.",
         )
-    return LandingPlan(
-        tip=tip,
-        candidates=candidates,
+    return replace(
+        plan,
         already_failing=queue.excused.get(tree, ()),
         skipped_tests=queue.skipped_tests.get(tree),
     )
@@ -170,13 +179,14 @@ def merge_race_candidate(
     head: str,
     settings: WorkSettings,
     run_tests: RunTests,
-) -> str:
-    """Merge a race's `candidate` onto `head` and return the tip.
+) -> LandingPlan:
+    """Merge a race's `candidate` onto `head`.
 
     The tip is tested if `head` has moved, or if there are slow tests, which a race does not run.
     """
     queue = load_queue_state(space, settings.branch_tests)
-    tip = _merge_candidates_onto(queue, repository, head, [candidate])
+    plan = _merge_candidates_onto(queue, repository, head, [candidate])
+    tip = plan.tip
     winner = queue.candidates[candidate]
     paths = MergeCache(repository).get_changed_paths(head, tip)
     reason = LandingRules(repository, queue, head).explain_required_review(winner, paths)
@@ -193,7 +203,7 @@ def merge_race_candidate(
     if settings.slow_tests or (head != race_base and settings.tests):
         prefix = BranchPrefix(onto=head, tip=tip, candidates=(winner,))
         _require_tests_passed(run_tests(settings, prefix))
-    return tip
+    return plan
 
 
 def count_awaiting_review(snapshot: Snapshot, included: Sequence[str] = ()) -> int:
@@ -262,10 +272,11 @@ def _list_unlanded_dependencies(snapshot: Snapshot, candidate_id: str) -> list[s
 
 def _merge_candidates_onto(
     queue: QueueState, repository: Repository, onto: str, candidates: Sequence[str]
-) -> str:
-    """Merge `candidates` onto a commit and return the new tip."""
+) -> LandingPlan:
+    """Merge `candidates` onto a commit, without testing the result."""
     tree = MergeCache(repository).create_memory_tree(onto)
     new_commits: list[NewCommit] = []
+    kept_both = {}
     for candidate_id in candidates:
         candidate = queue.candidates.get(candidate_id)
         if candidate is None:
@@ -296,9 +307,11 @@ def _merge_candidates_onto(
                 f"{format_truncated_list(changes.paths, 5)}",
                 "To have an agent rebase the change, run `waggle work`.",
             )
+        kept_both[candidate_id] = list_kept_both(changes)
         if changes:
             new_commits.append(
                 build_candidate_commit(queue.tasks[candidate.task], candidate, changes)
             )
     written = write_commits(repository, onto, new_commits)
-    return written[-1].commit if written else onto
+    tip = written[-1].commit if written else onto
+    return LandingPlan(tip=tip, candidates=list(candidates), kept_both=kept_both)

@@ -48,6 +48,7 @@ from waggle.core.votes.verdicts import (
     Verdict,
     format_verdict_label,
 )
+from waggle.core.votes.warning_list import list_warnings, read_flags
 from waggle.core.winners import leaderboard
 from waggle.workqueue.integration.commit_message import clean_message
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
@@ -78,6 +79,7 @@ class DescribedChange(Struct, frozen=True):
     candidate: QueuedCandidate
     finding: RankingFinding
     briefing: Briefing
+    flags: Sequence[str] = ()
 
 
 def build_pull_request_text(
@@ -108,6 +110,7 @@ def load_changes_by_risk(
             item,
             queue.findings.get(item.task) or load_finding(space, item.task, item.id),
             leaderboard.load_briefing(space, item.id),
+            read_flags(space.read_snapshot(), item.id),
         )
         for item in map(queue.candidates.__getitem__, candidates)
     )
@@ -198,6 +201,9 @@ def describe_briefing(change: DescribedChange, chars_max: int = REPORT_CHARS_MAX
     size = format_line_counts(briefing).replace(" ", "\N{NO-BREAK SPACE}")
     yield f"{grade} · {size}" if size else grade
     yield escape_markdown(" ".join(_list_approvals(change)))
+    # The verdict's own warnings are part of the evidence.
+    for warning in list_warnings(None, change.flags):
+        yield f"**Warning:** {escape_markdown(warning)}"
     follow_ups = "\n".join(f"- {text} ({who})" for text, who in list_follow_ups(briefing))
     for label, text in (
         ("The reviewing agent asks you to check", review.check if review else ""),

@@ -35,7 +35,7 @@ def plan_race_landing(
     work_settings: WorkSettings,
     excuses: Excuses,
     run_tests: landing_plan.RunTests,
-) -> tuple[Target, str, WorkSettings]:
+) -> tuple[Target, landing_plan.LandingPlan, WorkSettings]:
     """Return the current branch, the tested commit to move it to, and the settings for that.
 
     The slow tests always run. The others run again if the branch has moved since the race began.
@@ -71,7 +71,7 @@ def plan_race_landing(
             )
         return check
 
-    tip = landing_plan.merge_race_candidate(
+    plan = landing_plan.merge_race_candidate(
         space,
         repository,
         candidate_id,
@@ -80,9 +80,9 @@ def plan_race_landing(
         settings=work_settings,
         run_tests=run_tests_strictly,
     )
-    if tip != before:
+    if plan.tip != before:
         _require_first_landing(space, task.id, candidate_id, name)
-    return target, tip, work_settings
+    return target, plan, work_settings
 
 
 def _find_current_branch(repository: Repository) -> Target:

@@ -396,6 +396,7 @@ def _build_tasks(
     landed = Counter(queue.candidates[item].task for item in branch.landed)
     deferred = find_deferred_retries(queue, snapshot.tasks)
     approved = {item.id for item in queue.candidates.values() if item.approved}
+    kept_both = snapshot.review_branch.kept_both
     return {
         task: CachedTask(
             state=scheduled.state,
@@ -413,6 +414,7 @@ def _build_tasks(
             is_for_effect=queue.tasks[task].is_for_effect,
             unknown=unknown.get(task, ""),
             is_approved=scheduled.candidate in approved,
+            kept_both=kept_both.get(scheduled.candidate or "", ()),
         )
         for task, scheduled in snapshot.tasks.items()
     }

@@ -53,6 +53,8 @@ class CachedTask(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True
     """Why `state` may differ from that on other devices, such as files that have not arrived."""
     is_approved: bool = False
     """Whether a person has approved `result`."""
+    kept_both: tuple[str, ...] = ()
+    """The files in which merging `result` kept two insertions at one place."""
 
 
 class CachedStatus(Struct, frozen=True, kw_only=True):

@@ -15,6 +15,7 @@ from waggle.base.utils.text import truncate_at_word
 from waggle.core.events import Event
 from waggle.core.state.tasks import find_task
 from waggle.core.votes.verdicts import REASON_CHARS_MAX, Verdict
+from waggle.core.votes.warning_list import read_flags
 from waggle.isolation.worktree import commits
 from waggle.testrunner.verdicts.gate import record_verdict
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
@@ -88,6 +89,7 @@ async def run_owed_review(context: DeliveryContext, queue: QueueState, candidate
         (candidate.base, candidate.commit),
         candidate.verdict,
         started,
+        flags=read_flags(space.read_snapshot(), candidate_id),
     )
     if vote is None:
         return False

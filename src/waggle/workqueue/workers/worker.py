@@ -205,6 +205,7 @@ class Worker:
             snapshot=snapshot,
             started=self._starter.started,
             landed=tuple(self.branch_tester.landed),
+            kept_both=self.branch_tester.landed,
             not_landed=self.branch_tester.get_landing_refusal(snapshot),
             not_started=conditions.explain_refused_work(snapshot) if has_refused else None,
             not_reviewed=self._explain_missing_reviews(snapshot),

@@ -14,6 +14,7 @@ from waggle.base.utils.text import count_columns, format_count, sanitize_line, s
 from waggle.core.log.format.device_labels import label_sentence
 from waggle.core.task_actions import build_show_action
 from waggle.core.votes.briefing_text import get_lead
+from waggle.core.votes.warning_list import list_omissions, list_warnings
 from waggle.interfaces.commands.output import verdict_text
 from waggle.interfaces.commands.output.briefing_lines import (
     format_briefing,
@@ -227,6 +228,8 @@ def _list_tags(item: AttentionItem) -> list[str]:
             tags.append(f"{item.briefing.risk} risk")
         if verdict_text.format_unverified_warning(item.verdict):
             tags.append(verdict_text.format_label(item.verdict))
+        if list_omissions(item.flags):
+            tags.append("incomplete")
         tags += list_finding_tags(item.finding)
     if item.blocks:
         tags.append(
@@ -279,6 +282,7 @@ def _format_evidence(item: AttentionItem) -> Iterator[str]:
     lines = [
         *verdict_text.format_finding(item.finding, above=item.cause, brief=False),
         *format_briefing(item.briefing),
+        *list_warnings(None, item.flags, item.kept_both),
     ]
     yield from (INDENT + line for line in lines)
     if item.goal:

@@ -13,6 +13,7 @@ from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_test_names, shorten_id
 from waggle.core.votes.verdicts import Verdict
+from waggle.core.votes.warning_list import describe_kept_both
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.output.verdict_text import (
@@ -102,9 +103,11 @@ def combine(
     pair = (candidate_a, candidate_b)
     task, _ = context.resolve_task_or_candidate(candidate_a.id)
     require_combinable(context.space, task, pair)
-    commit = merge_candidates(
+    commit, kept_both = merge_candidates(
         context.repository, candidate_a, candidate_b, _parse_take_options(take, first, second)
     )
+    if kept_both:
+        context.emit("warning", describe_kept_both(kept_both))
     base = task.body.base or candidate_a.base or ""
     origin = Origin(base=base, name=f"combined-{commit[:12]}")
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:

@@ -10,11 +10,17 @@ from waggle.base.actions import UserAction
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
 from waggle.core.votes.skipped_tests import SkippedTests
-from waggle.interfaces.commands.landing.risky_changes import RiskyChange, format_risky_changes
+from waggle.interfaces.commands.landing.risky_changes import (
+    RiskyChange,
+    WarnedChange,
+    format_risky_changes,
+    format_warned_changes,
+)
 from waggle.interfaces.commands.output.notice_text import format_notices, format_other_targets
 from waggle.interfaces.commands.output.untrusted_candidates import format_untrusted_candidates
 from waggle.workqueue.attention.queue_notices import QueueNotice
 from waggle.workqueue.landing.host_notices import PULL_REQUEST_ACTION, HostNotice, quote_host_notice
+from waggle.workqueue.landing.landing import describe_skipped_hooks
 from waggle.workqueue.landing.pull_request_text import summarize_tests
 
 
@@ -66,6 +72,10 @@ class Landed(Model, frozen=True, kw_only=True):
     """The tests that were skipped when `commit` passed."""
     failed_tasks: int = 0
     """The number of failed tasks whose changes conflict or break the tests."""
+    warned: tuple[WarnedChange, ...] = ()
+    """Those of `results` that have warnings."""
+    skipped_hooks: tuple[str, ...] = ()
+    """The commit hooks that did not run because of the setting `skip_hooks`."""
 
 
 def format_landed(result: Landed) -> Iterator[str | UserAction]:
@@ -83,6 +93,7 @@ def format_landing_outcome(result: Landed) -> Iterator[str | UserAction]:
         yield f"Nothing to land: {result.branch} is up to date, so nothing was pushed."
     else:
         yield from _format_moved_branch(result)
+    yield from format_warned_changes(result.warned)
     if result.host_notice:
         yield from quote_host_notice(result.host_notice)
         yield PULL_REQUEST_ACTION
@@ -136,6 +147,8 @@ def _format_reverts_and_signing(result: Landed) -> Iterator[str]:
         yield f"This reverts {changes} that had landed earlier: {names}."
     if result.signed:
         yield "The commits are signed."
+    if result.skipped_hooks:
+        yield describe_skipped_hooks(result.skipped_hooks)
 
 
 def _format_what_did_not_land(result: Landed) -> Iterator[str | UserAction]:

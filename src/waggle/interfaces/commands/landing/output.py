@@ -31,7 +31,8 @@ from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.finding_text import format_choices, list_choices
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests, describe_skipped_tests
-from waggle.core.votes.verdicts import Verdict, iter_warning_lines
+from waggle.core.votes.verdicts import Verdict
+from waggle.core.votes.warning_list import list_warnings, read_flags
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.output import verdict_text
@@ -118,6 +119,10 @@ class QueuedTaskState(Model, frozen=True, kw_only=True):
     """Whether a person has approved `result`."""
     explains_conflict: bool = False
     """Whether `why` says why its latest candidate cannot be merged."""
+    flags: tuple[str, ...] = ()
+    """The warnings that `result` was published with, such as work that it lacks."""
+    kept_both: tuple[str, ...] = ()
+    """The files in which merging `result` kept both its lines and those of another change."""
 
 
 TaskStanding = QueuedTaskState  # the released name
@@ -196,10 +201,12 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
     counts = Counter(states.values())
     stages = read_queue_stages(space, states, snapshot.waiting_questions)
     deferred = find_deferred_retries(queue, scheduled)
+    kept_both = snapshot.review_branch.kept_both
 
     def describe(task: str) -> QueuedTaskState:
         model = _build_task_status_model(space, snapshot, task, placed, links, deferred)
-        return msgspec.structs.replace(model, stage=stages.get(task))
+        paths = kept_both.get(model.result or "", ())
+        return msgspec.structs.replace(model, stage=stages.get(task), kept_both=paths)
 
     results = [describe(task) for task in placed]
     unfinished = [
@@ -283,6 +290,7 @@ def _build_task_status_model(
         commit=candidate.commit if candidate else None,
         stands_on=tuple(other for other in queue.tasks[task].depends if other in placed),
         verdict=candidate.verdict if candidate else None,
+        flags=read_flags(space.read_snapshot(), scheduled.candidate),
         is_approved=candidate is not None and candidate.approved,
         explains_conflict=scheduled.explains_conflict and reason_is_shown,
         waits_for=scheduled.waits_for,
@@ -347,11 +355,10 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
             yield f"Nothing to land: no change is ready to land on {branch.onto}."
         else:
             yield f"Nothing to land: {branch.onto} already has every accepted change."
-    # Always list unproven changes, which could otherwise be mistaken for finished features.
     shown = [
         ChangeRow(task, _list_warnings_and_links(task))
         for position, task in enumerate(sort_riskiest_first(branch.results))
-        if position < CHANGES_MAX or verdict_text.format_unverified_warning(task.verdict)
+        if position < CHANGES_MAX or _must_be_listed(task)
     ]
     yield from format_change_rows(shown)
     if len(shown) < len(branch.results):
@@ -379,6 +386,12 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
         yield join_sentences("Nothing can land.", branch.stuck, UNBLOCK_STEP)
 
 
+def _must_be_listed(task: QueuedTaskState) -> bool:
+    """Return whether a change could be mistaken for a finished feature if it were only counted."""
+    is_unproven = verdict_text.format_unverified_warning(task.verdict)
+    return bool(is_unproven or task.flags or task.kept_both)
+
+
 def _format_json_command(branch: BranchShape) -> str:
     return f"`waggle next --json{format_onto_option(branch.selector)}`"
 
@@ -393,11 +406,7 @@ def _format_headline(branch: BranchShape) -> str:
 
 
 def _list_warnings_and_links(task: QueuedTaskState) -> list[str]:
-    lines = []
-    if task.verdict:
-        verdict = verdict_text.explain_caveats(task.verdict)
-        warnings = iter_warning_lines(verdict, verdict_text.NAMES_SHOWN)
-        lines += [sanitize_line(line, len(line)) for line in warnings]
+    lines = list_warnings(task.verdict, task.flags, task.kept_both)
     unproven = verdict_text.format_unverified_warning(task.verdict)
     if unproven and (reason := verdict_text.format_reason(task.verdict)) != unproven:
         lines.append(reason)  # It names test files that did not run.

@@ -1,8 +1,8 @@
-"""The high-risk changes among those that have landed, and the text that names them."""
+"""The landed changes that have a high risk or warnings, and the text that names them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from waggle.base.actions import UserAction
 from waggle.base.utils.model import Model
@@ -11,6 +11,8 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import find_task
 from waggle.core.votes.briefings import read_highest_risks
 from waggle.core.votes.candidates import list_tasks_of
+from waggle.core.votes.verdicts import read_verdicts
+from waggle.core.votes.warning_list import list_warnings, read_flags
 
 
 class RiskyChange(Model, frozen=True, kw_only=True):
@@ -19,6 +21,17 @@ class RiskyChange(Model, frozen=True, kw_only=True):
     result: str
     task: str
     title: str
+
+
+class WarnedChange(Model, frozen=True, kw_only=True):
+    """A candidate with warnings, none of which keeps it from landing."""
+
+    result: str
+    task: str
+    title: str
+    warnings: tuple[str, ...]
+    kept_both: tuple[str, ...]
+    """The files in which its merge kept both its lines and those of another change."""
 
 
 def list_risky_changes(space: LocalSpace, candidates: Sequence[str]) -> tuple[RiskyChange, ...]:
@@ -45,3 +58,29 @@ def format_risky_changes(changes: Sequence[RiskyChange]) -> Iterator[str | UserA
             outcome="check that change",
             is_reading=True,
         )
+
+
+def list_warned_changes(
+    space: LocalSpace, kept_both: Mapping[str, tuple[str, ...]]
+) -> tuple[WarnedChange, ...]:
+    """Return the candidates that have warnings, among those of a branch's `kept_both`."""
+    view = space.read_snapshot()
+    verdicts = read_verdicts(view, kept_both)
+    changes = []
+    for candidate, paths in kept_both.items():
+        if warnings := list_warnings(verdicts.get(candidate), read_flags(view, candidate), paths):
+            (task,) = list_tasks_of(view.db, [candidate])
+            title = find_task(view.db, task).body.title
+            change = WarnedChange(
+                result=candidate, task=task, title=title, warnings=tuple(warnings), kept_both=paths
+            )
+            changes.append(change)
+    return tuple(changes)
+
+
+def format_warned_changes(changes: Sequence[WarnedChange]) -> Iterator[str]:
+    """Yield the warnings about each of `changes`, below its title."""
+    for change in changes:
+        yield f"Warnings about {quote_title(change.title)} ({shorten_id(change.result)}):"
+        for warning in change.warnings:
+            yield f"  {warning}"

@@ -10,9 +10,12 @@ from collections import Counter
 from collections.abc import Container, Iterator, Mapping, Sequence
 from functools import partial
 
+from msgspec.structs import replace
+
 from waggle.agents.races.offered_answers import list_offered_answers
 from waggle.agents.records import runs
 from waggle.agents.runs.paused_agents import list_paused_agents
+from waggle.base.utils.grouping import group_pairs
 from waggle.base.utils.text import (
     format_count,
     format_dollars,
@@ -31,6 +34,12 @@ from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import describe_skipped_tests
 from waggle.core.votes.verdicts import Verdict, read_verdicts
+from waggle.core.votes.warning_list import (
+    describe_kept_both,
+    list_omissions,
+    list_warnings,
+    read_flags,
+)
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.local_time import format_time
@@ -57,7 +66,8 @@ ROWS_MAX = 3
 CHANGES_MAX = 10
 TESTS_MAX = 10
 TEST_CHARS_MAX = 50
-UNREVIEWED_TITLES_MAX = 2
+TITLES_MAX = 2
+WARNINGS_MAX = 4
 
 
 def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | None:
@@ -173,6 +183,8 @@ def _build_waiting_task_models(
             holds_up=blocked_counts[task],
             verdict=verdicts.get(cached_task.result or ""),
             is_approved=cached_task.is_approved,
+            flags=read_flags(space.read_snapshot(), cached_task.result),
+            kept_both=cached_task.kept_both,
             waits_for=cached_task.waits_for,
             briefing=leaderboard.load_briefing(space, cached_task.result),
             finding=load_finding(space, task, cached_task.result)
@@ -311,6 +323,10 @@ def _format_landing_warnings(summary: QueueSummary) -> Iterator[str]:
             "  The changes add files that an agent may have left behind by accident: "
             f"{format_truncated_list(strays, 10)}"
         )
+    if paths := sorted({path for task in summary.results for path in task.kept_both}):
+        sentences = describe_kept_both(paths)
+        yield f"  {sanitize_line(sentences, len(sentences))}"
+    yield from _format_other_warnings(summary.results)
     yield from format_unreviewed_changes(summary.unreviewed)
     if summary.already_failing:
         label = (
@@ -322,6 +338,23 @@ def _format_landing_warnings(summary: QueueSummary) -> Iterator[str]:
     if summary.flaky_tests:
         label = "flaky    These tests both failed and passed on the same code in the last week: "
         yield _fill_line_with_tests(label, summary.flaky_tests)
+
+
+def _format_other_warnings(changes: Sequence[WaitingTask]) -> Iterator[str]:
+    """Yield each warning that has no line for all `changes`, with the changes that have it."""
+    pairs: list[tuple[str, str]] = []
+    for change in sort_riskiest_first(changes):
+        without_caveats = replace(change.verdict, caveats=()) if change.verdict else None
+        summed_up = list_warnings(without_caveats)
+        own = list_warnings(change.verdict, change.flags)
+        pairs += [(text, quote_title(change.title)) for text in own if text not in summed_up]
+    titles = group_pairs(pairs)
+    warnings = list(dict.fromkeys((*list_omissions(titles), *titles)))
+    for warning in warnings[:WARNINGS_MAX]:
+        yield f"  {format_truncated_list(titles[warning], TITLES_MAX)}: {warning}"
+    if len(warnings) > WARNINGS_MAX:
+        more = format_count(len(warnings) - WARNINGS_MAX, "more warning")
+        yield f"  … and {more}, which `waggle next` lists."
 
 
 def _fill_line_with_tests(label: str, tests: Sequence[str]) -> str:
@@ -346,4 +379,4 @@ def format_unreviewed_changes(changes: Sequence[UnreviewedChange]) -> Iterator[s
 
 def _format_titles(changes: Sequence[UnreviewedChange]) -> str:
     titles = [quote_title(change.title) for change in changes]
-    return format_truncated_list(titles, UNREVIEWED_TITLES_MAX)
+    return format_truncated_list(titles, TITLES_MAX)

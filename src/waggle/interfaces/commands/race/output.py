@@ -30,6 +30,7 @@ from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.outcome import Status
 from waggle.core.votes.stored_reasons import explain_caveat, explain_reason
 from waggle.core.votes.verdicts import format_proof_label
+from waggle.core.votes.warning_list import list_warnings
 from waggle.core.winners.answer_shapes import TaskAnswers
 from waggle.interfaces.commands.output.answer_text import (
     SUMMARY,
@@ -46,7 +47,6 @@ from waggle.interfaces.commands.output.verdict_text import (
     format_reason,
 )
 from waggle.interfaces.commands.results.output import (
-    FLAG_CHARS_MAX,
     CandidateShape,
     Choice,
     format_denied_hosts,
@@ -189,8 +189,8 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
             yield from (f"     {line}" for line in evidence)
         yield from (f"     {line}" for line in format_reverted_files(candidate))
         yield from (f"     {line}" for line in format_denied_hosts(candidate))
-        for flag in candidate.flags[:2]:
-            yield f"     warning: {sanitize_line(flag, FLAG_CHARS_MAX)}"
+        for flag in list_warnings(None, candidate.flags):
+            yield f"     warning: {flag}"
         if place.rank == 1:
             yield from (f"     {line}" for line in _format_leader_notes(choice, candidate))
     if len(choice.places) > MAX_RANKS_SHOWN:
@@ -213,7 +213,7 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
 def _format_leader_notes(choice: Choice, leader: CandidateShape) -> Iterator[str]:
     """Yield the warnings and the review that only the first candidate gets."""
     if verdict := leader.verdict:
-        if any(path not in " ".join(leader.flags[:2]) for path in verdict.stray_files):
+        if any(path not in " ".join(leader.flags) for path in verdict.stray_files):
             strays = format_truncated_list(verdict.stray_files, 5, 60)
             yield f"stray files, which look like leftovers: {strays}"
         yield from format_idle_files(verdict)

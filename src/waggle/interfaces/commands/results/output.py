@@ -20,7 +20,6 @@ from waggle.base.utils.text import (
     format_test_name,
     format_timestamp,
     format_truncated_list,
-    quote_untrusted,
     sanitize_line,
     shorten_id,
     shorten_prose,
@@ -45,6 +44,7 @@ from waggle.core.votes.rules import (
 )
 from waggle.core.votes.track_records import UNTRUSTED_GROUP
 from waggle.core.votes.verdicts import Verdict, explain_approval
+from waggle.core.votes.warning_list import quote_untrusted_flag
 from waggle.core.winners.answer_shapes import TaskAnswers
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output.answer_text import (
@@ -112,10 +112,7 @@ def build_candidate_model(candidate: BallotCandidate, *, blind: bool = False) ->
     }
     flags = candidate.flags
     if candidate.group.key == UNTRUSTED_GROUP:  # Trusted devices' flags are written by waggle.
-        flags = tuple(
-            f"self-reported by an untrusted device: {quote_untrusted(flag, QUOTE_BYTES_MAX)}"
-            for flag in flags
-        )
+        flags = tuple(map(quote_untrusted_flag, flags))
     verdict = candidate.verdict
     if blind and verdict is not None:
         verdict = msgspec.structs.replace(

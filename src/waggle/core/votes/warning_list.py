@@ -1,0 +1,77 @@
+"""The one list of warnings about a change, for the reviewer and for whoever lands it.
+
+It joins what waggle saw of the agent's run (the candidate's flags), what the tests could not show
+(the verdict), and what the merge queue resolved by itself. No warning holds a change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from waggle.base.utils.text import quote_untrusted, sanitize_line
+from waggle.core.log.view.snapshot import ViewSnapshot
+from waggle.core.log.view.view import build_name_join_sql, decode_json_strings
+from waggle.core.votes.stored_reasons import explain_caveat
+from waggle.core.votes.verdicts import Verdict, iter_warning_lines
+
+NAMES_SHOWN = 3
+QUOTE_BYTES_MAX = 200
+OMISSION_START = "The change does not include some of what the agent made, namely "
+"""Flags are stored in the log as sentences, so their first words are all that tells their kind."""
+STRAY_FILES_START = "The change adds stray files"
+
+
+def list_warnings(
+    verdict: Verdict | None, flags: Sequence[str] = (), kept_both: Sequence[str] = ()
+) -> list[str]:
+    """Return the warnings about a change, the most important first, each as one printable line.
+
+    `kept_both` are the files in which merging it kept two insertions at the same place.
+    """
+    warnings = list_omissions(flags)
+    if kept_both:
+        warnings.append(describe_kept_both(kept_both))
+    for flag in flags:
+        is_in_verdict = verdict and verdict.stray_files and flag.startswith(STRAY_FILES_START)
+        if flag not in warnings and not is_in_verdict:
+            warnings.append(flag)
+    if verdict:
+        explained = replace(verdict, caveats=tuple(map(explain_caveat, verdict.caveats)))
+        warnings += iter_warning_lines(explained, NAMES_SHOWN)
+    return [sanitize_line(warning, len(warning)) for warning in warnings]
+
+
+def list_omissions(flags: Iterable[str]) -> list[str]:
+    """Return those `flags` that name missing work, which a rebase or a merge does not add."""
+    return [flag for flag in flags if flag.startswith(OMISSION_START)]
+
+
+def describe_kept_both(paths: Sequence[str]) -> str:
+    """Return the sentences that name all `paths` in which two insertions were kept."""
+    return (
+        f"Two changes added lines at the same place in {', '.join(paths)}, and waggle kept both. "
+        "Check that they fit together."
+    )
+
+
+def quote_untrusted_flag(flag: str) -> str:
+    """Return a flag from an untrusted device so that it cannot be mistaken for waggle's words."""
+    return f"self-reported by an untrusted device: {quote_untrusted(flag, QUOTE_BYTES_MAX)}"
+
+
+def read_flags(view: ViewSnapshot, candidate: str | None) -> tuple[str, ...]:
+    """Return the flags that `candidate` was published with; none if it is None or unknown."""
+    row = view.db.execute(
+        f"SELECT a.text, c.at, c.flags FROM candidate c {build_name_join_sql('a', 'c.author')}"
+        " WHERE c.id = ?",
+        (candidate,),
+    ).fetchone()
+    if row is None:
+        return ()
+    author, at, encoded = row
+    flags = tuple(decode_json_strings(encoded))
+    if view.trusts(author, at):
+        return flags
+    return tuple(map(quote_untrusted_flag, flags))
