@@ -17,6 +17,7 @@ from waggle.testrunner.runs import runner
 from waggle.workqueue.landing import commit_hooks
 from waggle.workqueue.landing.commit_hooks import (
     HookOutcome,
+    HookScope,
     build_commit_hook_prompt_hint,
 )
 from waggle.workqueue.landing.landing import rewrite_with_hooks_and_signing
@@ -115,6 +116,17 @@ def test_a_pass_is_not_reused_once_its_inputs_change(project: Project, cause: st
     if cause == "tree":
         project.commit_unchecked({})
     assert project.try_change({"b.txt": "b\n"}).rejection
+
+
+@pytest.mark.parametrize("binary", ["", "\0"])
+def test_a_pass_covers_only_the_same_lines_in_another_tree(project: Project, binary: str) -> None:
+    project.scope = HookScope(accepts_other_tree=True)
+    project.add_hook(".git/hooks/pre-commit", "! git diff --cached --text | grep -a ^+SECRET")
+    project.commit_unchecked({"b.txt": f"{binary}\nb\n"})
+    assert project.try_change({"b.txt": f"{binary}\nb\nc\n"}) == HookOutcome(message=MESSAGE)
+    project.commit_unchecked({"b.txt": f"a\n{binary}\nb\n"})
+    assert project.try_change({"b.txt": f"a\n{binary}\nb\nc\n"}).is_tree_unchecked == (not binary)
+    assert project.try_change({"b.txt": f"a\n{binary}\nb\nSECRET\n"}).rejection
 
 
 @pytest.mark.parametrize("then", ["true", "git add b.txt", "exit 1"])

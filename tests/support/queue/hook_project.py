@@ -13,6 +13,7 @@ from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs import runner
 from waggle.workqueue.landing.commit_hooks import (
     HookOutcome,
+    HookScope,
     run_commit_hooks,
 )
 
@@ -25,6 +26,7 @@ class Project(Host):
     """A repository with hooks, on which changes are tried."""
 
     sandboxed = True
+    scope = HookScope()
 
     def add_hook(self, path: str | Path, script: str) -> None:
         self.write({str(path): f"#!/bin/sh\n{script}\n"})
@@ -55,4 +57,5 @@ class Project(Host):
         )
         test_env = runner.TestEnvironment(repository=repository, sandbox=sandbox, environ=self.env)
         directory, log = str(self.runs_dir / "hooks"), str(self.directory / "hooks.log")
-        return asyncio.run(run_commit_hooks(test_env, self.base, commit, message, directory, log))
+        change = (self.base, commit, message)
+        return asyncio.run(run_commit_hooks(test_env, *change, directory, log, scope=self.scope))

@@ -29,6 +29,7 @@ from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.settings import draft_rules
 from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.detection import build_proposal
+from waggle.workqueue.settings.hook_commands import propose_skip_hooks
 from waggle.workqueue.settings.policy import WorkPolicy, parse_policy
 from waggle.workqueue.settings.settings_file import edit_settings
 from waggle.workqueue.settings.suite_config import TestOptions
@@ -148,8 +149,11 @@ def check_draft(
     assert history is not None  # noqa: S101 - only `doctor` has none
     try:
         content = draft_rules.admit_draft(current, draft.encode())
-        checks = build_proposal(checkout, parse_policy(content).policy).checks
+        settings = parse_policy(content).policy
+        checks = build_proposal(checkout, settings).checks
         content = draft_rules.pin_replaced_steps(content, checks)
+        repeated = propose_skip_hooks(checkout.cwd_repository, settings)
+        content = draft_rules.set_skip_hooks(current, content, repeated)
     except WaggleError as error:
         finding = make_error(draft_feedback.DRAFT_CODE, error.message, error.next_step)
         return DraftRound(draft=draft, findings=(finding,))

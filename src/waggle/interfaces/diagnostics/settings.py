@@ -19,17 +19,25 @@ from waggle.base.errors import WaggleError
 from waggle.base.git import lookups
 from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.git.subprocess_git import Git
-from waggle.base.utils.text import format_count, sanitize_line
+from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces.diagnostics import baseline
 from waggle.interfaces.diagnostics.baseline import CODE
 from waggle.interfaces.diagnostics.ci_steps import check_ci_steps, mark_steps_unverified
-from waggle.interfaces.diagnostics.findings import Diagnoses, Diagnosis, make_error, make_warning
+from waggle.interfaces.diagnostics.findings import (
+    Diagnoses,
+    Diagnosis,
+    make_error,
+    make_note,
+    make_warning,
+)
 from waggle.interfaces.diagnostics.presets import check_presets
 from waggle.interfaces.diagnostics.trial_history import LOGS, TrialHistory
 from waggle.isolation.sandbox.services.checks import require_usable_services
 from waggle.isolation.worktree import commits, run_dirs
+from waggle.isolation.worktree.hooks import find_commit_hooks
+from waggle.isolation.worktree.tracked_hooks import find_tracked_hook
 from waggle.testrunner.changes.checkout import write_tree
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import SetupError
@@ -41,6 +49,7 @@ from waggle.workqueue.routines.schedules import parse_schedules
 from waggle.workqueue.settings import allow_list, policy
 from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.detection import find_packages
+from waggle.workqueue.settings.hook_commands import PRE_COMMIT, compare_pre_commit_hook
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 from waggle.workqueue.settings.policy_sources import find_head_commit
 from waggle.workqueue.settings.precedence import build_environment, resolve_test_config
@@ -75,6 +84,7 @@ def verify_settings(
         findings += _check_schedules(loaded.policy)
         settings = _apply_options(checkout, loaded.policy, options)
         findings += check_ci_steps(checkout, settings)
+        findings += _check_skip_hooks(checkout, settings)
         if not (settings.tests or settings.slow_tests):
             message = "no tests were found, so changes are not tested"
             next_step = f"Set `tests` in {POLICY_FILE}, or run `waggle init --draft AGENT`."
@@ -111,6 +121,33 @@ def _check_schedules(settings: WorkPolicy) -> Diagnoses:
             message,
             f"Correct it in {POLICY_FILE}, and commit that. The other routines and settings still "
             "work.",
+        )
+
+
+def _check_skip_hooks(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
+    """Say so if a hook in `skip_hooks` runs anyway, or checks more than the tests do."""
+    repository = checkout.cwd_repository
+    head = find_head_commit(checkout) if settings.skip_hooks else ""
+    if not (settings.skip_hooks and head):
+        return
+    hooks = find_commit_hooks(repository, head, checkout.environ)
+    for name in hooks.names:
+        if name in settings.skip_hooks and not find_tracked_hook(repository, hooks, name, head):
+            yield make_note(
+                "skip-hooks",
+                f"your {name} hook runs although `skip_hooks` lists it, because the hook or a "
+                "file that it may start is not tracked in the repository",
+                "Nothing needs doing. waggle never skips a hook that may be your own.",
+            )
+    if PRE_COMMIT not in settings.skip_hooks:
+        return
+    if unchecked := compare_pre_commit_hook(repository, settings):
+        commands = format_truncated_list([f"`{sanitize_line(item)}`" for item in unchecked], 3)
+        yield make_warning(
+            "skip-hooks",
+            f"`skip_hooks` lists the pre-commit hook, but your tests do not include its {commands}",
+            f"A change can land without that check. Add it to `tests` in {POLICY_FILE}, or remove "
+            "the hook from `skip_hooks`.",
         )
 
 

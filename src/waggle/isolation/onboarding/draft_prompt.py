@@ -47,6 +47,8 @@ commands. Only .waggle.toml is kept, so it cannot rely on any other file that yo
 - You may change only these settings: {draftable}.
   You may remove `ports`, but add none. A service with `start` needs the user's consent, so use
   `kind` or `run`. `[try]` is optional, and waggle does not verify it.
+- waggle sets `skip_hooks` itself if your tests include every command of the project's `pre-commit`
+  hook, which then need not run again. So write a check that the hook also runs as the hook does.
 
 Save .waggle.toml, even if it needs no change. If you cannot write files, answer with the whole file
 in one fenced code block. Do not run waggle or ask questions. waggle will run your draft with its

@@ -9,7 +9,8 @@ env_table          its [env] table
 suite_config       the test environment as one value, and its options
 git_policy         signing and sign-off
 hook_names         the names that `skip_hooks` can list
-skip_hooks         the commit hooks that only repeat the checks
+skip_hooks         the commit hooks that it leaves out for a change
+hook_commands      whether a hook only repeats the checks
 ci_files           the files that configure a team's CI
 command_entries    test commands with their paths, and the steps of CI that they replace
 checkout           where a command was started, and paths relative to that

@@ -27,6 +27,7 @@ from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.runs.settings import Excuses
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.hook_commands import propose_skip_hooks
 from waggle.workqueue.settings.policy_sources import read_checkout_policy, read_committed_policy
 
 LISTED_MAX = 6
@@ -143,6 +144,10 @@ def propose_test_settings(
         toml += f"tests = [{', '.join(entries)}]\n"
     if proposal.settings.setup != configured.setup:
         toml += f"setup = {_format_toml(proposal.settings.setup)}\n"
+    if configured.skip_hooks is None:
+        proposed = structs.replace(configured, tests=proposal.settings.tests)
+        if hooks := propose_skip_hooks(checkout.cwd_repository, proposed):
+            toml += f"skip_hooks = {_format_toml(hooks)}\n"
     return ProposedTests(
         tests=proposal.settings.tests,
         setup=proposal.settings.setup,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from waggle.base.errors import WaggleError
@@ -92,9 +92,24 @@ def pin_replaced_steps(content: bytes, checks: Iterable[ProjectCheck]) -> bytes:
     return edit_settings(content, pin_keys)
 
 
+def set_skip_hooks(current: bytes, draft: bytes, proposed: Sequence[str]) -> bytes:
+    """Return `draft` with the `skip_hooks` of the user's file `current`, or else the `proposed`."""
+    chosen = parse_policy(current).policy.skip_hooks
+
+    def set_hooks(settings: SettingsTable) -> None:
+        if chosen is not None:
+            settings["skip_hooks"] = list(chosen)
+        elif proposed:
+            settings["skip_hooks"] = list(proposed)
+        else:
+            settings.pop("skip_hooks", None)
+
+    return edit_settings(draft, set_hooks)
+
+
 def _read_reserved_settings(content: bytes) -> dict[str, Any]:
     settings = parse_toml(decode_text(content))
-    for name in (*DRAFTABLE_SETTINGS, "ports"):
+    for name in (*DRAFTABLE_SETTINGS, "ports", "skip_hooks"):  # these two have rules of their own
         settings.pop(name, None)
     return settings
 

@@ -1,4 +1,4 @@
-"""The setting `skip_hooks`: which hooks it covers, and which only repeat the project's checks."""
+"""Apply the setting `skip_hooks` to the hooks of one change."""
 
 from __future__ import annotations
 

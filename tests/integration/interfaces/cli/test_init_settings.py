@@ -86,6 +86,28 @@ def test_agent_corrects_its_draft(workspace: Workspace, settings: Path) -> None:
     assert workspace.git("status", "--porcelain") == "?? .waggle.toml"
 
 
+def test_skip_hooks_is_proposed_only_while_the_tests_have_all_of_the_hook(
+    workspace: Workspace, settings: Path
+) -> None:
+    skip = 'skip_hooks = ["pre-commit"]'
+    workspace.commit({".husky/pre-commit": f"{TEST}\n"})
+    assert skip not in workspace.waggle("init").out
+    workspace.json("init", "--draft", workspace.write_agent("drafter", save_script(GOOD)))
+    assert skip in settings.read_text()
+    settings.write_text(GOOD)
+    assert skip in workspace.waggle("init").out
+    settings.write_text(f"{GOOD}skip_hooks = []\n")
+    assert not workspace.json("init", "--write")["written"]
+
+    settings.unlink()
+    workspace.commit({".husky/pre-commit": f"{TEST}\ngitleaks git --staged\n"})
+    settings.write_text(GOOD + skip)
+    assert "do not include its `gitleaks git --staged`" in workspace.waggle("doctor", "--quick").out
+    settings.unlink()
+    workspace.json("init", "--draft", workspace.write_agent("drafter", save_script(GOOD + skip)))
+    assert "skip_hooks" not in settings.read_text()
+
+
 def test_unsettled_step_is_returned_but_does_not_fail(workspace: Workspace, settings: Path) -> None:
     workspace.commit({".github/workflows/ci.yml": WORKFLOW.format("uses: acme/audit@v1")})
     script = f"import sys\nprint('I give up' if '<result>' in sys.stdin.read() else {GOOD!r})\n"
