@@ -2,9 +2,14 @@
 const {existsSync, readFileSync} = require('fs');
 const path = require('path');
 const {spawnSync} = require('child_process');
+const {pathToFileURL} = require('url');
 const {env, guard, markBegin} = require('./report.cjs');
 
 const REPORTER_OPTION = `--test-reporter=${path.join(__dirname, 'reporter.mjs')}`;
+
+// Node loads `--import` modules in order, after any loader, so this one signals that it turns to the test file.
+const IMPORTS_LOADED = 'waggle-imports-loaded';
+const LAST_IMPORT = `--import=data:text/javascript,process.emit('${IMPORTS_LOADED}')`;
 
 // Whether this process runs the test files, as opposed to being one.
 exports.isParent = process.execArgv.includes('--test');
@@ -18,6 +23,13 @@ exports.isTest = main => {
   }
 };
 
+// Return whether Node loads modules asynchronously before the main script. Only then may LAST_IMPORT be
+// added, because it sends that script through the ES module loader, which ignores `--require` hooks.
+function hasAsyncPreloads() {
+  const options = [env.NODE_OPTIONS || '', ...process.execArgv].join(' ');
+  return /--(import|(experimental[-_])?loader)[= ]/.test(options);
+}
+
 // Reporters are command-line options, which Node has already parsed, so restart with ours added.
 exports.startWithReporter = () => {
   const [major, minor] = process.versions.node.split('.').map(Number);
@@ -30,6 +42,7 @@ exports.startWithReporter = () => {
   // A file would be opened too late for a process whose tests replace the file functions.
   const destination = exports.isParent ? `${env.EXAM_REPORT}.node-${process.pid}` : 'stderr';
   extra.push(REPORTER_OPTION, `--test-reporter-destination=${destination}`);
+  if (hasAsyncPreloads() && process.allowedNodeEnvironmentFlags.has('--import')) extra.push(LAST_IMPORT);
   if (count('--test-name-pattern') && env.EXAM_PASSES) extra.push(`--test-name-pattern=${env.EXAM_PASSES}|${env.EXAM_FAILS}`);
   const child = spawnSync(process.execPath, [...options, ...extra, ...process.argv.slice(1)],
     {stdio: 'inherit', env: {...env, EXAM_NODE: 'test'}});
@@ -85,11 +98,27 @@ function addCanaries() {
   });
 }
 
+// Call `onLoaded` once Node has loaded the script `main`, or `onFailed` if that threw.
+function watchLoading(main, onLoaded, onFailed) {
+  const isPreloaded = hasAsyncPreloads();
+  // Importing the script is the only way to wait for it. That must join an import that Node has begun:
+  // an earlier one would run the script without the project's preloads, and Node would not run it again.
+  const joinLoading = () => setImmediate(guard(() => {
+    if (isPreloaded || !process.mainModule) import(pathToFileURL(require.resolve(main))).then(onLoaded, onFailed);
+    else if (process.mainModule.loaded) onLoaded();
+    else onFailed();
+  }));
+  const hasNoScript = !main || process.execArgv.some(option => /^(-e|-p|-pe|--eval|--print)(=|$)/.test(option));
+  if (hasNoScript) return;
+  // If another program has started the file without LAST_IMPORT, there is no safe moment to join.
+  if (isPreloaded) process.once(IMPORTS_LOADED, joinLoading);
+  else joinLoading();
+}
+
 // Add the canary tests to the test file `main`, and mark its end. Node itself counts a file as passed
 // if it exits with 0, however many of its tests have run.
 exports.instrumentFile = main => {
   const markEnd = markBegin(`node:test in ${main}`);
-  const url = require('url').pathToFileURL(main);
   const importsRunner = exports.isTest(main);
   const usesRunner = () => importsRunner || process.moduleLoadList.includes('NativeModule test');
   let isPlainScript;
@@ -99,10 +128,9 @@ exports.instrumentFile = main => {
     if (env.EXAM_PASSES) addCanaries();
     if (!isPlainScript) require('node:test').after(() => markEnd());
   });
-  setImmediate(guard(() => {
-    if (process.mainModule) afterLoading();
-    else import(url).then(afterLoading, afterLoading);
-  }));
+  // A file that fails to load gets no canary tests, because declaring a test makes Node catch the error.
+  // The project's own handler may swallow it too, and the rest of the file's tests would be lost.
+  watchLoading(main, afterLoading, () => { process.exitCode = process.exitCode || 1; });
   process.once('beforeExit', () => markEnd()); // Node fails the tests that are still waiting
   process.on('uncaughtExceptionMonitor', () => {
     // Node listens once a test is declared. Until then, it reports the error as the file's failure.

@@ -58,6 +58,8 @@ const getMessage = error => toLines(error).filter(row => !row.startsWith('at '))
 // Half of a character would make the whole line unreadable.
 const quote = text => stringify(text.replace(LONE_SURROGATE, '\ufffd'));
 
+exports.isCanary = name => [env.EXAM_PASSES, env.EXAM_FAILS].includes(name);
+
 exports.markStarted = guard(() => append(`${env.EXAM_REPORT}.begun`, ''));
 
 // Mark that `runner` has begun a run. Return the function that marks its end, of which only the first

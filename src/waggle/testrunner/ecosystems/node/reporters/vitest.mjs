@@ -33,6 +33,14 @@ const recordFile = report.guard((file, unhandled) => {
   for (const task of file.tasks) recordTask(task, [], file.filepath);
 });
 
+// Vitest fails a file without tests, but the canary tests hide that.
+const failIfEmpty = report.guard(file => {
+  if (getFirstError(file) || !file.tasks.length || !file.tasks.every(task => report.isCanary(task.name))) return;
+  console.error(`No test suite found in file ${file.filepath}`);
+  report.recordResult('', 'failed', file.filepath, 'No test suite found in file');
+  process.exitCode = 1;
+});
+
 function countFailures(tasks) {
   const count = task => task.tasks ? countFailures(task.tasks) : Number(Boolean(task.result) && task.result.state === 'fail');
   return tasks.reduce((sum, task) => sum + count(task), 0);
@@ -57,6 +65,7 @@ function selectFiles(config) {
 export default class {
   onInit(vitest) {
     this.config = vitest.config;
+    this.allowsEmptyFiles = vitest.config.passWithNoTests; // before a selection changes it
     const projects = vitest.projects || [vitest];
     for (const project of report.env.EXAM_PASSES ? projects : []) {
       project.config.setupFiles = [...project.config.setupFiles, canaries];
@@ -89,6 +98,7 @@ export default class {
   onFinished(files = [], errors = []) {
     const unhandled = this.config.dangerouslyIgnoreUnhandledErrors ? [] : errors;
     files.forEach(file => recordFile(file, unhandled));
+    if (!this.allowsEmptyFiles) files.forEach(failIfEmpty);
     if (this.markEnd) this.markEnd(!this.hasBailedOut(files) && !files.some(isUnfinished));
   }
 
