@@ -340,7 +340,13 @@ TOOLS: Mapping[str, HostTool] = {
         registry_hosts=("api.nuget.org",),
         registry_variables=("NUGET_",),
     ),
-    "hex": HostTool(registry_hosts=("repo.hex.pm", "builds.hex.pm"), registry_variables=("HEX_",)),
+    "hex": HostTool(
+        # Mix cannot even read a list of dependencies without Hex, and builds some with Rebar.
+        installations=(".mix/archives", ".mix/elixir"),
+        path_variables=("MIX_ARCHIVES",),
+        registry_hosts=("repo.hex.pm", "builds.hex.pm"),
+        registry_variables=("HEX_",),
+    ),
     "cc": HostTool(
         path_variables=(
             "LD_LIBRARY_PATH", "LIBRARY_PATH", "CPATH", "PKG_CONFIG_PATH", "DYLD_LIBRARY_PATH",

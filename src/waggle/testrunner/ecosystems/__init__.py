@@ -14,6 +14,7 @@ packages/         dependency files, and the commands that install what they list
 calls, literals, expected_values, manifests    parsing that several ecosystems share
 bun/, deno/, go/, java, make, node/, php, python/, ruby, rust/    one ecosystem each
 generic           the tools and scripts that belong to none of those
+generic_runners   the table of their test runners
 """
 
 from __future__ import annotations

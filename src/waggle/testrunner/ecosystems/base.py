@@ -117,6 +117,14 @@ class OutputPatterns(Struct, frozen=True, kw_only=True):
     """A program is missing. One group captures its name."""
 
 
+class SummaryCounts(Struct, frozen=True, kw_only=True):
+    """The numbers of tests in a runner's summary. `ran` includes `failed`, but not `skipped`."""
+
+    ran: int
+    failed: int
+    skipped: int
+
+
 class RunnerSummary(Struct, frozen=True):
     """Patterns of a test runner's summary and of the lines that name failed tests."""
 
@@ -126,6 +134,11 @@ class RunnerSummary(Struct, frozen=True):
     failed_names: str
     passed: str = ""
     """The line printed for each passing test, if the summary counts only failures."""
+    count: Callable[[str, str], SummaryCounts] | None = None
+    """Returns the counts, given the lines that match `totals` and the whole output.
+
+    It is only needed for a summary that has neither those groups nor the usual words.
+    """
 
 
 class ExpectedValue(Struct, frozen=True):
@@ -182,6 +195,8 @@ class Ecosystem:
 
     source_suffixes: tuple[str, ...] = ()
     """The suffixes of its source files."""
+    is_one_language: bool = True
+    """Whether those files belong together, so that they need tests of their own kind."""
     is_extension_language: bool = False
     """Whether it builds extensions for other languages, whose tests then cover it."""
     test_globs: tuple[str, ...] = ()

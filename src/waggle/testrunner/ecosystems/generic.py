@@ -2,25 +2,22 @@
 
 from __future__ import annotations
 
-import os
 import re
-import shlex
 
 from waggle.testrunner.ecosystems.base import (
     Ecosystem,
+    ErrorPattern,
     ExpectedValue,
-    RunnerSummary,
+    OutputPatterns,
     TestCommand,
     TestScriptFormat,
-    format_first_path_and_count,
+    format_setup_hint,
 )
-from waggle.testrunner.ecosystems.check_tools import AuxiliaryTool, Linter, RunnerTool
+from waggle.testrunner.ecosystems.check_tools import AuxiliaryTool, Linter
 from waggle.testrunner.ecosystems.ci_patterns import CiPatterns
 from waggle.testrunner.ecosystems.expected_values import make_wrong_literal
+from waggle.testrunner.ecosystems.generic_runners import RUNNERS
 from waggle.testrunner.ecosystems.project_files import Project
-
-_CONFIGLESS_TESTS = ((r"(?:.*/)?[^/]+\.bats", "bats"), (r"t/.+\.t", "prove -l"))
-"""Path patterns of tests that need no configuration, each with the runner for their directories."""
 
 _SHELL_ASSERTION = re.compile(
     rb"""^(?:test|\[) [^&|\n]* (?:==?|-eq) (\d+|"[^"$`\\\n]*"|'[^'\n]*')(?: \])? \|\| """
@@ -48,13 +45,14 @@ class _Generic(Ecosystem):
         ".pl", ".pm", ".r", ".jl", ".zig", ".nim", ".sql", ".proto", ".graphql", ".css", ".scss",
         ".sass", ".less", ".html", ".sh", ".bash", ".zsh", ".fish", ".ps1",
     )  # fmt: skip
+    is_one_language = False
     test_globs = (
         "**/*_test.exs", "**/*_test.dart", "**/*Test.cs", "**/*Tests.cs", "**/*Tests.swift",
-        "**/*.bats",
+        "**/*.bats", "**/*_spec.lua",
     )  # fmt: skip
     driver_globs = (
         "**/*.csproj", "**/*.fsproj", "**/*.props", "**/*.targets", "**/*.sln", "**/package.swift",
-        "**/mix.exs",
+        "**/mix.exs", "**/*.slnx", "**/build.zig",
     )  # fmt: skip
     lock_files = ("mix.lock", "pubspec.lock")
     interpreters = ("perl", "lua")
@@ -76,39 +74,38 @@ class _Generic(Ecosystem):
         spellings=((r"^\./(?=\S+/)", ""),),
     )
     tools = (
-        RunnerTool("dotnet", ("*.runsettings", "xunit.runner.json"), command="dotnet test"),
-        RunnerTool("mix", ("test_helper.exs",), command="mix test"),
-        RunnerTool("prove", (".proverc",)),
-        RunnerTool("bats", ("setup_suite.bash",)),
-        *map(RunnerTool, ("busted", "swift test", "zig test")),
+        *(runner.tool for runner in RUNNERS),
         AuxiliaryTool("pre-commit", (".pre-commit-*.yaml",)),
         Linter("markdownlint", (".markdownlint*",)),
         Linter("yamllint", (".yamllint*",)),
         Linter("shellcheck", (".shellcheckrc",)),
         Linter("zizmor", ("zizmor.yml",)),
     )
-    install_sources = (("bats", "from https://bats-core.readthedocs.io"),)
-    summaries = (
-        RunnerSummary(
-            r"^1\.\.(?P<ran>\d+)$", r"^not ok \d+ (?:- )?(?!.*# *(?i:skip|todo))(.+)$"
-        ),  # TAP
-        RunnerSummary(  # prove
-            r"^Files=\d+, Tests=(?P<ran>\d+),", r"^(\S+\.t) +\(Wstat: (?!0 .*Failed: 0\)$)"
-        ),
-    )
+    markers = tuple(runner.marker for runner in RUNNERS if runner.marker)
+
+    def find_test_command(self, project: Project) -> TestCommand | None:
+        marked = (item for item in RUNNERS if item.marker and project.find_existing(item.marker))
+        return next(filter(None, (runner.find_command(project) for runner in marked)), None)
 
     def find_fallback_test_command(self, project: Project) -> TestCommand | None:
-        for path, runner in _CONFIGLESS_TESTS:
-            tests = [name for name in project.files if re.fullmatch(path, name)]
-            if tests:
-                # Files nested deeper than the first test may be test helpers.
-                tests = [name for name in tests if name.count("/") == tests[0].count("/")]
-                directories = dict.fromkeys(os.path.dirname(name) or "." for name in tests)
-                return TestCommand(
-                    command=f"{runner} {shlex.join(directories)}",
-                    reason=format_first_path_and_count(tests),
-                )
-        return None
+        unmarked = (runner for runner in RUNNERS if not runner.marker)
+        return next(filter(None, (runner.find_command(project) for runner in unmarked)), None)
+
+    output_patterns = OutputPatterns(
+        none_ran=r"^There are no tests to run$", needs_code=r"^\*\* \((?:Compile|Syntax)Error\)"
+    )
+    error_patterns = (
+        ErrorPattern(
+            r"the dependency is not available, run \"mix deps\.get\"",
+            "the Mix dependencies are not installed",
+            format_setup_hint("mix deps.get"),
+        ),
+    )
+    install_sources = (
+        ("bats", "from https://bats-core.readthedocs.io"),
+        ("mix", "with Elixir, from https://elixir-lang.org"),
+    )
+    summaries = tuple(summary for runner in RUNNERS for summary in runner.summaries)
 
     test_script_format = TestScriptFormat(
         ".sh", r"(?:.*/)?(?:ba|da|k|z)?sh(?: -[BEIPSbqsu]+)*", _find_first_expected_value

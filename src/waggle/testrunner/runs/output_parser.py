@@ -18,6 +18,7 @@ from msgspec import Struct
 
 from waggle.base.utils.terminal_codes import strip_terminal_codes
 from waggle.testrunner.ecosystems import ECOSYSTEMS, REPORTING_COMMAND
+from waggle.testrunner.ecosystems.base import RunnerSummary, SummaryCounts
 from waggle.testrunner.runs.results import NAME_CHARS_MAX, TestResults
 
 LINE_CHARS_MAX = 160
@@ -233,22 +234,30 @@ def parse_summary(output: str) -> TestResults | None:
     for patterns in (summary for ecosystem in ECOSYSTEMS for summary in ecosystem.summaries):
         totals = list(re.finditer(patterns.totals, text, re.MULTILINE))
         if totals:
-            ran, fails = map(sum, zip(*map(_parse_counts, totals), strict=True))
-            if patterns.passed and ran == fails:
-                ran += len(re.findall(patterns.passed, text, re.MULTILINE))
-            skips = _count_skips(text, totals)
-            groups = totals[0].groupdict()
-            if groups and "skipped" not in groups:  # such a total includes the skipped tests
-                ran = max(fails, ran - skips)
+            counts = _count_tests(patterns, totals, text)
             failed_names = re.findall(patterns.failed_names, text, re.MULTILINE)[:FAILED_NAMES_MAX]
             names = sorted({_TIME.sub("", name).strip()[:NAME_CHARS_MAX] for name in failed_names})
             return TestResults(
-                tests=ran,
-                fails=fails or len(names),
+                tests=counts.ran,
+                fails=counts.failed or len(names),
                 failing=tuple(names),
-                unnamed_skips=skips + len(_SKIPPED_FILE_LINE.findall(text)),
+                unnamed_skips=counts.skipped + len(_SKIPPED_FILE_LINE.findall(text)),
             )
     return None
+
+
+def _count_tests(patterns: RunnerSummary, totals: list[re.Match[str]], text: str) -> SummaryCounts:
+    """Return the sums of the summaries `totals`, which `patterns` has found in `text`."""
+    if patterns.count:
+        return patterns.count("\n".join(summary[0] for summary in totals), text)
+    ran, fails = map(sum, zip(*map(_parse_counts, totals), strict=True))
+    if patterns.passed and ran == fails:
+        ran += len(re.findall(patterns.passed, text, re.MULTILINE))
+    skips = _count_skips(text, totals)
+    groups = totals[0].groupdict()
+    if groups and "skipped" not in groups:  # such a total includes the skipped tests
+        ran = max(fails, ran - skips)
+    return SummaryCounts(ran=ran, failed=fails, skipped=skips)
 
 
 def _count_skips(text: str, totals: list[re.Match[str]]) -> int:

@@ -189,7 +189,7 @@ def _is_harness_marker(path: str) -> bool:
 
 def _find_language_suffixes(path: str) -> tuple[str, ...]:
     """Return the suffixes of the tests that could cover `path`. Any test may cover a template."""
-    languages = (ecosystem.source_suffixes for ecosystem in ECOSYSTEMS if ecosystem.markers)
+    languages = (item.source_suffixes for item in ECOSYSTEMS if item.is_one_language)
     return next((suffixes for suffixes in languages if path.endswith(suffixes)), ("",))
 
 

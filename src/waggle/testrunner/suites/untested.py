@@ -68,7 +68,7 @@ def _describe_uncovered_files(
             ),
             None,
         )
-        if owner is not None and owner.markers and not owner.is_extension_language:
+        if owner is not None and owner.is_one_language and not owner.is_extension_language:
             uncovered.setdefault(owner, []).append(path)
     return [_describe_file_group(group) for group in uncovered.values() if len(group) >= FILES_MIN]
 

@@ -29,6 +29,11 @@ NODE_TEST = (
 
 CTEST = "cmake --build build && ctest --test-dir build --output-on-failure"
 
+MIX_PROJECT = """defmodule {0}.MixProject do
+  use Mix.Project
+  def project, do: [{1}, version: "0.1.0"]
+end
+"""
 PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
     # name: files, expected commands, expected output
     "loose files": ({"calc.py": CALC, "test_calc.py": PYTEST_TEST}, "python -m pytest", "1 passed"),
@@ -87,6 +92,22 @@ PROJECTS: dict[str, tuple[dict[str, str], str, str]] = {
         },
         "python -m pytest",
         "1 passed",
+    ),
+    "Elixir umbrella": (
+        {
+            "mix.exs": MIX_PROJECT.format("All", 'apps_path: "apps"'),
+            "apps/calc/mix.exs": MIX_PROJECT.format("Calc", "app: :calc"),
+            "apps/calc/test/test_helper.exs": "ExUnit.start()\n",
+            "apps/calc/test/calc_test.exs": "defmodule CalcTest do\n  use ExUnit.Case\n"
+            '  test "doubles", do: assert(2 * 2 == 4)\nend\n',
+        },
+        "mix test",
+        "Finished in",
+    ),
+    "Lua": (
+        {"spec/calc_spec.lua": "it('doubles', function() assert.equal(4, 2 * 2) end)\n"},
+        "busted",
+        "1 success",
     ),
     "Perl": (
         {
