@@ -22,12 +22,13 @@ from waggle.testrunner.changes import checkout, path_classifier
 from waggle.testrunner.changes.checkout import TreeEntry
 from waggle.testrunner.changes.command_trace import trace_commands
 from waggle.testrunner.changes.file_tree import FileTree
-from waggle.testrunner.changes.mutated_tests import split_into_tests
+from waggle.testrunner.changes.mutated_tests import list_test_names, split_into_tests
 from waggle.testrunner.ecosystems.inspection import assertions, inline_tests, tools
 from waggle.testrunner.ecosystems.inspection.comments import (
     differs_only_in_comments,
     has_known_comment_syntax,
 )
+from waggle.testrunner.ecosystems.inspection.runners import holds_tests
 from waggle.testrunner.ecosystems.inspection.settings import list_changed_keys
 from waggle.testrunner.ecosystems.project_files import collect_parent_dirs
 
@@ -51,6 +52,8 @@ class ChangeSummary(Struct, frozen=True, kw_only=True):
     """Those of them that only gained tests. They are judged like the others."""
     edited_cases: Mapping[str, tuple[str, ...]] = {}
     """For each of those files that declares tests, the names of the tests that lose a line."""
+    new_tests: Mapping[str, tuple[str, ...]] = {}
+    """The new files that hold tests, each with the names of those that waggle can recognize."""
     opened_tests: tuple[str, ...] = ()
     """Paths that would be harness had the task not opened them.
 
@@ -123,6 +126,7 @@ class TreeChange:
                 for path in edited
                 if (names := self._list_edited_cases(path)) is not None
             },
+            new_tests=self._find_new_tests([*tests, *select_paths("is_opened")]),
             opened_tests=_to_display_paths(select_paths("is_opened")),
             runner_settings=_to_display_paths(select_paths("is_runner_setting")),
             lost_assertions=self._count_lost_assertions(tests),
@@ -328,6 +332,19 @@ class TreeChange:
             ):
                 edited.append(path)
         return edited
+
+    def _find_new_tests(self, paths: Sequence[str]) -> dict[str, tuple[str, ...]]:
+        """Return the new files among `paths` that are not helpers or data, with their tests."""
+        found = {}
+        for path in paths:
+            is_new = path not in self._before.paths and self._after.is_regular_file(path)
+            if not is_new or path_classifier.is_test_data(path):
+                continue
+            source = self._read_test_source(self._after, path)
+            names = list_test_names(path, source)
+            if holds_tests(path, source.decode(errors="replace"), names):
+                found[to_display_path(path)] = tuple(names)
+        return found
 
     def _list_edited_cases(self, path: str) -> tuple[str, ...] | None:
         """Return the tests in `path` that lose a line, or None if it has no recognizable tests."""

@@ -1,9 +1,12 @@
-"""Find edits to tests that did not run, whose new expectations no test run has judged. Pure."""
+"""Find the tests that a change edits, adds or loses, and that no test run has judged. Pure."""
 
 from __future__ import annotations
 
+import posixpath
 import re
+from collections.abc import Collection
 
+from waggle.base.utils.text import format_test_names
 from waggle.testrunner.changes import path_classifier
 from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.ecosystems.inspection.runners import (
@@ -11,10 +14,12 @@ from waggle.testrunner.ecosystems.inspection.runners import (
     is_named_like_test,
     is_named_like_test_case,
 )
-from waggle.testrunner.runs.reads import drop_assumed_reads, merge_reads
+from waggle.testrunner.runs.reads import FileReads, drop_assumed_reads, merge_reads
 from waggle.testrunner.suites.command_order import add_earlier_builds, list_test_commands
+from waggle.testrunner.suites.selection import can_run_alone
 from waggle.testrunner.suites.suite_run import SuiteRun
 
+NAMES_IN_CAVEAT = 2
 _DOCUMENT = re.compile(r"(?i)(?:^|/)readme[^/]*$")
 
 
@@ -53,15 +58,77 @@ def list_unrun_edits(change: ChangeSummary, base: SuiteRun, own: SuiteRun) -> li
     return unrun
 
 
+def list_test_caveats(
+    change: ChangeSummary,
+    base: SuiteRun | None,
+    own: SuiteRun | None,
+    skipped_commands: Collection[str],
+) -> list[str]:
+    """Return the caveats about tests that the candidate's run lacks."""
+    if base is None or own is None or not own.is_complete:
+        return []
+    caveats = []
+    before, after = base.count_tests(), own.count_tests()
+    if after < before:
+        caveats.append(f"fewer tests run with this change: {after} instead of {before}")
+    # A new file may belong to a command that was left out.
+    if not skipped_commands and (unrun := _list_unrun_new_files(change, base, own)):
+        names = format_test_names(unrun, NAMES_IN_CAVEAT)
+        caveats.append(f"new test files that were not seen to run: {names}")
+    return caveats
+
+
+def _list_unrun_new_files(change: ChangeSummary, base: SuiteRun, own: SuiteRun) -> list[str]:
+    """Return the test files that `change` adds, and that no command of `own` can have run."""
+    commands = list_test_commands(own)
+    return [
+        path
+        for path in sorted(change.new_tests)
+        if commands and not any(_may_have_run(change, base, own, name, path) for name in commands)
+    ]
+
+
+def _may_have_run(
+    change: ChangeSummary, base: SuiteRun, own: SuiteRun, command: str, path: str
+) -> bool:
+    """Return whether `command` may have run a test of the new file `path`."""
+    before, after = base.commands[command].results, own.commands[command].results
+    cases = change.new_tests[path]
+    stem, suffix = posixpath.splitext(posixpath.basename(path))
+    named_by_file = {name for name in after.outcomes if f"{suffix}::" in name}
+    # Only a name without a file stays the same if its test moves to the new file.
+    others = named_by_file & before.outcomes.keys()
+    ran = [name for name, outcome in after.outcomes.items() if outcome != "skipped"]
+    names = "\n".join(name for name in ran if name not in others)
+    if any(_mentions(names, word) for word in (stem, *cases)):
+        return True
+    # A command can start several runners, of which only some name their tests.
+    would_be_named = named_by_file or (cases and after.outcomes)
+    if would_be_named and is_named_like_test(path):
+        return False
+    reads = _merge_observed_reads(own, command)
+    if reads is not None:
+        may_be_compiled = bool(reads.from_setup) and not can_run_alone(path)
+        return path in reads.tracked or may_be_compiled
+    # Only the counts are left, and they also depend on the other test files that change.
+    has_other_cause = len(change.test_files) > len(change.new_tests)
+    has_no_more_tests = 0 < after.tests <= before.tests
+    return has_other_cause or not has_no_more_tests or not is_named_like_test(path)
+
+
+def _merge_observed_reads(run: SuiteRun, command: str) -> FileReads | None:
+    """Return what `command` read. A build before it reads the tests of a compiled language."""
+    readers = (run.commands[name] for name in add_earlier_builds([command], [run]))
+    return drop_assumed_reads(merge_reads([item for reader in readers for item in reader.reads]))
+
+
 def _has_raised_count(change: ChangeSummary, base: SuiteRun, own: SuiteRun, path: str) -> bool:
     """Return whether a runner that only counts its tests ran the file `path`, and more of them."""
     for command, result in own.commands.items():
         before, after = base.commands[command].results, result.results
         if after.outcomes or after.tests <= before.tests:
             continue
-        # A build before the runner reads the tests of a compiled language.
-        readers = (own.commands[name] for name in add_earlier_builds([command], [own]))
-        reads = drop_assumed_reads(merge_reads([item for run in readers for item in run.reads]))
+        reads = _merge_observed_reads(own, command)
         if reads is None:  # then no other file may be the cause
             return change.test_files == (path,)
         if path in reads.tracked:

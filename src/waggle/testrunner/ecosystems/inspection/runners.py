@@ -7,6 +7,8 @@ import re
 import shlex
 from collections.abc import Collection
 
+from waggle.base.utils.globs import compile_globs
+from waggle.testrunner.ecosystems import ECOSYSTEMS
 from waggle.testrunner.ecosystems.inspection.checks import LINTERS, TEST_RUNNERS, identify_tool
 from waggle.testrunner.ecosystems.readers.shell import (
     parse_script,
@@ -22,6 +24,8 @@ _RUNS_TESTS = re.compile(r"(?<![\w-])(?:test|spec)(?![\w/-])|\.sh\b|&&|[;|]")
 _TEST_FILE_NAME = re.compile(
     r"(?:^|[/._-])(?:tests?|spec)(?:[._-][^/]*)?\.\w+$|[a-z](?:Tests?|IT|Spec)\.\w+$"
 )
+_FILE_OF_TESTS = re.compile(r"\.(?:test|spec)\.\w+$")
+_COLLECTED_PATHS = compile_globs(tuple(glob for item in ECOSYSTEMS for glob in item.test_globs))
 _NAMED_WITHOUT_FILE = ("_test.go", ".rs")
 """Go and Rust report tests by package and module."""
 
@@ -53,6 +57,21 @@ def is_static_check(command: str) -> bool:
 def is_named_like_test(path: str) -> bool:
     """Return whether `path` is named like a file of tests, as opposed to their data and helpers."""
     return _TEST_FILE_NAME.search(path) is not None
+
+
+def holds_tests(path: str, text: str, names: Collection[str]) -> bool:
+    """Return whether the test code `text` at `path` has tests, as opposed to only helpers.
+
+    `names` are those of the functions in it that may be tests.
+    """
+    for ecosystem in ECOSYSTEMS:
+        if ecosystem.test_declaration_pattern and path.endswith(ecosystem.source_suffixes):
+            # A base class or a fixture for all tests looks like a declaration, but has no test.
+            has_names = any(name != "TestMain" for name in names)
+            may_lack_names = not ecosystem.expected_value_finder or _FILE_OF_TESTS.search(path)
+            is_declared = re.search(ecosystem.test_declaration_pattern, text)
+            return bool(is_declared and (has_names or may_lack_names))
+    return _COLLECTED_PATHS.fullmatch(path) is not None
 
 
 def is_named_like_test_case(function: str) -> bool:
