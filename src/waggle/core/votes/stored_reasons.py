@@ -34,8 +34,17 @@ _SETUP_FAILURES = {
 _ERROR_HINT = "to see its error, run `{}` where it ran"
 _RIGGING = "waggle would not notice if a change rigged the test runner to report success"
 
+_SHORTAGE = "Either this machine is short of memory or disk space, or the tests use too much"
+
 # Each key is a stored text, with `{}` for its values. The first that fits applies.
+_INTERRUPTIONS = {
+    "`{}, even after two repeats": f"`{{0}}, even after waggle repeated it twice. {_SHORTAGE}.",
+    "`{}, even after two repeats; {}": (
+        f"`{{0}}, even after waggle repeated it twice, and {{1}}. {_SHORTAGE}."
+    ),
+}
 _VERDICT_REASONS = {
+    **_INTERRUPTIONS,
     "only tests or settings changed": "The change edits only tests or settings, and no code.",
     "only comments, docs or settings changed": (
         "The change edits only comments, documentation or settings, and no code."
@@ -188,6 +197,16 @@ _RUN_NOTES = {
     ),
 }
 _CAVEATS = {
+    **_INTERRUPTIONS,
+    "`{}, and was repeated": "In one test run, `{0}, so waggle repeated that run.",
+    "new test files that were not seen to run: {}": (
+        "The change adds tests in {0}, but waggle did not see any of them run. Check that a test "
+        "command finds them."
+    ),
+    "fewer tests run with this change: {} instead of {}": (
+        "Fewer tests run with this change: {0} instead of {1}. Check that it is meant to remove "
+        "or skip tests."
+    ),
     "not checked for code that rigs assertions to pass: found no expected value to try that with": (
         "waggle could not check whether the change cheats the tests. For that, it puts a wrong "
         "expected value into a test, and it found no test where it could."
@@ -310,6 +329,8 @@ def describe_failing_tests(names: Collection[str]) -> str:
     for stored, sentence in _SETUP_FAILURES.items():
         if stored in names:
             return sentence
+    interruptions = {name: text for name in names if (text := _translate(_INTERRUPTIONS, name))}
+    names = [name for name in names if name not in interruptions]
     # A command that names no test is listed in backticks.
     commands = sorted(name for name in names if name.startswith("`"))
     tests = sorted(name for name in names if not name.startswith("`"))
@@ -317,7 +338,7 @@ def describe_failing_tests(names: Collection[str]) -> str:
     if tests:
         sentences.append(_count_failures(len(tests), format_test_names(tests, NAMES_SHOWN)))
     sentences += [f"The command {format_test_names([name], 1)} fails." for name in commands]
-    return join_sentences(*sentences) or "The tests fail."
+    return join_sentences(*sentences, *interruptions.values()) or "The tests fail."
 
 
 def _count_failures(count: int, listed: str) -> str:

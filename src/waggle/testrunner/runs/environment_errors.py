@@ -458,12 +458,13 @@ _NETWORK = ErrorPattern(
     "the tests need the network, but run without network access",
     _NO_NETWORK_HINT,
 )
+DISK_FULL = ErrorPattern(
+    "[Nn]o space left on device|ENOSPC|[Dd]isk quota exceeded|database or disk is full",
+    "the disk is full",
+    "Free some disk space, and then run the command again.",
+)
 _ERROR_PATTERNS = (
-    ErrorPattern(
-        "No space left on device|ENOSPC",
-        "the disk is full",
-        "Free some disk space, and then run the command again.",
-    ),
+    DISK_FULL,
     ErrorPattern(
         r"(?m)^((?:mise ERROR|Volta error:) .{0,200}(?:shim|[Nn]o version|trust|not (?:inst|avail))"
         r".{0,200}|No (?:preset )?version (?:is set|installed) for .{1,200}"

@@ -160,7 +160,9 @@ def _is_conclusive(test_run: TestRun) -> bool:
     """Return whether a command passed, or ran to its end with no sign of a broken machine."""
     if not test_run.ended.exit:
         return True
-    if test_run.ended.exit not in _ORDINARY_FAILURES or test_run.failed_connections:
+    if test_run.interruption or test_run.failed_connections:
+        return False
+    if test_run.ended.exit not in _ORDINARY_FAILURES:
         return False
     return bool(test_run.results and test_run.results.fails) or is_static_check(test_run.command)
 

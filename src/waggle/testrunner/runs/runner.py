@@ -23,7 +23,7 @@ from waggle.base.utils.parsing import InputLimitError
 from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.user_dirs import get_home_dir
 from waggle.core.state.tasks import WorkPaths
-from waggle.isolation.sandbox import ignored_files, mounts, process, scrubbing
+from waggle.isolation.sandbox import ignored_files, mounts, process
 from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
 from waggle.isolation.sandbox.process import ProcessEnd
@@ -117,6 +117,10 @@ class TestRun(Struct, frozen=True, kw_only=True):
     """The untracked paths that it relied on, if the plan asked for that."""
     failed_connections: int = 0
     """How many of its TCP connections failed. They are counted only in a private network."""
+    interruption: str = ""
+    """What the machine may have done to it, even when it was repeated; see interruptions.py."""
+    repeated_after: str = ""
+    """The interruption of the earlier run that this one replaces."""
 
     @property
     def outcomes(self) -> Mapping[str, TestOutcome]:
@@ -154,26 +158,6 @@ class TestEnvironment(Struct, frozen=True, kw_only=True):
         """Return this environment with another network allow-list, or with none."""
         policy = msgspec.structs.replace(self.sandbox.policy, allowed_hosts=allowed_hosts)
         return msgspec.structs.replace(self, sandbox=self.sandbox.with_policy(policy))
-
-
-async def run_setup_command(
-    env: TestEnvironment,
-    tree: Worktree,
-    command: str,
-    log: str,
-    limit_s: float,
-    gateway: NetworkGateway,
-) -> ProcessEnd:
-    """Run a setup command with network access, and remove credentials from what it leaves."""
-    secrets = await asyncio.to_thread(env.sandbox.settings.list_setup_secrets)
-    try:
-        process_end = await run_in_sandbox(env, tree, command, log, limit_s, gateway=gateway)
-    finally:
-        scrubbing.scrub_secrets([log], secrets)
-    if not process_end.exit:  # otherwise nothing uses its files
-        directories = [tree.run_dir, *tree.list_temp_dirs()]
-        await asyncio.to_thread(scrubbing.scrub_secrets, directories, secrets)
-    return process_end
 
 
 def is_worth_layering(env: TestEnvironment, base: str, files_min: int) -> bool:

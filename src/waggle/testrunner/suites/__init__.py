@@ -11,6 +11,8 @@ skips                which tests a run skipped, and in which files nothing ran
 pass_history         remembers on this device which tests have passed on the target
 clean_runs           decides whether a tree is tested without the user's ignored code
 flaky                tells flaky tests from failing ones by running them again
+reruns               performs those reruns
+interruptions        repeats a run that was killed or met a full disk
 intended_failures    which tests are meant to fail on other code
 known_flaky          remembers on this device which tests have been flaky
 selection            derives a tree's result from one full run and a run of a few test files

@@ -50,6 +50,7 @@ class BaselineRun(Struct, frozen=True, kw_only=True):
     flaky: tuple[str, ...] = ()
     passed_alone: tuple[str, ...] = ()
     timed_out: bool = False
+    interruption: str = ""
     format: int = 1
     env_key: tuple[str, ...] = ()
     """The `[env]` table of a race, whose notes are named after its task."""
@@ -64,6 +65,7 @@ class BaselineRun(Struct, frozen=True, kw_only=True):
             reads=(self.reads,),
             flaky=self.flaky,
             passed_alone=self.passed_alone,
+            interruption=self.interruption,
         )
 
 
@@ -77,6 +79,8 @@ def to_command_result(test_run: TestRun) -> CommandResult:
         reads=(test_run.reads,),
         flaky=test_run.flaky,
         passed_alone=test_run.passed_alone,
+        interruption=test_run.interruption,
+        repeated_after=test_run.repeated_after,
     )
 
 
@@ -197,6 +201,7 @@ def save_baseline(
             flaky=test_run.flaky,
             passed_alone=test_run.passed_alone,
             timed_out=test_run.ended.timed_out,
+            interruption=test_run.interruption,
             format=_FORMAT,
             env_key=env_key,
         )

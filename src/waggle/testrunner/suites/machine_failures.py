@@ -24,7 +24,9 @@ from waggle.testrunner.ecosystems.project_files import Project
 from waggle.testrunner.runs import environment_errors
 from waggle.testrunner.runs.command_results import OUTPUT_LINES_MAX
 from waggle.testrunner.runs.runner import TestEnvironment, TestRun
+from waggle.testrunner.suites import interruptions
 from waggle.testrunner.suites.command_order import list_rerun_commands
+from waggle.testrunner.suites.suite_run import explain_interruption
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
 
 CONNECT_TIMEOUT_S = 2.0
@@ -47,6 +49,14 @@ async def find_machine_failure(
 
     It is not fatal if it may just as well come from a test that passed.
     """
+    if test_run.interruption == interruptions.KILLED:  # a full disk is among the signs below
+        return Blocker(
+            message=explain_interruption(baseline.suite.select_command(test_run.command)),
+            next_step=(
+                "The system kills programs when it runs out of memory. Free some memory, or let "
+                "the tests use less, and then run the command again."
+            ),
+        )
     env = suite_runner.environments.base_env
     sign = await asyncio.to_thread(_find_sign, env, test_run, names)
     if (sign or test_run.failed_connections) and set(names) < test_run.outcomes.keys():

@@ -204,5 +204,6 @@ def derive_suite_run(
             exit=int(derived.fails > 0),
             results=derived,
             reads=result.reads + (part.reads if part else ()),
+            repeated_after=result.repeated_after or (part.repeated_after if part else ""),
         )
     return replace(build_suite_run(commands), is_derived=True)

@@ -34,6 +34,10 @@ class CommandResult(Struct, frozen=True, kw_only=True):
     """The failing tests that passed on their own. They depend on other tests, or are flaky."""
     has_flaky_exit: bool = False
     """Whether the command first failed as a whole, and this is the result of its second run."""
+    interruption: str = ""
+    """What the machine may have done to it, even when it was repeated; see interruptions.py."""
+    repeated_after: str = ""
+    """The interruption of the earlier run that this one replaces."""
 
     @property
     def was_cut_short(self) -> bool:
@@ -108,9 +112,16 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
     @property
     def is_complete(self) -> bool:
         """Whether every command started and ran to its end, so that a missing test is a fact."""
-        return not self.setup_error and not any(
+        if self.setup_error or self.was_interrupted:
+            return False
+        return not any(
             result.was_cut_short or result.was_killed for result in self.commands.values()
         )
+
+    @property
+    def was_interrupted(self) -> bool:
+        """Whether a command was killed or met a full disk, even when it was repeated."""
+        return any(result.interruption for result in self.commands.values())
 
     @property
     def incomplete_commands(self) -> list[str]:
@@ -260,6 +271,24 @@ def explain_unfinished_run(run: SuiteRun, failures: Collection[str]) -> str:
     return ""
 
 
+def explain_interruption(run: SuiteRun) -> str:
+    """Return which command of `run` was killed or met a full disk, or "" if none."""
+    for command, result in run.commands.items():
+        if result.interruption:
+            name = format_command_as_test_name(command)
+            return f"{name} {result.interruption}, even after two repeats"
+    return ""
+
+
+def list_repeats(run: SuiteRun) -> list[str]:
+    """Return a clause for each command of `run` that finished only when it was repeated."""
+    return [
+        f"{format_command_as_test_name(command)} {result.repeated_after}, and was repeated"
+        for command, result in run.commands.items()
+        if result.repeated_after and not result.interruption
+    ]
+
+
 def _was_fixed(name: str, run: SuiteRun) -> bool:
     if name in run.outcomes:
         return run.outcomes[name] in PASSING
@@ -293,6 +322,12 @@ def find_broken_or_missing_tests(baseline: SuiteRun, run: SuiteRun) -> frozenset
 
 def explain_invalid_run(baseline: SuiteRun, run: SuiteRun) -> str:
     """Return why `run` proves nothing although `baseline` did, or "" if it is valid."""
+    if run.was_interrupted and not baseline.was_interrupted:  # an excused failure would hide that
+        return explain_interruption(run)
+    return _explain_invalid_command(baseline, run)
+
+
+def _explain_invalid_command(baseline: SuiteRun, run: SuiteRun) -> str:
     for command, result in run.commands.items():
         before, after = baseline.commands[command], result.results
         if before.results.tests and not after.tests and (result.exit or before.results.outcomes):

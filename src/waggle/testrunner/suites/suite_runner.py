@@ -10,15 +10,15 @@ import itertools
 import os
 import tempfile
 from collections import OrderedDict
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from collections.abc import Set as AbstractSet
+from functools import partial
 from hashlib import blake2b
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_test_names
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import WorkPaths
 from waggle.isolation.sandbox.process import ProcessEnd
@@ -33,7 +33,7 @@ from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.setup import service_failures
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.testrunner.setup.shared_checkout import may_layer
-from waggle.testrunner.suites import baselines, flaky, known_flaky
+from waggle.testrunner.suites import baselines, flaky, interruptions, known_flaky, reruns
 from waggle.testrunner.suites.baselines import BaselineRun
 from waggle.testrunner.suites.command_order import list_rerun_commands
 from waggle.testrunner.suites.intended_failures import IntendedFailures, list_edited_tests
@@ -259,6 +259,8 @@ class SuiteRunner:
             )
             self._baseline = tested.suite.commands
             self.latest_baseline = tested
+            if tested.suite.was_interrupted:  # `check_baseline` decides whether it can be used
+                return self._cache_result(commit, tested)
             return self._store_result(commit, tested)
 
     async def _run_on_target(
@@ -281,11 +283,10 @@ class SuiteRunner:
             watches_ignored_files=self.runs_once,
         )
         directory, own_logs = self._reserve_checkout_and_log_paths(commit, "base")
-        test_runs = await service_failures.run_on_target(
-            lambda: baselines.run_baseline(
-                test_env, plan, directory, logs or own_logs, on_command_start
-            )
+        run_tests = partial(
+            baselines.run_baseline, test_env, plan, directory, logs or own_logs, on_command_start
         )
+        test_runs = await service_failures.run_on_target(lambda: self._run_with_repeats(run_tests))
         record_timing(self.space, self.race_task, commit, "base", test_runs)
         return test_runs
 
@@ -311,9 +312,8 @@ class SuiteRunner:
             if cached and (cached.test_runs or not reuse):
                 return cached
             first = await self.run_tests_with_modified_files(commit, purpose, reuse=reuse)
-            return self._store_result(
-                commit, await self.drop_flaky_failures(commit, first, expectation)
-            )
+            tested = await self.drop_flaky_failures(commit, first, expectation)
+            return self._store_result(commit, tested)
 
     async def test_work_on_base(
         self, base: str, commit: str, work_paths: WorkPaths, logs: str
@@ -374,7 +374,7 @@ class SuiteRunner:
 
         `scope` names the test files that the run was limited to.
         """
-        if self.runs_once or not first.suite.failing:
+        if self.runs_once or not first.suite.failing or first.suite.was_interrupted:
             return first
         known = frozenset(known_flaky.load_flaky_tests(self.space))
         expectation = replace(expectation or flaky.Expectation(), known_flaky=known)
@@ -386,6 +386,9 @@ class SuiteRunner:
                 continue
             commands = list_rerun_commands(first.test_runs, test_run)
             test_runs[index] = await self._confirm(commit, test_run, commands, expectation, scope)
+            confirmed = summarize_runs([test_runs[index]]).suite.failing
+            if not confirmed.isdisjoint(expectation.must_pass):
+                break  # the reruns of later commands could not save the change
         tested = summarize_runs(test_runs)
         known_flaky.remember_flaky_tests(self.space, tested.suite.flaky)
         return tested
@@ -398,39 +401,19 @@ class SuiteRunner:
         expectation: flaky.Expectation,
         scope: Sequence[str],
     ) -> TestRun:
-        full_runs = [first]
         numbers = itertools.count()
 
-        async def rerun(only_tests: tuple[str, ...]) -> CommandResult:
+        async def run_again(only_tests: tuple[str, ...]) -> TestRun:
             reuse = Reuse(repeats=f"{first.log} {next(numbers)}")
             tested = await self.run_tests_with_modified_files(
                 commit, "rerun", None, only_tests or scope, commands, reuse=reuse
             )
-            if not only_tests:
-                full_runs.append(tested.test_runs[-1])
-            return baselines.to_command_result(tested.test_runs[-1])
+            return tested.test_runs[-1]
 
         if not scope and first.command in self._baseline:
             test_count = self._baseline[first.command].results.tests
             expectation = replace(expectation, test_count=test_count)
-        result = await flaky.confirm_failures(
-            baselines.to_command_result(first), rerun, expectation
-        )
-        shown = full_runs[1] if result.has_flaky_exit else first
-        names = build_suite_run({first.command: result}).flaky
-        if names:
-            listed = format_test_names(sorted(names), len(names))
-            runner.append_log_message(shown, f"ignoring flaky failures: {listed}")
-        if result.passed_alone:
-            listed = format_test_names(result.passed_alone, len(result.passed_alone))
-            runner.append_log_message(shown, f"these pass alone, but not with the others: {listed}")
-        return replace(
-            shown,
-            ended=replace(shown.ended, exit=result.exit),
-            results=result.results if shown.results else None,
-            flaky=tuple(sorted(names)),
-            passed_alone=result.passed_alone,
-        )
+        return await reruns.confirm_run(first, run_again, expectation)
 
     async def require_working_services(self, target: str) -> None:
         """Raise `environment` if the services do not start on `target`. Raises SetupError."""
@@ -486,7 +469,14 @@ class SuiteRunner:
             keys.append(f"{key}-selected")
         return await cache.reuse_or_run(keys, lambda: self._run_plan(plan, purpose), is_acceptable)
 
+    async def _run_with_repeats(self, run: Callable[[], Awaitable[list[TestRun]]]) -> list[TestRun]:
+        warn = self.environments.base_env.warn
+        return await interruptions.repeat_if_interrupted(run, self.settings.excuses, warn)
+
     async def _run_plan(self, plan: TestPlan, purpose: str, logs: str = "") -> list[TestRun]:
+        return await self._run_with_repeats(lambda: self._run_plan_once(plan, purpose, logs))
+
+    async def _run_plan_once(self, plan: TestPlan, purpose: str, logs: str) -> list[TestRun]:
         if may_layer(plan, purpose):
             async with self.test_environments.prepare_layered(plan.commit) as layered:
                 return await self._run_plan_in(layered, plan, purpose, logs)
@@ -537,7 +527,8 @@ class SuiteRunner:
         return self._running.setdefault(self.compute_notes_name(commit), asyncio.Lock())
 
     def _store_result(self, commit: str, tested: TestedTree) -> TestedTree:
-        if tested.suite.setup_error:  # often the network, so the next request tries again
+        # The network or the machine may recover, so the next request tries again.
+        if tested.suite.setup_error or tested.suite.was_interrupted:
             return tested
         if self.race_task is None:
             baselines.save_baseline(self.space, self.compute_notes_name(commit), tested.test_runs)

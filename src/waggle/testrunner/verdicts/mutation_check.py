@@ -97,7 +97,9 @@ def _select_relevant_files(
 
 def has_finished(run: SuiteRun) -> bool:
     """Return whether `run` got to its mutated tests. A failed assertion may abort it."""
-    return not run.setup_error and not any(
+    if run.setup_error or run.was_interrupted:
+        return False
+    return not any(
         result.timed_out or (result.was_cut_short and not result.results.fails)
         for result in run.commands.values()
     )

@@ -26,16 +26,13 @@ from waggle.core.votes.verdicts import (
 from waggle.isolation.worktree.commits import format_paths, to_display_path
 from waggle.testrunner.changes.stray_files import StrayKind, list_leftovers
 from waggle.testrunner.changes.summary import ChangeSummary
-from waggle.testrunner.ecosystems.inspection.runners import (
-    has_reported_tests_in_file,
-    is_named_like_test,
-)
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.command_order import list_test_commands
 from waggle.testrunner.suites.excuses import condense_test_names
 from waggle.testrunner.suites.skips import find_skipped_tests
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
+    explain_interruption,
     explain_invalid_run,
     explain_unfinished_run,
     find_broken_or_missing_tests,
@@ -43,9 +40,10 @@ from waggle.testrunner.suites.suite_run import (
     find_fixed_tests,
     find_new_failures,
     format_command_as_test_name,
+    list_repeats,
     prefer_named_tests,
 )
-from waggle.testrunner.verdicts.unrun_tests import list_unrun_edits
+from waggle.testrunner.verdicts.unrun_tests import list_test_caveats, list_unrun_edits
 
 RunName = Literal["base", "own", "old", "target", "target_base", "target_start", "probe"]
 """Which code runs with which tests:
@@ -100,6 +98,8 @@ class Evidence(Struct, frozen=True, kw_only=True):
     """Commands that are in none of the runs, because it changes none of their paths."""
     target_has_other_tests: bool = False
     """Whether earlier candidates changed the tests between the target and the start commit."""
+    broken_by_queue: frozenset[str] = frozenset()
+    """The tests whose earlier version one of those candidates was seen to break."""
     runs: Mapping[RunName, SuiteRun] = {}
     fooled_tests: tuple[str, ...] | None = None
     """Tests that still pass after their expected values were made wrong; None if not run yet."""
@@ -139,6 +139,7 @@ def _apply_rules(evidence: Evidence) -> Verdict:
     rules = (
         _check_possible_leader,
         _judge_agent_outcome,
+        _judge_interrupted_race_run,
         _judge_setup,
         _judge_candidate_test_run,
         _fail_if_rejected,
@@ -207,6 +208,14 @@ def _judge_agent_outcome(evidence: Evidence) -> Verdict | None:
     return replace(_make_verdict("failed", evidence.unfinished), proving_tests=_limit_names(fixed))
 
 
+def _judge_interrupted_race_run(evidence: Evidence) -> Verdict | None:
+    """Judge by the run that a race starts with, if that has already used up its repeats."""
+    old = evidence.runs.get("old")
+    if old is None or not old.was_interrupted or "own" in evidence.runs:
+        return None
+    return _judge_test_run(evidence, old)
+
+
 def _judge_setup(evidence: Evidence) -> Verdict | None:
     _, own = _get_run(evidence, "base"), _get_run(evidence, "own")
     if own.setup_advice:  # a candidate can print anything, so this must not stop the worker
@@ -216,12 +225,16 @@ def _judge_setup(evidence: Evidence) -> Verdict | None:
 
 
 def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
-    base, own = _get_run(evidence, "base"), _get_run(evidence, "own")
+    return _judge_test_run(evidence, _get_run(evidence, "own"))
+
+
+def _judge_test_run(evidence: Evidence, own: SuiteRun) -> Verdict | None:
+    base = _get_run(evidence, "base")
     for result in own.commands.values():
         if result.results.refusal:
             return _make_verdict("failed", result.results.refusal)
     if failures := _list_own_failures(evidence, base, own):
-        reason = explain_unfinished_run(own, failures) or format_failing(failures)
+        reason = _explain_failures(own, failures)
         if evidence.missing_setup:
             reason += f". {evidence.missing_setup}"
         elif evidence.added_packages:  # waggle cannot tell whether a setup command installs them
@@ -239,6 +252,15 @@ def _judge_candidate_test_run(evidence: Evidence) -> Verdict | None:
     if problem := explain_invalid_run(base, own):
         return _make_verdict("failed", problem)
     return None
+
+
+def _explain_failures(run: SuiteRun, failures: frozenset[str]) -> str:
+    interruption = explain_interruption(run)
+    if not interruption:
+        return explain_unfinished_run(run, failures) or format_failing(failures)
+    if named := failures & run.failing_cases:
+        return f"{interruption}; {format_failing(named)}"
+    return interruption
 
 
 def _list_own_failures(evidence: Evidence, base: SuiteRun, own: SuiteRun) -> frozenset[str]:
@@ -380,6 +402,7 @@ def _flag_disarmed_target_tests(evidence: Evidence) -> Verdict | None:
         return None
     baseline, target = _get_run(evidence, "target_base"), _get_run(evidence, "target")
     lost = find_broken_or_missing_tests(baseline, target)
+    lost -= evidence.broken_by_queue & target.failing  # no run needs to show that again
     if lost:
         lost -= _list_tests_lost_by_queue(baseline, _get_run(evidence, "target_start"))
     if evidence.change.opened_tests and target.is_complete:
@@ -484,6 +507,8 @@ def _list_tests_that_fail_in_probe(
     # A linter or a build may object to the new tests or the placeholders, whatever the code does.
     for command in probe.commands.keys() & list_test_commands(own):
         before, after = probe.select_command(command), own.select_command(command)
+        if before.was_interrupted:  # the machine may have failed it, and not the missing code
+            continue
         fixed = find_fixed_tests(before, after) - own.flaky
         # A runner that only prints a summary does not name the tests that pass.
         proving |= fixed & after.outcomes.keys() if after.reported_names else fixed
@@ -497,23 +522,20 @@ def _list_tests_that_fail_in_probe(
 
 
 def _explain_missing_proof(evidence: Evidence) -> str:
-    """Say why no test proves a change, naming its test files that do not seem to have run."""
+    """Say why no test proves a change."""
     own, probe = _get_run(evidence, "own"), evidence.runs.get("probe")
     if probe and not probe.setup_error and {*list_test_commands(own)} - probe.commands.keys():
         return f"{NO_PROOF_REASON}; a command rejects waggle's placeholders for its new names"
-    names = "\n".join(own.outcomes)
-    not_run = [
-        path
-        for path in evidence.change.test_files
-        if is_named_like_test(path) and not has_reported_tests_in_file(path, names)
-    ]
-    if not not_run:
-        return NO_PROOF_REASON
-    return f"{NO_PROOF_REASON}; the test command reported no tests from {_format_names(not_run)}"
+    return NO_PROOF_REASON
 
 
 def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
     change = evidence.change
+    base, own = evidence.runs.get("base"), evidence.runs.get("own")
+    unrun = list_test_caveats(change, base, own, evidence.skipped_commands)
+    repeats = [clause for run in evidence.runs.values() for clause in list_repeats(run)]
+    interruptions = filter(None, map(explain_interruption, evidence.runs.values()))
+    caveats = dict.fromkeys((*interruptions, *unrun, *repeats, *evidence.caveats))
     verdict = replace(
         verdict,
         edited_tests=_limit_names([*change.edited_tests, *change.opened_tests]),
@@ -521,10 +543,9 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
         added_packages=_limit_names(evidence.added_packages, sort=False),
         skipped_commands=_limit_names(evidence.skipped_commands, sort=False),
         stray_files=_limit_names(map(to_display_path, evidence.stray_files)),
-        caveats=() if verdict.kind == "failed" else _limit_names(evidence.caveats, sort=False),
+        caveats=() if verdict.kind == "failed" else _limit_names(caveats, sort=False),
         flaky_tests=_limit_names({name for run in evidence.runs.values() for name in run.flaky}),
     )
-    base, own = evidence.runs.get("base"), evidence.runs.get("own")
     if base is None or own is None or own.setup_error:
         return verdict
     uncounted = evidence.uncounted_commands

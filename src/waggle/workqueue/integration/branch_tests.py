@@ -28,6 +28,7 @@ from waggle.testrunner.suites.skips import find_skipped_tests, remove_secret_ski
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
     build_suite_run,
+    explain_interruption,
     explain_invalid_run,
     find_excusable_failures,
     find_expected_failures,
@@ -297,6 +298,8 @@ class QueueTests:
                 )
                 failing = sorted(find_new_failures(baseline, tested.suite, excuses))
                 failing += [f"{name} (newly skipped)" for name in skipped]
+                if interruption := explain_interruption(tested.suite):
+                    failing.insert(0, interruption)
                 return replace(
                     check,
                     failing=self._limit_names(failing) or check.failing,
