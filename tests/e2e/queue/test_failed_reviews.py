@@ -82,6 +82,26 @@ def test_another_model_reviews_and_works_while_one_is_at_its_limit(team):
     assert team.json("status")["work"]["resting"] == []
 
 
+@pytest.mark.usefixtures("without_remote")
+def test_only_a_person_has_a_paused_client_tried_again(team):
+    def wait_for(worker, text):
+        assert any(text in (row.get("message") or "") for row in worker.iter_events()), worker.seen
+
+    install_claude(team)
+    exhaust_model(team, "opus", seconds=7200)
+    team.add_task("first")
+    for options, tries in [((), 1), ((), 2), (("--until=stopped",), 2)]:
+        worker = team.start("work", "--agent=claude:opus", "--no-reviewer", *options)
+        wait_for(worker, "run `waggle resume`")
+        assert team.count_marks("opus-work") == tries
+        if options:  # as under a service manager
+            (team.marks / "opus.limit").unlink()
+            team.json("resume")
+            worker.wait_for_event("ended")
+        worker.process.terminate()
+        worker.finish()
+
+
 @pytest.mark.usefixtures("critic", "without_remote")
 def test_worker_waits_for_the_limit_of_its_only_reviewer(team):
     install_claude(team)

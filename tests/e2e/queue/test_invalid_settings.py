@@ -71,6 +71,14 @@ def test_worker_waits_although_only_the_settings_could_name_an_agent(team, text)
     stop(worker)
 
 
+def test_misspelt_budget_stops_only_a_worker(team):
+    push_settings(team, "[budget]\nnigth = 1\n")
+    team.git("pull", "-q", "--ff-only")
+    raced = team.waggle("race", "Add a page", "--agent", "touch page.md")
+    assert raced.status == 0, raced
+    assert "did you mean night" in team.expect_error("work", "--agent", "true")[1]["message"]
+
+
 def test_worker_goes_on_without_effects_while_their_file_is_invalid(team):
     task = team.add_task("page")
     with team.space() as space:

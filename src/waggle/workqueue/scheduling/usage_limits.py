@@ -37,22 +37,24 @@ def get_agent_backoffs(
     replica: str,
     now_ms: int,
     started_ms: int = 0,
+    retry_ms: int = 0,
 ) -> dict[str, AgentBackoff]:
     """Return the agents that back off on the device `replica`, by their commands in the log.
 
     A client that reports when its limit ends waits until then. One whose runs end immediately
     without changes twice in a row is assumed to be at a limit whose message waggle does not
-    recognize. `started_ms` is when the worker was started.
+    recognize. `started_ms` is when the worker was started. `retry_ms` is when a person last asked
+    for another try, perhaps after logging in to another account; that ends all earlier backoffs.
     """
     local_attempts = [
         attempt
         for attempt in attempts
         if attempt.replica == replica and not _is_outdated_pause(attempt, started_ms)
     ]
-    backoffs = _back_off_after_attempts(local_attempts)
+    backoffs = _back_off_after_attempts(local_attempts, retry_ms)
     for outage in outages:
         # A refused query costs nothing, and the user may have bought credit before the restart.
-        if outage.replica == replica and outage.at_ms >= started_ms:
+        if outage.replica == replica and outage.at_ms >= max(started_ms, retry_ms):
             name = command_lines.resolve_logged_spec(outage.command).name
             reason = end_sentence(f"{name} was paused: {describe_outage(outage.kind)}")
             until_ms = find_pause_end_ms(outage.at_ms, outage.until_ms)
@@ -61,7 +63,7 @@ def get_agent_backoffs(
     return {agent: backoff for agent, backoff in backoffs.items() if backoff.until_ms > now_ms}
 
 
-def _back_off_after_attempts(attempts: Iterable[Attempt]) -> dict[str, AgentBackoff]:
+def _back_off_after_attempts(attempts: Iterable[Attempt], retry_ms: int) -> dict[str, AgentBackoff]:
     backoffs: dict[str, AgentBackoff] = {}
     early_exits: Counter[str] = Counter()
     ended = [attempt for attempt in attempts if attempt.outcome != "running"]
@@ -73,13 +75,14 @@ def _back_off_after_attempts(attempts: Iterable[Attempt]) -> dict[str, AgentBack
             until_ms = find_pause_end_ms(attempt.ended_ms, attempt.until_ms)
             # A pause that gives no time must not shorten the backoff of one that did.
             may_replace = attempt.until_ms or until_ms >= backoffs.get(agent, _NO_BACKOFF).until_ms
-            if attempt.at_limit and may_replace:
+            if attempt.at_limit and may_replace and attempt.ended_ms >= retry_ms:
                 cause = attempt.note or "it was unavailable"
                 reason = end_sentence(f"{attempt.agent} was paused: {cause}")
                 backoffs[agent] = AgentBackoff(until_ms, reason)
             continue  # that its worker stopped it says nothing about the client
         early_exits[agent] = early_exits[agent] + 1 if attempt.ended_early else 0
-        if early_exits[agent] >= EARLY_EXITS_MAX:
+        # The count outlives a retry, so that one more early exit pauses the agent again.
+        if early_exits[agent] >= EARLY_EXITS_MAX and attempt.ended_ms >= retry_ms:
             backoffs[agent] = _back_off_after_early_exits(attempt, early_exits[agent])
         else:
             backoffs.pop(agent, None)

@@ -11,6 +11,7 @@ from waggle.agents.runs.availability import OUTAGE_MS_MAX
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.state.pauses import get_last_resume_ms
 from waggle.workqueue.integration.model import Attempt, QueueState
 from waggle.workqueue.scheduling.review_turns import ReviewTurn, find_review_turn
 from waggle.workqueue.scheduling.usage_limits import get_agent_backoffs
@@ -27,6 +28,7 @@ class Reviewers:
         pool: Sequence[str] = (),
         is_disabled: bool = False,
         started_ms: int = 0,
+        manual_start_ms: int = 0,
         has_end_time: bool = False,
     ) -> None:
         self.named = named
@@ -38,6 +40,7 @@ class Reviewers:
         self._space = space
         self._is_disabled = is_disabled
         self._started_ms = started_ms
+        self._manual_start_ms = manual_start_ms
         self._has_end_time = has_end_time
 
     def list_suitable(self, authors: Sequence[str]) -> list[str]:
@@ -50,10 +53,14 @@ class Reviewers:
         """Return who reviews the work of `authors` after `failures`; None if nobody here does."""
         space, now_ms = self._space, self._space.runtime.now_ms()
         outages = list_outages(space.refresh_view(), now_ms - OUTAGE_MS_MAX)
+        retry_ms = max(self._manual_start_ms, get_last_resume_ms(space.view.db, now_ms))
+        backoffs = get_agent_backoffs(
+            self.attempts, outages, space.replica, now_ms, self._started_ms, retry_ms
+        )
         return find_review_turn(
             self.list_suitable(authors),
             [failure for failure in failures if failure.replica == space.replica],
-            get_agent_backoffs(self.attempts, outages, space.replica, now_ms, self._started_ms),
+            backoffs,
             now_ms=now_ms,
             started_ms=self._started_ms,
             has_end_time=self._has_end_time,

@@ -15,6 +15,7 @@ from waggle.base.utils.text import format_count, format_local_time, join_sentenc
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.assignees import find_start_obstacle
 from waggle.core.state.ignored_decisions import list_trust_actions
+from waggle.core.state.pauses import get_last_resume_ms
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.model import QueuedTask, QueueState
 from waggle.workqueue.scheduling.endpoint_turns import EndpointTurns
@@ -283,6 +284,7 @@ class StartConditions(Struct, frozen=True):
         return join_sentences(
             f"The worker will wait until {until} before it tries an agent again.",
             sanitize_line(first.reason, len(first.reason)),
+            "To try it sooner, for example after changing accounts, run `waggle resume`.",
         )
 
     def find_resume_ms(self, queue_state: QueueState) -> int:
@@ -299,8 +301,10 @@ class StartConditions(Struct, frozen=True):
 
     def _find_backoffs(self, queue: QueueState) -> dict[str, AgentBackoff]:
         """Return the backoff of each of the worker's agents that has one."""
+        now_ms = self.now_ms()
+        retry_ms = max(self.options.manual_start_ms, get_last_resume_ms(self.space.view.db, now_ms))
         logged = get_agent_backoffs(
-            queue.attempts, queue.outages, self.space.replica, self.now_ms(), self.started_ms
+            queue.attempts, queue.outages, self.space.replica, now_ms, self.started_ms, retry_ms
         )
         commands = {agent: command_lines.abbreviate_home(agent) for agent in self.options.agents}
         return {agent: logged[command] for agent, command in commands.items() if command in logged}

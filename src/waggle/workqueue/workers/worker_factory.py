@@ -117,7 +117,7 @@ class WorkerFactory:
 
         Raise the same errors as reading and resolving the policy.
         """
-        loaded_policy = policy.read_policy(self._repository, target_commit)
+        loaded_policy = policy.read_policy(self._repository, target_commit, needs_budget=True)
         services = policy.load_services(self._repository, loaded_policy.policy, target_commit)
         running = self.test_env.sandbox.policy.services
         has_same_files = (services and services.files) == (running and running.files)
@@ -221,6 +221,7 @@ class WorkerFactory:
             pool=options.agents if arguments.agents_review else (),
             is_disabled=not arguments.agents_review,
             started_ms=self._started_ms,
+            manual_start_ms=options.manual_start_ms,
             has_end_time=options.until_ms is not None,
         )
         delivery = DeliveryContext(

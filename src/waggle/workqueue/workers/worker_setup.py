@@ -42,6 +42,8 @@ class WorkerOptions(Struct, frozen=True, kw_only=True):
     labels: tuple[str, ...] = ()
     until_ms: int | None = None
     """The end time, or None to stop when nothing is left to do."""
+    manual_start_ms: int = 0
+    """When a person started the worker, or 0 if a service manager may have done so."""
     max_tasks: int | None = None
     """How many tasks the worker takes before it exits."""
     allows_failing_target: bool = False
@@ -136,6 +138,8 @@ class WorkerSummary(Struct, frozen=True, kw_only=True):
     snapshot: Snapshot
     started: int
     landed: tuple[str, ...]
+    kept_both: dict[str, tuple[str, ...]] = {}
+    """For each of `landed`: the files in which its merge kept two insertions."""
     not_landed: str | None = None
     """Why the branch's final tip could not land."""
     not_started: str | None = None

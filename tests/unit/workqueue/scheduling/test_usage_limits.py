@@ -81,3 +81,12 @@ def test_outage_lasts_until_its_named_end_or_until_the_next_worker() -> None:
     outages = [replace(OUTAGE, until_ms=9_000_000), OUTAGE]
     assert get_agent_backoffs((), outages, "a", 2000)["x"].until_ms == 9_000_000
     assert get_agent_backoffs((), outages, "a", 2000, started_ms=1500) == {}
+
+
+def test_a_request_for_another_try_ends_each_earlier_backoff_once() -> None:
+    limited = replace(ATTEMPT, outcome="paused", at_limit=True, until_ms=9_000_000, ended_ms=1000)
+    early = replace(ATTEMPT, outcome="spent", ended_early=True, ended_ms=1000)
+    for earlier in (limited, early):
+        assert get_agent_backoffs([earlier] * 2, [OUTAGE], "a", 2000, retry_ms=1500) == {}
+        again = [earlier, earlier, replace(earlier, ended_ms=1600)]
+        assert [*get_agent_backoffs(again, (), "a", 2000, retry_ms=1500)] == ["x"]

@@ -296,6 +296,7 @@ def create_worker_factory(
             max_tasks=request.max_tasks,
             labels=request.label,
             until_ms=until_ms,
+            manual_start_ms=0 if _may_be_service(context, request) else context.runtime.now_ms(),
             land=request.land,
             allows_failing_target=request.allow_failing_target,
         ),
@@ -316,3 +317,11 @@ def create_worker_factory(
         listen=context.on_event,
         now_ms=context.runtime.now_ms,
     )
+
+
+def _may_be_service(context: Context, request: WorkRequest) -> bool:
+    """Return whether the worker may be one that is restarted every few minutes without a person."""
+    if context.interactive:
+        return False
+    is_under_systemd = "INVOCATION_ID" in context.environ
+    return request.until == "stopped" or is_under_systemd

@@ -74,7 +74,8 @@ def pause(context: Context, *, reason: ReasonOpt = "") -> Paused:
 def resume(context: Context) -> Paused:
     """Resume `waggle work` on all devices.
 
-    This ends `waggle pause`. Only a person can do this, not an agent.
+    This ends `waggle pause`. Workers also try each client once that a usage limit or an error has
+    paused. Only a person can do this, not an agent.
     """
     return _record_pause_decision(context, "", over=True)
 

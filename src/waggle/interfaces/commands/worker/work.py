@@ -43,8 +43,11 @@ from waggle.interfaces.commands.landing.output import (
 )
 from waggle.interfaces.commands.landing.risky_changes import (
     RiskyChange,
+    WarnedChange,
     format_risky_changes,
+    format_warned_changes,
     list_risky_changes,
+    list_warned_changes,
 )
 from waggle.interfaces.commands.members.enroll import (
     enroll_or_ensure_store,
@@ -131,6 +134,8 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
     """Which reviews stay owed because the reviewers failed, and what to do about it."""
     high_risk: tuple[RiskyChange, ...] = ()
     """Those of `landed` whose risk a reviewer graded as high."""
+    warned: tuple[WarnedChange, ...] = ()
+    """Those of `landed` that have warnings."""
     host_notices: tuple[HostNotice, ...] = ()
     """What the host said when it accepted the latest landings, with each text only once."""
     goals: tuple[GoalStatus, ...] = ()
@@ -147,6 +152,7 @@ def _format_queue_run_result(result: QueueRunResult) -> Iterator[str | UserActio
     for answers in result.answers:
         yield from format_answered_task(answers, SUMMARY if len(result.answers) == 1 else BRIEF)
     yield from format_risky_changes(result.high_risk)
+    yield from format_warned_changes(result.warned)
     yield from format_branch_status(result.branch)
     yield from format_effect_tasks(result.effects)
     yield from format_goals(result.goals)
@@ -318,6 +324,7 @@ def _process_queue(
         branch=branch,
         not_landed=(summary.not_landed or summary.not_reviewed) if request.land else None,
         not_reviewed=summary.not_reviewed,
+        warned=list_warned_changes(context.space, summary.kept_both),
         high_risk=list_risky_changes(context.space, summary.landed),
         forge=list_active_linked_tasks(context.space),
         forge_problems=poller.problems,
@@ -348,7 +355,7 @@ def _read_first_policy(
     The worker then reports the mistake as it does one that arrives later.
     """
     try:
-        loaded_policy = policy.read_policy(context.repository, onto.commit)
+        loaded_policy = policy.read_policy(context.repository, onto.commit, needs_budget=True)
         policy.load_services(context.repository, loaded_policy.policy, onto.commit)
     except InvalidError:
         if may_wait:  # a service is not restarted after an error in its settings
