@@ -75,10 +75,17 @@ def build_claims(report: AgentReport, tokens: int | None, message: str | None) -
     )
 
 
-def complete_report(space: LocalSpace, report: AgentReport, message: str) -> AgentReport:
-    """Return `report` with what it lacks and the agent's final `message` has."""
+def complete_report(
+    space: LocalSpace, report: AgentReport, message: str, echoed_prompt: str = ""
+) -> AgentReport:
+    """Return `report` with what it lacks and the agent's final `message` has.
+
+    `echoed_prompt` is the prompt of an agent that may print it too.
+    """
+    commit_message = final_message.find_unechoed_commit_message(message, echoed_prompt)
+    message = final_message.drop_echoed_lines(message, echoed_prompt)
     summary = sanitize_commit_message(space, final_message.find_change_summary(message))
-    text = (report.message or "").strip() or final_message.find_commit_message(message)
+    text = (report.message or "").strip() or commit_message
     return msgspec.structs.replace(report, message=text, summary=report.summary or summary)
 
 

@@ -102,6 +102,26 @@ def drop_echoed_lines(message: str, prompt: str) -> str:
     return "\n".join(line for line in message.split("\n") if line.strip() not in echoed).strip()
 
 
+def find_unechoed_commit_message(message: str, prompt: str) -> str:
+    """Return the commit message in `message`, from an agent that may have echoed its `prompt`.
+
+    The agent's own block is read as it is, since it may well repeat the task's title.
+    """
+    lines = [line.strip() for line in message.split("\n") if line.strip()]
+    starts = [index for index, line in enumerate(lines) if _COMMIT_LINE.match(line)]
+    if not starts:
+        return ""
+    start = starts[-1]
+    prompt_lines = [line.strip() for line in prompt.splitlines() if line.strip()]
+    marker_with_neighbors = "\n".join(lines[max(start - 1, 0) : start + 2])
+    starts_in_echo = marker_with_neighbors in "\n".join(prompt_lines)
+    # No commit message has the line of waggle's instructions that asks for one.
+    ends_in_echo = any(COMMIT_MARKER in line for line in lines[start + 1 :] if line in prompt_lines)
+    if starts_in_echo or ends_in_echo:
+        message = drop_echoed_lines(message, prompt)
+    return find_commit_message(message)
+
+
 def find_marked_question(message: str) -> str:
     """Return everything after the first `QUESTION:` that starts a line outside a code block."""
     lines = remove_follow_ups(message).split("\n")

@@ -15,6 +15,7 @@ from waggle.isolation.clients.output.final_message import (
     find_commit_message,
     find_marked_question,
     find_report,
+    find_unechoed_commit_message,
     split_follow_ups,
     truncate_middle,
 )
@@ -184,3 +185,19 @@ def test_a_cut_is_visible_and_between_words() -> None:
         cut = truncate_middle(f"first {'middle ' * 50}last", limit)
         assert len(cut) <= limit
         assert set(cut.split()) - {"middle"} == {"first", "[...]", "last"}
+
+
+@pytest.mark.parametrize(
+    ("message", "expected"),
+    [
+        ("Done.\nCOMMIT MESSAGE:\nAdd orders\n\nThe shop needs them.", "Add orders"),
+        ("{prompt}\nDone.\nCOMMIT MESSAGE:\nAdd orders", "Add orders"),
+        ("COMMIT MESSAGE:\nAdd orders", "Add orders"),
+        ("{prompt}", ""),
+        ("user\nThe last agent said:\nCOMMIT MESSAGE:\nTry orders\nDone.", ""),
+    ],
+)
+def test_commit_message_may_repeat_the_prompt_unless_it_is_an_echo(message, expected) -> None:
+    prompt = "Add orders\nThe last agent said:\nCOMMIT MESSAGE:\nTry orders"
+    found = find_unechoed_commit_message(message.format(prompt=prompt), prompt)
+    assert found.partition("\n")[0] == expected
