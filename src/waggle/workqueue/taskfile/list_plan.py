@@ -189,10 +189,17 @@ def plan_import(
     outcome.refused = [describe_item(item, item.problem) for item in items if item.problem]
     _plan_missing_items(plan, task_list, records)
     outcome.notes += _list_status_notes(plan.steps)
+    outcome.notes += _explain_lack_of_open_tasks(plan.steps)
     outcome.notes += _warn_of_revived_tasks(plan, records)
     outcome.notes += _warn_of_unknown_parents(items)
     _report_unknown_dependencies(plan, task_list)
     return plan
+
+
+def _explain_lack_of_open_tasks(steps: Sequence[ImportStep]) -> Iterator[str]:
+    """Yield why no item becomes a new open task. Skipped and refused items have their own text."""
+    if steps and all(step.record is None and is_finished(step.item) for step in steps):
+        yield "Nothing is queued, because the file marks each of its tasks as done or cancelled."
 
 
 def _warn_of_unknown_parents(items: Sequence[SourceTask]) -> Iterator[str]:

@@ -105,15 +105,15 @@ def test_bullets_beside_a_table_that_marks_its_tasks_are_notes(
     assert list_ready(device) == ["a"]
 
 
-def test_checkboxes_in_an_unread_table_still_mark_where_the_tasks_are(device):
-    result = device.import_text("- run the tests\n\n| Urgent | What |\n|-|-|\n| [ ] | a |\n")
-    assert [part.line for part in result.skipped] == [1, 3]
-    assert list_ready(device) == []
+def test_an_import_that_queues_nothing_says_why(device):
+    (note,) = device.import_text("- [x] a\n- [x] b\n").notes
+    assert "done or cancelled" in note
 
 
 @pytest.mark.parametrize(
     "table",
     [
+        "| Browser | Tested |\n|-|-|\n| Firefox | [x] |\n| Safari | [ ] |\n",
         "| Browser | Works |\n|-|-|\n| Firefox | ✅ |\n",
         "## Legend\n| Mark | Meaning |\n|-|-|\n| [ ] | open |\n",
         "## Done\n| Task | Status |\n|-|-|\n| c | done |\n",

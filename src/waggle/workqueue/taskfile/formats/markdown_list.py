@@ -56,8 +56,11 @@ def read_markdown_list(document: ParsedDocument, known_titles: Collection[str]) 
     entries = [(entry, _read_entry(document, entry)) for entry in document.entries]
     checkboxes = [entry for entry in document.entries if has_checkbox(entry.item.text)]
     tables = [pair for pair in _iter_blocks(document) if pair[0].kind == "table"]
-    has_marks = _is_checklist(document, entries) or any(marks_tasks(*table) for table in tables)
     rows_by_table = {block.start: read_table(block, headings) for block, headings in tables}
+    # A table that yields no task, such as a list of tested browsers, does not displace the list.
+    has_marks = _is_checklist(document, entries) or any(
+        rows_by_table[block.start] and marks_tasks(block, headings) for block, headings in tables
+    )
     row_titles = {task.title for rows in rows_by_table.values() for task in rows or ()}
     plain_task_lists = {
         entry.block_start

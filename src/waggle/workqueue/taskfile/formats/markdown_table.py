@@ -62,19 +62,13 @@ def read_table(block: Block, headings: Sequence[Heading]) -> list[SourceTask] | 
 
 
 def marks_tasks(block: Block, headings: Sequence[Heading]) -> bool:
-    """Return whether the table `block` has checkboxes or statuses for the file's current tasks.
-
-    Checkboxes count even if the table cannot be read, because they show where the tasks are.
-    """
+    """Return whether the table `block` has checkboxes or statuses for the file's current tasks."""
     if get_section_kind(headings) not in {"open", "blocked"}:
         return False
     labels, *rows = block.rows
     header = _build_header(labels, block.start + 1)
     has_state = header.find_columns("status") or _find_checkbox_column(header, rows) is not None
-    if header.find_columns("title") and has_state:
-        return bool(rows)
-    boxes = (_CHECKBOX.match(cell) for cells in rows for cell in cells)
-    return any(box and not _read_mark(box) for box in boxes)
+    return bool(has_state)
 
 
 def _find_checkbox_column(header: tracker_csv.Header, rows: Sequence[Sequence[str]]) -> int | None:
