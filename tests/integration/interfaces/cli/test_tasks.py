@@ -297,7 +297,8 @@ def test_task_stays_blocked_by_dropped_dependency_with_hints(
         page = (task_store.repo_root / "QUEUE.md").read_text()
         assert f"waits for 1 ({state})" in page
         assert "Remove that from [depends:...]" in page
-        assert "0 added, 0 edited, 0 removed" in task_store.waggle("import").out
+        output = task_store.waggle("import").out
+        assert "0 added, 0 edited, 0 removed.\nThe file has no task that is new" in output
         task_store.json(*again.split()[1:])
         assert list_ready_titles(task_store) == ["schema"]
     task_store.json("task", "remove", schema)

@@ -88,6 +88,8 @@ def _format_imported(result: Imported) -> Iterator[str]:
     else:
         counts = len(result.added), len(result.edited), len(result.removed)
         yield "Tasks: {} added, {} edited, {} removed.".format(*counts)
+        if not (any(counts) or result.notes or result.skipped or result.not_read):
+            yield "The file has no task that is new or has changed since its last import."
     if result.format not in {"queue", "markdown"}:
         yield f"The file was read as the format {result.format}."
     if result.goal:
