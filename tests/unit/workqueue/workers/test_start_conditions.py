@@ -33,7 +33,7 @@ def test_early_exits_are_not_called_a_usage_limit(space: LocalSpace) -> None:
 
     assert "exited within a minute" in text
     assert "limit" not in text
-    assert text.endswith("`waggle transcript 3fa2b1c0`.")
+    assert "`waggle transcript 3fa2b1c0`. To try it sooner" in text
 
 
 def test_a_reported_limit_is_quoted_whole(space: LocalSpace) -> None:
@@ -41,4 +41,4 @@ def test_a_reported_limit_is_quoted_whole(space: LocalSpace) -> None:
 
     text = explain_wait(space, outcome="paused", at_limit=True, note=note)
 
-    assert text.endswith(f"{note}.")
+    assert f"{note}. To try it sooner" in text
