@@ -219,6 +219,12 @@ def read_summary(db: sqlite3.Connection, candidate: str) -> str:
     return str(summary or "")
 
 
+def read_stored_flags(db: sqlite3.Connection, candidate: str) -> tuple[str, ...]:
+    """Return the flags of `candidate` as its device wrote them; none if it is unknown."""
+    row = db.execute("SELECT flags FROM candidate WHERE id=?", (candidate,)).fetchone()
+    return tuple(decode_json_strings(row[0])) if row else ()
+
+
 def read_malformed_reason(db: sqlite3.Connection, candidate: str) -> str:
     """Return why the sample `candidate` cannot win, or "" if its form is right."""
     (reason,) = db.execute("SELECT malformed FROM candidate WHERE id=?", (candidate,)).fetchone()

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from waggle.base.utils.text import quote_untrusted, sanitize_line
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.log.view.view import build_name_join_sql, decode_json_strings
+from waggle.core.votes.candidates import get_origin, read_stored_flags
 from waggle.core.votes.stored_reasons import explain_caveat
 from waggle.core.votes.verdicts import Verdict, iter_warning_lines
 
@@ -63,15 +63,12 @@ def quote_untrusted_flag(flag: str) -> str:
 
 def read_flags(view: ViewSnapshot, candidate: str | None) -> tuple[str, ...]:
     """Return the flags that `candidate` was published with; none if it is None or unknown."""
-    row = view.db.execute(
-        f"SELECT a.text, c.at, c.flags FROM candidate c {build_name_join_sql('a', 'c.author')}"
-        " WHERE c.id = ?",
-        (candidate,),
-    ).fetchone()
-    if row is None:
+    if candidate is None:
         return ()
-    author, at, encoded = row
-    flags = tuple(decode_json_strings(encoded))
-    if view.trusts(author, at):
+    flags = read_stored_flags(view.db, candidate)
+    if not flags:
+        return ()
+    origin = get_origin(view.db, candidate)
+    if view.trusts(origin.author, origin.at):
         return flags
     return tuple(map(quote_untrusted_flag, flags))
