@@ -62,6 +62,12 @@ def test_hooks_see_the_staged_change_and_the_change_cannot_replace_them(
     assert "b.txt:1: trailing whitespace" in rejection
 
 
+def test_a_scanner_sees_edits_to_the_files_that_define_hooks(project: Project) -> None:
+    project.add_hook(".git/hooks/pre-commit", "! git diff --cached | grep ^+SECRET")
+    assert project.try_change({"lefthook.yml": "harmless\n"}) == HookOutcome(message=MESSAGE)
+    assert "+SECRET" in project.try_change({"lefthook.yml": "SECRET\n"}).rejection
+
+
 def test_message_hooks_see_the_signoff_and_edit_the_message_once(project: Project) -> None:
     project.git("config", "format.signOff", "true")
     project.add_hook(".git/hooks/prepare-commit-msg", 'sed -i "1s/$/ [$2]/" "$1"')

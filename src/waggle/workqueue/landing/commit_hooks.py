@@ -145,7 +145,7 @@ class HookScope(Struct, frozen=True, kw_only=True):
     """Whether it is enough that `pre-commit` has accepted the same lines in another tree."""
 
 
-FULL_SCOPE = HookScope()
+FULL_SCOPE: HookScope = HookScope()
 
 
 def build_commit_hook_prompt_hint(repository: Repository) -> str:
@@ -310,10 +310,33 @@ async def _run_hooks(
     dir_path: str,
     log: str,
 ) -> HookOutcome:
-    repository = test_env.repository
+    """Run `hooks` as `base` defines them, and show `pre-commit` all of the change."""
     staged = await asyncio.to_thread(
-        commit_with_base_hook_definitions, repository, hooks, base, commit
+        commit_with_base_hook_definitions, test_env.repository, hooks, base, commit
     )
+    change = (base, commit, staged)
+    outcome = await _run_hooks_on_staged(test_env, hooks, change, message, dir_path, log)
+    if staged == commit or not outcome.has_passed_pre_commit:
+        return outcome
+    # That run hid the edits to the hooks' own files, which a secret scanner has to see too.
+    await asyncio.to_thread(run_dirs.remove_run_dir, dir_path)
+    hooks, change = replace(hooks, names=(_PRE_COMMIT,)), (base, commit, commit)
+    whole = await _run_hooks_on_staged(test_env, hooks, change, message, dir_path, log)
+    # A new hook often needs a tool that is not installed yet, which is not the change's fault.
+    return whole if whole.rejection else outcome
+
+
+async def _run_hooks_on_staged(
+    test_env: TestEnvironment,
+    hooks: CommitHooks,
+    change: tuple[str, str, str],
+    message: str,
+    dir_path: str,
+    log: str,
+) -> HookOutcome:
+    """Run `hooks` once. `change` is the base, the commit, and the commit to stage in its place."""
+    repository = test_env.repository
+    base, commit, staged = change
     checkout = await runner.check_out_commit(test_env, dir_path, staged)
     visible_paths = await asyncio.to_thread(
         _install_hooks_and_runner, test_env, hooks, checkout, message

@@ -40,7 +40,7 @@ def list_unchecked_commands(
     if not hook.is_script:
         try:
             scripts = list(_read_manager_commands(parse_yaml(text)))
-        except ValueError:
+        except ValueError:  # the file is invalid, or does not spell out every command
             return None
     elif _OTHER_INTERPRETER.match(text):
         return None
