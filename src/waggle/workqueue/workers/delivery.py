@@ -276,6 +276,7 @@ class Delivery:
                 test_count_change_before_rebase=self.plan.promised_tests,
                 uncounted_commands=tuple({*own_tests} - {*branch_tests.commands}),
                 unexcused_failures=branch_tests.unexcused,
+                broken_by_queue=self.plan.broken_tests,
                 caveats=self._list_repetition_caveats(submission.commit),
             ),
         )
