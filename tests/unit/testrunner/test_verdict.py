@@ -8,7 +8,8 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from waggle.core.votes.verdicts import Verdict
+from waggle.core.votes.stored_reasons import explain_caveat
+from waggle.core.votes.verdicts import Verdict, iter_evidence_lines
 from waggle.testrunner.changes.stray_files import may_ask_for_script
 from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.ecosystems.reporter_env import TestOutcome
@@ -402,13 +403,24 @@ def test_nothing_is_accepted_that_breaks_or_drops_an_existing_test(seed: int) ->
     assert accepted > 30
 
 
-def test_unverified_reason_names_the_test_files_that_did_not_run() -> None:
-    change = replace(CODE_AND_NEW_TEST, test_files=("test_new.py", "tests/data/prices.json"))
-    skipped, _ = run_gate(Evidence(change=change), base="+a", own="+a", old="+a", probe="+a")
-    assert skipped.reason.endswith("the test command reported no tests from test_new.py")
+def test_verdict_names_a_new_test_file_that_did_not_run() -> None:
+    change = replace(CODE_AND_NEW_TEST, new_tests={"test_new.py": ("b",)})
+    unrun, _ = run_gate(Evidence(change=change), base="+a", own="+a", old="+a", probe="+a")
+    assert unrun.kind == "unverified"
+    assert [explain_caveat(caveat).split(",")[0] for caveat in unrun.caveats] == [
+        "The change adds tests in test_new.py"
+    ]
     both = "+a +test_new.py::b"
     ran, _ = run_gate(Evidence(change=change), base="+a", own=both, old="+a", probe=both)
-    assert ran.reason == "no test fails without this change"
+    assert ran.caveats == ()
+
+
+def test_reviewer_is_told_of_fewer_tests_whatever_the_reason_for_the_review() -> None:
+    verdict, _ = run_gate(Evidence(change=CODE_AND_EDIT), base="+a +b", own="+a", old="-a +b")
+    assert verdict.broken_tests == ("a",)
+    assert "caveat: fewer tests run with this change: 1 instead of 2" in iter_evidence_lines(
+        verdict
+    )
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ base              the `Ecosystem` interface; subclass it and add yours to `ECOSY
 build_output      tells build output from installed packages, and finds what rebuilds it
 check_tools       the types with which an ecosystem declares its runners and linters
 ci_patterns       the type with which it declares what is harmless in a step of CI
+killed_programs   how tools report that one of their programs was killed
 placeholders      stand-ins for the names that a change adds, so that its tests load without it
 project_files     bounded reads of an untrusted project's files
 reporter_env      the environment in which test runners report their results
