@@ -126,7 +126,9 @@ def _keep_failures(before: TestRun, repeat: TestRun) -> TestRun:
         kept &= reported.outcomes.keys()
     if not kept or not earlier.outcomes:
         return repeat
-    outcomes = {**reported.outcomes, **dict.fromkeys(kept, "failed")}
+    outcomes = dict(reported.outcomes)
+    for name in kept:
+        outcomes[name] = "failed"
     counted = build_results(outcomes.items(), canaries_ok=reported.canaries_ok)
     results = replace(
         reported,
