@@ -113,3 +113,43 @@ def test_a_certain_failure_is_rerun_three_times(project: Project) -> None:
     project.run_queue(status=EXIT_FAILED)
     assert project.list_kinds() == ["failed"]
     assert project.list_test_runs().count("rerun") == 3
+
+
+def test_a_failure_of_an_old_test_is_confirmed_without_another_full_run(project: Project) -> None:
+    project.change({**FIX, "app.py": ABSOLUTE.replace("sum(items)", "items[0]")})
+    project.run_queue(status=EXIT_FAILED)
+    (verdict,) = project.list_verdicts()
+    assert verdict["failing_tests"] == ["tests.test_app.Case.test_total"]
+    assert project.list_test_runs() == ["base", "selected", "old", *["rerun"] * 4]
+
+
+def test_a_test_that_needs_the_new_test_file_does_not_fail_the_change(project: Project) -> None:
+    has_tests = "self.assertEqual(os.path.exists('more.py'), os.path.exists(f'tests/test_{2}.py'))"
+    project.commit({"tests/test_layout.py": write_test(has_tests, "layout", "os")})
+    project.change({**FIX, "more.py": "MORE = 1\n"})
+    project.run_queue()
+    assert project.list_kinds() == ["needs_review"]
+
+
+def test_a_failed_change_runs_each_check_once_and_confirms_one_failure(project: Project) -> None:
+    project.change({**FIX, "app.py": "def total(items):\n    return 0  # FIXME\n"})
+    passing, failing = "grep -q total app.py", "! grep FIXME app.py"
+    project.run_queue("--test", passing, "--test", failing, status=EXIT_FAILED)
+    (verdict,) = project.list_verdicts()
+    assert f"`{failing}`" in verdict["failing_tests"]
+    assert project.list_test_runs() == ["base", "selected", "own", "rerun", "rerun"]
+    assert len(list((project.repo_root / ".git").rglob("own-*/run-test-*.log"))) == 2
+    checks = [entry["command"] for entry in project.entries("check.record")]
+    assert checks == [TEST, passing, failing]
+
+
+def test_an_approved_change_of_a_test_is_not_discovered_again(project: Project) -> None:
+    project.commit({"tests/test_other.py": write_test("self.assertTrue(app.total)", "other")})
+    plus_one = APP.replace("sum(items)", "sum(items) + 1")
+    new_check = write_test("self.assertEqual(app.total([1, 2]), 4)")
+    first = project.change({"app.py": plus_one, "tests/test_app.py": new_check})
+    project.change({"app.py": f"{plus_one}MORE = 1\n"}, "--depends", first)
+    project.run_queue("--reviewer", "sh -c 'cat >/dev/null; echo APPROVE'")
+    assert project.list_kinds() == ["needs_review", "unverified"]
+    runs = project.list_test_runs()
+    assert (runs.count("target"), runs.count("rerun")) == (1, 1)

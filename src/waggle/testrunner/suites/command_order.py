@@ -29,6 +29,14 @@ def add_earlier_builds(commands: Collection[str], runs: Sequence[SuiteRun]) -> l
     return needed
 
 
+def list_passed_checks(base: SuiteRun, selected: SuiteRun) -> list[str]:
+    """Return the commands whose pass in `selected`, a run of some tests, holds for its whole tree.
+
+    Nothing selects the tests of a command that reports none, so it has run in full.
+    """
+    return _drop_needed_builds(_list_passed_without_tests(base, selected), base, selected)
+
+
 def list_unaffected_checks(
     base: SuiteRun, own: SuiteRun, test_files: Collection[str], *, edits_tests: bool
 ) -> list[str]:
@@ -37,17 +45,28 @@ def list_unaffected_checks(
     A command that reports no tests may still run some, so it must not have read those files. A
     known linter may have, unless the candidate `edits_tests`: it checks the types in the old ones.
     """
-    runs = (base, own)
     unaffected = set()
-    for command, result in own.commands.items():
-        if not (result.exit or _has_tests(result) or _has_tests(base.commands[command])):
-            reads = drop_assumed_reads(merge_reads(result.reads))
-            is_unread = reads and not reads.from_setup and reads.tracked.isdisjoint(test_files)
-            # An earlier build may have copied or compiled the files for it.
-            is_independent = is_unread and add_earlier_builds([command], runs) == [command]
-            if is_independent or (is_static_check(command) and not edits_tests):
-                unaffected.add(command)
-    needed = add_earlier_builds(own.commands.keys() - unaffected, runs)
+    for command in _list_passed_without_tests(base, own):
+        reads = drop_assumed_reads(merge_reads(own.commands[command].reads))
+        is_unread = reads and not reads.from_setup and reads.tracked.isdisjoint(test_files)
+        # An earlier build may have copied or compiled the files for it.
+        is_independent = is_unread and add_earlier_builds([command], (base, own)) == [command]
+        if is_independent or (is_static_check(command) and not edits_tests):
+            unaffected.add(command)
+    return _drop_needed_builds(unaffected, base, own)
+
+
+def _list_passed_without_tests(base: SuiteRun, own: SuiteRun) -> set[str]:
+    return {
+        command
+        for command, result in own.commands.items()
+        if not (result.exit or _has_tests(result) or _has_tests(base.commands[command]))
+    }
+
+
+def _drop_needed_builds(spared: set[str], base: SuiteRun, own: SuiteRun) -> list[str]:
+    """Return the `spared` commands, except those that build for a command that has to run."""
+    needed = add_earlier_builds(own.commands.keys() - spared, (base, own))
     return [command for command in own.commands if command not in needed]
 
 

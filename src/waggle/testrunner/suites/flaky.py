@@ -44,6 +44,8 @@ class Expectation(Struct, frozen=True, kw_only=True):
     intended: IntendedFailures = IntendedFailures()
     judges_change: bool = False
     """Whether one failure rejects the tree. On a base, each failure needs certainty of its own."""
+    must_pass: AbstractSet[str] = frozenset()
+    """Once one of these has failed its reruns, the verdict is certain, and no more are made."""
 
     def foresees(self, test: str) -> bool:
         """Return whether a failure of `test` is no surprise."""

@@ -307,7 +307,8 @@ class _GateRuns:
                 )
             return tested
         tested = await self.trees.run(name, evidence)
-        if name == "own" and not tested.suite.is_derived:
+        has_new_failures = bool(tested.suite.failing - list_excused_failures(evidence))
+        if name == "own" and (has_new_failures or not tested.suite.is_derived):
             await require_runnable_tests(self.suite_runner, self.base, tested)
         return tested
 

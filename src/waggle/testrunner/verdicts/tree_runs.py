@@ -15,6 +15,7 @@ from waggle.testrunner.runs.run_cache import Reuse
 from waggle.testrunner.suites import selection
 from waggle.testrunner.suites.command_order import (
     add_earlier_builds,
+    list_passed_checks,
     list_test_commands,
     list_unaffected_checks,
 )
@@ -47,10 +48,15 @@ def plan_reruns(run: RunName, evidence: Evidence, edits: IntendedFailures) -> Ex
     """Return what decides the reruns of `run`, in which the tests in `edits` meet other code."""
     if run in {"base", "target_base"}:
         return Expectation()
+    base = evidence.runs["base"]
+    if run == "own":
+        excused = list_excused_failures(evidence)
+        return Expectation(failures=excused, judges_change=True, must_pass=base.passing)
     if run != "probe":
         excused = list_excused_failures(evidence)
+        if run == "target":
+            excused |= evidence.broken_by_queue
         return Expectation(failures=excused, intended=edits, judges_change=run != "target_start")
-    base = evidence.runs["base"]
     return Expectation(
         failures=base.failing - base.passed_alone,
         has_load_errors=True,
@@ -77,7 +83,7 @@ class TreeRuns:
         self._commits = commits
         self._may_derive = may_derive
         self._results: dict[str, TestedTree] = {}
-        self._on_candidate = SuiteRun()
+        self._on_candidate = TestedTree(SuiteRun())
         """A run of all commands on the candidate as it is, perhaps with only some test files."""
 
     def build_commit(self, name: RunName) -> str:
@@ -110,23 +116,25 @@ class TreeRuns:
         tested = await self._runner.without_commands(spared).test_commit(
             commit, name.removesuffix("_start"), for_verdict=expectation
         )
+        if spared and not tested.suite.setup_error:
+            tested = _add_spared_commands(tested, self._on_candidate)
         if commit == self._commits.candidate:
-            self._on_candidate = tested.suite
-        if not spared or tested.suite.setup_error:
-            return tested
-        results = {**self._on_candidate.commands, **tested.suite.commands}
-        return replace(tested, suite=build_suite_run(results))
+            self._on_candidate = tested
+        return tested
 
     def _list_spared_commands(self, commit: str, evidence: Evidence) -> list[str]:
         """Return the checks that need not run on `commit`, because they passed on the candidate."""
         base, change = evidence.runs["base"], evidence.change
-        if not self._on_candidate.commands:
+        own = self._on_candidate.suite
+        if not own.commands:
             return []
+        if commit == self._commits.candidate:
+            return list_passed_checks(base, own)
         files = self._find_affected_files(commit, self._commits.candidate, base)
         if not files or not files <= self._mixer.get_tree(self._commits.candidate).paths:
             return []  # that a check did not read a deleted file shows nothing
         edits_tests = not {*change.edited_tests} <= {*change.extended_tests}
-        return list_unaffected_checks(base, self._on_candidate, files, edits_tests=edits_tests)
+        return list_unaffected_checks(base, own, files, edits_tests=edits_tests)
 
     def _find_affected_files(self, tested: str, commit: str, base: SuiteRun) -> frozenset[str]:
         """Return the test files that set `commit` apart from `tested`, or none if more does."""
@@ -164,8 +172,33 @@ class TreeRuns:
             source = "old"  # the same tree, and logs should name it as the verdict does
         full = await self.run(source, evidence)
         expected = list_excused_failures(evidence)
+        broken = {test for test in full.suite.failing_cases - expected if not is_selected(test)}
+        expected |= broken
         suite = selection.derive_suite_run(base, full.suite, selected.suite, is_selected, expected)
-        return _describe_derived_tree(suite, full, selected) if suite else None
+        if suite is None or not await self._fail_on_tree_too(broken, full.suite, commit, base):
+            return None
+        return _describe_derived_tree(suite, full, selected)
+
+    async def _fail_on_tree_too(
+        self, broken: set[str], source: SuiteRun, commit: str, base: SuiteRun
+    ) -> bool:
+        """Return whether the tests `broken`, which fail in `source`, all fail on `commit` too.
+
+        Reruns have confirmed them, and their files are the same, so one run of them settles it.
+        That run is needed because a test can check for a file that only `commit` has.
+        """
+        if not broken:
+            return True
+        if not broken.isdisjoint(source.passed_alone):  # only a full run can judge those
+            return False
+        failed = [name for name in source.commands if source.select_command(name).failing & broken]
+        tested = await self._runner.run_tests_with_modified_files(
+            commit,
+            "rerun",
+            only_tests=sorted(broken),
+            commands=add_earlier_builds(failed, (base, source)),
+        )
+        return tested.suite.is_complete and broken <= tested.suite.failing_cases
 
     async def _run_selected(
         self, commit: str, files: frozenset[str], evidence: Evidence
@@ -185,13 +218,13 @@ class TreeRuns:
             commands=[command for command in self._runner.commands if command not in spared],
             reuse=Reuse(lambda test: test in expected),
         )
+        if commit == self._commits.candidate and selected.suite.is_complete:
+            self._on_candidate = selected
         if not selection.is_clean_run(selected.suite, expected):
             return None  # these tests may depend on others, or be flaky
         new = kept - self._mixer.get_tree(self._commits.base).paths
         if not new <= selection.list_reported_files(selected.suite, paths):
             return None  # a file without tests may be one that the runner loads for all of them
-        if commit == self._commits.candidate:
-            self._on_candidate = selected.suite
         return selected
 
     def _find_edits(
@@ -273,6 +306,13 @@ class TreeRuns:
         }
         test_runs = tuple(test_run for test_run in probe.test_runs if test_run.command in kept)
         return TestedTree(build_suite_run(kept), test_runs)
+
+
+def _add_spared_commands(tested: TestedTree, on_candidate: TestedTree) -> TestedTree:
+    """Return `tested` with the results that the commands which it lacks had `on_candidate`."""
+    results = {**on_candidate.suite.commands, **tested.suite.commands}
+    test_runs = {run.command: run for run in (*on_candidate.test_runs, *tested.test_runs)}
+    return TestedTree(build_suite_run(results), tuple(test_runs.values()))
 
 
 def _describe_derived_tree(suite: SuiteRun, full: TestedTree, selected: TestedTree) -> TestedTree:

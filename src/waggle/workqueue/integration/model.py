@@ -338,6 +338,8 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """The agent that is already running on the task, if this attempt joins it."""
     held_for: tuple[str, ...] = ()
     """Tasks in review that the base contains although the task does not depend on them."""
+    broken_tests: frozenset[str] = frozenset()
+    """The tests whose earlier version was seen to fail with a candidate that the base contains."""
     message: str = ""
     """The commit message of the candidate that it rebases, for an agent that leaves none."""
     promised_tests: int | None = None

@@ -92,17 +92,14 @@ class AttemptPlanner:
         # The client that asked can resume its conversation.
         askers = [spec for spec in available if answered and get_vendor(spec) == answered.vendor]
         authors = _list_authors(scheduled.candidate_to_rebase, earlier_attempts, available)
+        avoided = [*failed, joined_attempt] if joined_attempt else failed
         plan = AttemptPlan(
             task=task.id,
-            agent=self._choose_agent(
-                task,
-                [*failed, joined_attempt] if joined_attempt else failed,
-                askers or authors or available,
-                busy,
-            ),
+            agent=self._choose_agent(task, avoided, askers or authors or available, busy),
             base=start.commit,
             based_on=tuple(sorted(get_dependency_candidates(snapshot.review_branch, task))),
             held_for=start.held_for,
+            broken_tests=start.broken_tests,
             answered=answered.question if answered else None,
             joins_agent=joined_attempt.agent if joined_attempt else "",
         )

@@ -23,6 +23,8 @@ class StartPoint(Struct, frozen=True):
     """Tasks in review that must be approved before a candidate made on this commit lands."""
     untested: BranchPrefix | None = None
     """The accepted candidates that it consists of, unless they have passed the tests together."""
+    broken_tests: frozenset[str] = frozenset()
+    """The tests whose earlier version was seen to fail with one of its candidates."""
 
 
 def is_any_task_blocked(snapshot: Snapshot, ready: Iterable[ScheduledTask]) -> bool:
@@ -72,13 +74,15 @@ def find_start_point(snapshot: Snapshot, scheduled: ScheduledTask) -> StartPoint
         return None
     needs_test = view.trees[index] not in queue_state.passing and not task.wants_answer
     untested = view.get_prefix(index) if needs_test else None
-    if not is_retry:
-        return StartPoint(view.tips[index], old.held_for if old else (), untested)
     merged = [queue_state.candidates.get(commit.candidate or "") for commit in view.branch.commits]
+    verdicts = (item.verdict for item in merged[:index] if item and item.verdict)
+    broken = frozenset(test for verdict in verdicts for test in verdict.broken_tests)
+    if not is_retry:
+        return StartPoint(view.tips[index], old.held_for if old else (), untested, broken)
     later_tasks = (queue_state.tasks[candidate.task] for candidate in merged[index:] if candidate)
     if any(get_task_sort_key(other) < get_task_sort_key(task) for other in later_tasks):
         return None
     held_for = (
         candidate.task for candidate in merged[:index] if candidate and candidate.awaits_review
     )
-    return StartPoint(view.tips[index], tuple(held_for), untested)
+    return StartPoint(view.tips[index], tuple(held_for), untested, broken)
