@@ -235,14 +235,12 @@ def test_a_test_that_no_runner_names_may_not_be_gutted(project: Project) -> None
 
 
 def test_concurrent_candidates_may_not_shadow_each_others_tests(project: Project) -> None:
-    def add_test(value: int) -> str:
-        method = (
-            f"    def test_new(self):\n        self.assertEqual(app.total([{value}]), {value})\n"
-        )
-        return write_test(CHECK) + method
-
-    for value in (5, 6):
-        project.change({"tests/test_app.py": add_test(value)})
+    method = "    def test_new(self):\n        self.assertEqual(app.total([{0}]), {0})\n"
+    # At one place they would conflict, so one goes before the existing test and one after it.
+    existing = write_test(CHECK)
+    before = existing.replace("    def ", f"{method.format(5)}    def ", 1)
+    for text in (before, existing + method.format(6)):
+        project.change({"tests/test_app.py": text})
     project.work("--test", TEST, "--jobs", "2")
     blame = project.entries("result.breaks")[0]
     assert blame["failing"] == ["only 2 of 3 tests run"]
