@@ -1012,7 +1012,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Paused:
-        """Resume `waggle work` on all devices. This ends `waggle pause`. Only a person can do this, not an agent."""
+        """Resume `waggle work` on all devices. This ends `waggle pause`. Workers also try each client once that a usage limit or an error has paused. Only a person can do this, not an agent."""
     def transcript(
         self,
         task: TaskLike | None = ...,
