@@ -136,7 +136,7 @@ from waggle.interfaces.commands.landing.output import (
     QueuedTaskState,
     TaskStanding,
 )
-from waggle.interfaces.commands.landing.risky_changes import RiskyChange
+from waggle.interfaces.commands.landing.risky_changes import RiskyChange, WarnedChange
 from waggle.interfaces.commands.log.log import (
     Digest,
     EntryList,
@@ -604,6 +604,7 @@ __all__ = [
     "Voted",
     "Waiting",
     "WaitingTask",
+    "WarnedChange",
     "WebUiStopped",
     "WithheldCandidates",
     "WorkPause",
