@@ -16,11 +16,9 @@ from waggle.isolation.sandbox.network.gateway import NetworkGateway
 from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.changes.checkout import read_tree_entries
+from waggle.testrunner.ecosystems.packages.compiled import INSTALL_VARIABLES
 from waggle.testrunner.runs.read_observer import UNREAD_TIME_NS, records_reads
 from waggle.testrunner.runs.runner import TestEnvironment, run_in_sandbox
-
-_VARIABLES = {"UV_COMPILE_BYTECODE": "1"}
-"""Test runs keep no file, so each would compile the packages again. pip compiles them anyway."""
 
 
 async def run_setup_command(
@@ -37,7 +35,7 @@ async def run_setup_command(
     """
     secrets = await asyncio.to_thread(env.sandbox.settings.list_setup_secrets)
     marks = await asyncio.to_thread(_mark_as_unread, env.repository, tree)
-    defaults = {name: env.environ.get(name, value) for name, value in _VARIABLES.items()}
+    defaults = {name: env.environ.get(name, value) for name, value in INSTALL_VARIABLES.items()}
     try:
         process_end = await run_in_sandbox(
             env, tree, command, log, limit_s, gateway=gateway, extra_env=defaults

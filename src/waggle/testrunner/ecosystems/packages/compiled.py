@@ -13,6 +13,8 @@ from msgspec import Struct
 
 from waggle.base.utils.parsing import parse_toml
 
+INSTALL_VARIABLES = {"UV_COMPILE_BYTECODE": "1"}
+"""Has uv compile packages as pip does. Test runs keep no file, so each would do that again."""
 COMPILER_CACHES = (".cache/go-build", "Library/Caches/go-build")
 """The caches in the home directory whose entries are named after a hash of all their inputs."""
 EXPIRY_FILE = "testexpire.txt"
