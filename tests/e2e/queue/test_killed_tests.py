@@ -70,7 +70,7 @@ def test_a_killed_run_of_the_old_code_proves_nothing(project):
     assert project.list_kinds() == ["unverified"]
 
 
-@pytest.mark.parametrize(("times", "is_blamed"), [(2, False), (3, True)])
+@pytest.mark.parametrize(("times", "is_blamed"), [(2, False), (3, False), (6, True)])
 def test_a_run_of_the_branch_is_repeated_before_a_change_is_blamed(project, times, is_blamed):
     marks = project.marks / "strikes"
     slow = f"! grep -q double app.py || {{ echo >> {marks}; [ $(wc -l < {marks}) -gt {times} ]; }}"
@@ -79,6 +79,27 @@ def test_a_run_of_the_branch_is_repeated_before_a_change_is_blamed(project, time
     project.run_queue()
     blames = project.entries("result.breaks")
     assert ["was killed" in blame["failing"][0] for blame in blames] == [True] * is_blamed
+
+
+def test_a_killed_run_of_the_old_tests_shows_no_changed_behaviour(project):
+    strike(
+        project, 3, "hasattr(app, 'double') and not os.path.exists(f'tests/test_{\"double\"}.py')"
+    )
+    project.change(DOUBLE)
+    project.run_queue()
+    (verdict,) = project.list_verdicts()
+    assert (verdict["kind"], verdict["is_untested"]) == ("needs_review", True)
+    assert not verdict.get("changed_expectations")
+    assert "was killed" in verdict["reason"]
+
+
+def test_a_killed_baseline_of_a_race_verifies_nothing(project):
+    strike(project, 3, "not hasattr(app, 'double')")
+    agent = "sh -c 'echo double = 2 >> app.py'"
+    ran = project.waggle("race", "Add double", "--agent", agent, "--test", TEST)
+    assert "cannot tell which tests the change fixes" in " ".join(ran.out.split())
+    assert "adds 1 test" not in ran.out
+    assert '"kind":"needs_review"' in project.waggle("choose", "--json").out.replace(" ", "")
 
 
 def test_no_agent_starts_while_the_targets_run_is_killed(project):

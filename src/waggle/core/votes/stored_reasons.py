@@ -86,6 +86,15 @@ _VERDICT_REASONS = {
         "The change alters behavior that existing tests expect. As they were written before the "
         "change, these tests no longer pass: {0}"
     ),
+    "was not compared with the code before it: `{}, even after two repeats": (
+        "waggle cannot tell which tests the change fixes, removes or skips. When it tested the "
+        "code "
+        f"without the change, `{{0}}, even after two repeats. {_SHORTAGE}."
+    ),
+    "was not run against the existing tests to their end: `{}, even after two repeats": (
+        "waggle cannot tell whether the change passes the tests as they were written before it. "
+        f"When it ran them, `{{0}}, even after two repeats. {_SHORTAGE}."
+    ),
     "was not run against the existing tests: {}": (
         "waggle could not run the original tests on the changed code, because {0}"
     ),

@@ -242,7 +242,8 @@ async def _diagnose_for_queue(
         return early_exit
     if blocker and test_run.ended.timed_out:
         return msgspec.structs.replace(blocker, is_fatal=True)
-    if blocker and blocker.is_fatal and not isinstance(blocker, UnexplainedFailure):
+    is_explained = not (isinstance(blocker, UnexplainedFailure) or test_run.interruption)
+    if blocker and blocker.is_fatal and is_explained:
         return blocker
     sign = await machine_failures.find_machine_failure(
         suite_runner, commit, tested, test_run, names
@@ -261,12 +262,13 @@ async def _diagnose_for_race(
     if early_exit := _find_unnoticed_early_exit(test_run):
         return early_exit
     blocker = runner.find_run_blocker(suite_runner.environments.base_env, test_run)
-    if blocker or not names:
+    if not names or (blocker and not test_run.interruption):
         return blocker
     sign = await machine_failures.find_machine_failure(
         suite_runner, commit, tested, test_run, names
     )
-    return sign and msgspec.structs.replace(sign, is_fatal=False)
+    is_fatal = bool(blocker and blocker.is_fatal)  # for example, no test ran before the kill
+    return msgspec.structs.replace(sign, is_fatal=is_fatal) if sign else blocker
 
 
 async def _require_tests_of_checkout(

@@ -16,6 +16,7 @@ from waggle.testrunner.setup.environments import SetupError
 from waggle.testrunner.suites.command_order import add_earlier_builds
 from waggle.testrunner.suites.suite_run import (
     SuiteRun,
+    explain_interruption,
     find_broken_or_missing_tests,
     format_command_as_test_name,
 )
@@ -150,6 +151,8 @@ async def _compare_on_target(runner: SuiteRunner, clean: SuiteRunner, target: st
     if not lost:
         return ""
     clean.forget_result(target)
+    if interruption := explain_interruption(suite):
+        return f"{interruption}, which can also be due to this machine's memory or disk space"
     return (
         "these tests then did not pass, even before any change: "
         f"{format_test_names(sorted(lost), NAMES_MAX)}"

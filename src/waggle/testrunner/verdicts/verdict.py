@@ -40,8 +40,11 @@ from waggle.testrunner.suites.suite_run import (
     find_fixed_tests,
     find_new_failures,
     format_command_as_test_name,
-    list_repeats,
     prefer_named_tests,
+)
+from waggle.testrunner.verdicts.interrupted_runs import (
+    explain_missing_comparison,
+    list_interruption_caveats,
 )
 from waggle.testrunner.verdicts.unrun_tests import list_test_caveats, list_unrun_edits
 
@@ -131,6 +134,9 @@ def decide_verdict(evidence: Evidence) -> Verdict | RunRequest:
         verdict = _apply_rules(evidence)
     except _RunNeededError as needed:
         return needed.request
+    missing = explain_missing_comparison(evidence.runs, evidence.excuses)
+    if missing and verdict.kind not in {"failed", "needs_input"}:
+        verdict = _make_untested_verdict(missing)
     return _add_common_evidence(verdict, evidence)
 
 
@@ -533,9 +539,7 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
     change = evidence.change
     base, own = evidence.runs.get("base"), evidence.runs.get("own")
     unrun = list_test_caveats(change, base, own, evidence.skipped_commands)
-    repeats = [clause for run in evidence.runs.values() for clause in list_repeats(run)]
-    interruptions = filter(None, map(explain_interruption, evidence.runs.values()))
-    caveats = dict.fromkeys((*interruptions, *unrun, *repeats, *evidence.caveats))
+    caveats = dict.fromkeys((*unrun, *list_interruption_caveats(evidence.runs), *evidence.caveats))
     verdict = replace(
         verdict,
         edited_tests=_limit_names([*change.edited_tests, *change.opened_tests]),
@@ -552,6 +556,7 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
     already_failing = (own.failing & find_excusable_failures(base, evidence.excuses)) - set(
         verdict.failing_tests
     )
+    added_count = own.count_tests(uncounted) - base.count_tests(uncounted)
     return replace(
         verdict,
         already_failing=_limit_names(already_failing),
@@ -560,7 +565,7 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
         tests_ran=own.count_tests(),
         tests_failed=len(own.failing),
         skipped_tests=find_skipped_tests(own),
-        test_count_change=own.count_tests(uncounted) - base.count_tests(uncounted),
+        test_count_change=0 if base.was_interrupted else added_count,
         approved_by=OPENED_BY_TASK if change.opened_tests and verdict.is_accepted else "",
     )
 

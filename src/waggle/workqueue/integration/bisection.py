@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -56,6 +56,24 @@ def find_next_bisect_step(
     return TreeToTest(
         max(range(low + 1, high), key=lambda n: min(abs(n - anchor) for anchor in anchors))
     )
+
+
+def confirm_step(
+    step: TreeToTest | Culprit, trees: Sequence[str], failed_locally: Mapping[str, bool]
+) -> TreeToTest | Culprit | None:
+    """Return `step`, or the test that this device must run first, or None if there is no step.
+
+    `failed_locally` has this device's results by tree. A blame relies only on those.
+    """
+    if isinstance(step, TreeToTest):
+        was_tested_since_snapshot = trees[step.index] in failed_locally
+        return None if was_tested_since_snapshot else step
+    for index in (step.index - 1, step.index):
+        if index and trees[index] not in failed_locally:
+            return TreeToTest(index)
+    if failed_locally[trees[step.index]] and not failed_locally.get(trees[step.index - 1]):
+        return step
+    return None  # the local results do not confirm it, so other devices must decide
 
 
 def list_suspects(branch: Branch, queue_state: QueueState) -> list[int]:

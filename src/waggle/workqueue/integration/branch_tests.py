@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 
@@ -71,6 +72,8 @@ class QueueTests:
         """The named failures of the baseline that hold a change for review."""
         self.start_error = ""
         """Describes the commands that start no test, and have never passed here."""
+        self._interrupted_counts = Counter[str]()
+        """How many of the latest checks of each tree were killed or met a full disk."""
         self._blocker_warnings: list[str] = []
         self._extended: dict[tuple[str, ...], QueueTests] = {}
         self._baseline_lock = asyncio.Lock()
@@ -260,9 +263,14 @@ class QueueTests:
         runner = self.runner
         baseline = (await runner.test_commit(prefix.onto, "base")).suite
         tested = await _test_tip(runner, baseline, prefix)
-        if _is_failed_or_invalid_run(baseline, tested.suite, runner.settings.excuses):
-            return await self._judge_branch(prefix, tested)
-        return None
+        if not _is_failed_or_invalid_run(baseline, tested.suite, runner.settings.excuses):
+            return None
+        # A failure here discards an agent's work, which is worth another try of a killed run.
+        return await self._judge_branch(prefix, None if tested.suite.was_interrupted else tested)
+
+    def needs_second_check(self, tree: str) -> bool:
+        """Return whether `tree` has failed only by one interruption, which blames no change."""
+        return self._interrupted_counts[tree] == 1
 
     async def run_on_branch(self, prefix: BranchPrefix) -> TreeCheck:
         """Test the tip of `prefix` as it is, and return the record of its tree.
@@ -300,6 +308,9 @@ class QueueTests:
                 failing += [f"{name} (newly skipped)" for name in skipped]
                 if interruption := explain_interruption(tested.suite):
                     failing.insert(0, interruption)
+                    self._interrupted_counts[check.tree] += 1
+                else:
+                    del self._interrupted_counts[check.tree]
                 return replace(
                     check,
                     failing=self._limit_names(failing) or check.failing,

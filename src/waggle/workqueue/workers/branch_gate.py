@@ -28,6 +28,7 @@ from waggle.core.votes.verdicts import REASON_CHARS_MAX
 from waggle.workqueue.integration.bisection import (
     Culprit,
     TreeToTest,
+    confirm_step,
     find_next_bisect_step,
     list_suspects,
 )
@@ -411,23 +412,18 @@ class BranchTester:
     ) -> TreeToTest | Culprit | None:
         """Return the step to take, first testing locally whatever a blame would rely on."""
         trees, shortfalls = snapshot.trees, snapshot.queue.shortfalls
+        suspect = trees[step.index]
         # A later candidate can give a tree that has failed before, but with a review of its skips.
         candidates = snapshot.get_prefix(step.index).candidates
         newest = max((candidate.at for candidate in candidates), default=0)
+        # The machine may have recovered since it killed a run.
+        needs_check = isinstance(step, Culprit) and self.tests.needs_second_check(suspect)
         failed_locally = {
             check.tree: bool(check.exit) or check.tree in shortfalls
             for check in self._read_local_checks(snapshot)
-            if not check.exit or check.tree != trees[step.index] or check.at > newest
+            if not check.exit or check.tree != suspect or (check.at > newest and not needs_check)
         }
-        if isinstance(step, TreeToTest):
-            was_tested_since_snapshot = trees[step.index] in failed_locally
-            return None if was_tested_since_snapshot else step
-        for index in (step.index - 1, step.index):
-            if index and trees[index] not in failed_locally:
-                return TreeToTest(index)
-        if failed_locally[trees[step.index]] and not failed_locally.get(trees[step.index - 1], 0):
-            return step
-        return None  # the local results do not confirm it, so other devices must decide
+        return confirm_step(step, trees, failed_locally)
 
     def _read_local_checks(self, snapshot: Snapshot) -> list[TreeTestResult]:
         since_ms = snapshot.queue.failures_since_ms
