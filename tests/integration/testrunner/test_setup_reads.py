@@ -45,7 +45,7 @@ def count_setups(project, cache, *changes):
 @pytest.mark.parametrize("ignored", [{}, HUSKY, BUILT], ids=["nothing", "husky", "dist"])
 def test_changes_to_files_that_the_install_did_not_read_share_it(tmp_path, ignored):
     project, cache = open_clean_cache(tmp_path, ignored)
-    changes = ({name: "two\n"} for name in ("app.js", "new.js", "page.html", "db/a.model"))
+    changes = ({name: "two\n"} for name in ("app.js", "new.conf", "page.html", "db/a.model"))
     assert count_setups(project, cache, *changes) == 1
     assert cache.explain_repeated_setups(project.base) == ""
     assert count_setups(project, cache, {"package.json": '{"name": "shop"}'}) == 2

@@ -38,6 +38,8 @@ from waggle.testrunner.setup.setup_inputs import SetupInputs, find_setup_inputs
 USER_ENVIRONMENT_KEY = "0"
 PLANS_CACHED_MAX = 1024
 NAMES_MAX = 3
+_DIRECTORY = "/"
+"""The kind of a directory that a setup has listed."""
 _SAMPLE_PROJECT = re.compile(
     r"(?:^|/)_*(?:tests?|testdata|fixtures?|examples?|templates?|vendor|node_modules)_*/"
 )
@@ -121,7 +123,8 @@ class SetupPlanner:
         """Return one file of each kind that `command` has `read` in `commit` without naming it."""
         inputs = self._find_inputs(command, CommitFiles(self._repository, commit))
         unnamed = sorted({*read} - inputs.paths, reverse=True)
-        schemas = (path for path in unnamed if _may_be_schema(path, self._ignored_code))
+        ignored = self._ignored_code
+        schemas = (p for p in unnamed if _get_kind(p) == _DIRECTORY or _may_be_schema(p, ignored))
         return tuple(sorted({_get_kind(path): path for path in schemas}.values()))
 
     def explain_repeats(self, commit: str, schemas: Sequence[str] | None) -> str:
@@ -142,11 +145,10 @@ class SetupPlanner:
             )
         if not plan.base_key:
             return ""
-        if schemas:
+        if read_files := [path for path in schemas or () if _get_kind(path) != _DIRECTORY]:
             return (
-                f"The setup reads {format_test_names(schemas, NAMES_MAX)}, and may generate code "
-                "from that. It therefore runs again for every change to a file with the same "
-                "ending."
+                f"The setup reads {format_test_names(read_files, NAMES_MAX)}. In case it generates "
+                "code from that, it runs again for every change to a file with the same ending."
             )
         if schemas is None and self._ignored_code.own:
             return (
@@ -312,6 +314,8 @@ def _may_be_schema(path: str, ignored: IgnoredCode) -> bool:
 
 
 def _get_kind(path: str) -> str:
+    if path.endswith("/"):
+        return _DIRECTORY
     return posixpath.splitext(path)[1] or posixpath.basename(path)
 
 
@@ -321,16 +325,14 @@ def _add_schemas(
     """Return `plan` with those `schemas` in its key that are of a kind that a run has `read`.
 
     A whole kind counts, because a generator would find a new file next to those that it has read.
-    The first file of a new kind changes the base key, since no run has had the chance to read it.
+    If the run has searched a directory, so does the first file of a new kind.
     """
-    base_key = _hash_inputs(plan.key, sorted(set(map(_get_kind, schemas))))
-    if read is not None:
-        read_kinds = set(map(_get_kind, read))
-        schemas = {path for path in schemas if _get_kind(path) in read_kinds}
-    key = base_key
-    if schemas:
-        key = _hash_inputs(base_key, _list_versions(files, schemas))
-    return replace(plan, key=key, base_key=base_key)
+    kinds = set(map(_get_kind, schemas))
+    read_kinds = kinds if read is None else set(map(_get_kind, read))
+    relevant = [path for path in schemas if _get_kind(path) in read_kinds]
+    searched = sorted(kinds) if _DIRECTORY in read_kinds else []
+    key = _hash_inputs(plan.key, searched, _list_versions(files, relevant))
+    return replace(plan, key=key, base_key=_hash_inputs(plan.key))
 
 
 def _is_lock_file(path: str) -> bool:

@@ -17,6 +17,7 @@ from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.changes.checkout import read_tree_entries
 from waggle.testrunner.ecosystems.packages.compiled import INSTALL_VARIABLES
+from waggle.testrunner.ecosystems.project_files import collect_parent_dirs
 from waggle.testrunner.runs.read_observer import UNREAD_TIME_NS, records_reads
 from waggle.testrunner.runs.runner import TestEnvironment, run_in_sandbox
 
@@ -32,6 +33,7 @@ async def run_setup_command(
     """Run a setup command with network access, and remove credentials from what it leaves.
 
     Return how it ended, and the tracked files that it used, or None if that cannot be observed.
+    Among them are the subdirectories that it listed, with a final slash.
     """
     secrets = await asyncio.to_thread(env.sandbox.settings.list_setup_secrets)
     marks = await asyncio.to_thread(_mark_as_unread, env.repository, tree)
@@ -58,9 +60,11 @@ def _mark_as_unread(repository: Repository, tree: Worktree) -> dict[str, tuple[i
     if not records_reads(tree.run_dir):
         return None
     marks = {}
-    for path in read_tree_entries(repository, tree.base):
+    files = read_tree_entries(repository, tree.base)
+    directories = [f"{path}/" for path in collect_parent_dirs(files) if path]
+    for path in (*files, *directories):
         full_path = os.path.join(tree.tree, path)
-        with contextlib.suppress(FileNotFoundError):  # a sparse checkout leaves it out
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError):  # a sparse checkout
             times = (UNREAD_TIME_NS, os.lstat(full_path).st_mtime_ns)
             os.utime(full_path, ns=times, follow_symlinks=False)
         marks[path] = _read_mark(full_path)
@@ -79,4 +83,6 @@ def _read_mark(path: str) -> tuple[int, ...]:
         status = os.lstat(path)
     except OSError:
         return ()
+    if path.endswith("/"):  # creating a file in a directory does not search it
+        return (status.st_atime_ns,)
     return status.st_atime_ns, status.st_ctime_ns, status.st_nlink
