@@ -18,6 +18,7 @@ from waggle.workqueue.landing.commit_hooks import HookScope
 from waggle.workqueue.landing.landing import (
     RewrittenTip,
     announce_skipped_push_hook,
+    announce_startup_files,
     rewrite_with_hooks_and_signing,
 )
 from waggle.workqueue.settings import untrusted_tasks
@@ -63,6 +64,7 @@ def prepare_rewrite(
         partial(checkout.report, "set_up"),
     )
     announce_skipped_push_hook(checkout.repository, checkout.environ, checkout.warn)
+    announce_startup_files(checkout.repository, checkout.environ, checkout.warn)
     return rewrite_with_hooks_and_signing(
         environments.base_env,
         base,

@@ -8,7 +8,9 @@ import pytest
 from tests.support.git.configured_hooks import NEEDS_NEW_GIT, configure_hook
 from tests.support.queue.hook_project import MESSAGE, Project
 
+from waggle.base.git.locate import find_repository
 from waggle.workqueue.landing.commit_hooks import HookOutcome, HookScope
+from waggle.workqueue.landing.landing import announce_startup_files
 
 SKIP = {".waggle.toml": 'skip_hooks = ["pre-commit"]\n'}
 CHANGE: dict[str, str | None] = {"b.txt": "b\n"}
@@ -27,6 +29,14 @@ else
     exit 1
 fi"""
 LEFTHOOK_SHIM = 'call_lefthook()\n{\n  false\n}\n\ncall_lefthook run "pre-commit" "$@"'
+LOAD_NVM = """\
+export NVM_DIR="$HOME/.nvm"
+[ -s "$NVM_DIR/nvm.sh" ] && \\. "$NVM_DIR/nvm.sh"  # This loads nvm
+export PATH=/opt/homebrew/bin:$PATH
+"""
+SCANNER = (
+    '[ "${0##*/}" = pre-commit ] && git diff --cached | grep -q KEY && echo found a key && exit 1'
+)
 LAYOUTS = {  # the tracked file, core.hooksPath, and the file that is generated there
     "husky 8": (".husky/pre-commit", ".husky", ""),
     "husky 9": (".husky/pre-commit", ".husky/_", '. "$(dirname "$0")/h"'),
@@ -115,3 +125,34 @@ def test_a_configured_scanner_runs_beside_a_skipped_hook(project: Project, layou
     configure_hook(project.repo_root, "scan", "git diff --cached --check", "pre-commit")
     assert project.try_change(CHANGE) == SKIPPED
     assert "trailing whitespace" in project.try_change({"b.txt": "b \n"}).rejection
+
+
+@pytest.mark.parametrize(
+    ("layout", "loader", "path", "is_skipped"),
+    [
+        ("husky 9", "h", ".config/husky/init.sh", True),
+        ("husky 9", "h", ".config/husky/init.sh", False),
+        ("husky 8", "husky.sh", ".huskyrc", True),
+    ],
+)
+def test_a_scanner_in_a_startup_file_runs_and_is_announced(
+    project: Project, layout: str, loader: str, path: str, *, is_skipped: bool
+) -> None:
+    install(project, layout)
+    project.sandboxed = True
+    project.scope = project.scope if is_skipped else HookScope()
+    project.write({f".husky/_/{loader}": f"[ ! -f ~/{path} ] || . ~/{path}"})
+
+    def start_with(script: str) -> str:
+        project.write({str(project.home / path): script})
+        warnings: list[str] = []
+        repository = find_repository(str(project.repo_root), {})
+        announce_startup_files(repository, project.env, warnings.append)
+        return "".join(warnings)
+
+    assert not start_with(LOAD_NVM)
+    assert path in start_with(". ~/only-outside-the-sandbox.sh")
+    assert not has_run(project.try_change({"b.txt": "KEY\n"}))
+    assert path in start_with(SCANNER)
+    assert "found a key" in project.try_change({"b.txt": "KEY\n"}).rejection
+    assert not has_run(project.try_change(CHANGE))

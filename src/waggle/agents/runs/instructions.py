@@ -68,14 +68,18 @@ def build_race_instructions(command: command_lines.AgentCommand, task: Task) -> 
 
 
 def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") -> str:
-    """Return the text to append to the prompt of the agent `spec`; "" for a plain command line.
+    """Return the text to append to the prompt of the agent `spec`.
 
     `tests` are the test commands, and `commit_rules` describes the repository's commit messages.
+    A plain command line gets only those rules, without which its change would be refused.
     The final message is the recommended channel because every client can write it, whereas an
     unsandboxed client may not commit or write outside its directory.
     """
     if command_lines.resolve_agent_spec(spec).output_format is None:
-        return ""
+        if not commit_rules:
+            return ""
+        how = f"End your output with a line `{COMMIT_MARKER}` followed by the commit message."
+        return _format_rules([f"{how} {commit_rules}"])
     commands = " and ".join(f"`{command}`" for command in tests)
     rules = [
         f"Run the tests with {commands}. {_WHOLE_SUITE_RULE}" if tests else "",

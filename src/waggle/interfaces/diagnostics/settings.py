@@ -45,6 +45,7 @@ from waggle.testrunner.suites.baseline_check import BaselineProblemError
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
+from waggle.workqueue.landing.commit_hooks import describe_startup_files
 from waggle.workqueue.routines.schedules import parse_schedules
 from waggle.workqueue.settings import allow_list, policy
 from waggle.workqueue.settings.checkout import Checkout
@@ -85,6 +86,7 @@ def verify_settings(
         settings = _apply_options(checkout, loaded.policy, options)
         findings += check_ci_steps(checkout, settings)
         findings += _check_skip_hooks(checkout, settings)
+        findings += _check_startup_files(checkout)
         if not (settings.tests or settings.slow_tests):
             message = "no tests were found, so changes are not tested"
             next_step = f"Set `tests` in {POLICY_FILE}, or run `waggle init --draft AGENT`."
@@ -122,6 +124,12 @@ def _check_schedules(settings: WorkPolicy) -> Diagnoses:
             f"Correct it in {POLICY_FILE}, and commit that. The other routines and settings still "
             "work.",
         )
+
+
+def _check_startup_files(checkout: Checkout) -> Diagnoses:
+    hooks = find_commit_hooks(checkout.cwd_repository, environ=checkout.environ)
+    if hooks.startup_files:
+        yield make_warning("settings", *describe_startup_files(hooks))
 
 
 def _check_skip_hooks(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:

@@ -9,6 +9,7 @@ commits         creates and reads the commits that hold agents' work
 messages        the messages of an agent's own commits
 hooks           locates the user's commit hooks
 tracked_hooks   tells those that the repository tracks from personal ones
+husky           finds the user's start-up files for husky
 filters         keeps the user's git filters from running an agent's files
 lfs             files that Git LFS stores outside commits
 partial_clones  files that a sparse, partial clone has not downloaded

@@ -18,7 +18,7 @@ from msgspec import Struct
 from waggle.base.git.hook_config import HOOK_NAMES, ConfiguredHook
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
-from waggle.isolation.worktree import commits, run_dirs
+from waggle.isolation.worktree import commits, husky, run_dirs
 from waggle.isolation.worktree.run_dirs import Worktree
 
 _MANAGER_FILES = (
@@ -48,6 +48,10 @@ class CommitHooks(Struct, frozen=True, kw_only=True):
     """The absolute paths of the programs that `configured` start by a path."""
     skipped: tuple[str, ...] = ()
     """The events whose hook file must not run. Their configured hooks still do."""
+    startup_files: tuple[str, ...] = ()
+    """The absolute paths of husky's start-up files that may check a commit."""
+    startup_hook: str = ""
+    """The first event for which husky reads `startup_files`; "" if there are none."""
 
 
 def find_commit_hooks(
@@ -65,6 +69,8 @@ def find_commit_hooks(
         rows = git.run_text("ls-tree", "-z", "--full-tree", base, "--", *hook_paths).split("\0")
         runnable = (row for row in rows if row.startswith(("100755", commits.LINK)))
         names |= {os.path.basename(row.partition("\t")[2]) for row in runnable}
+    first_file = next((name for name in HOOK_NAMES if name in names), "")
+    startup_files = husky.list_startup_files(directory, git.environ) if first_file else ()
     configured = [hook for name in HOOK_NAMES for hook in git.list_configured_hooks(name)]
     names |= {hook.event for hook in configured}
     programs = _list_programs(repository, configured, git.environ.get("HOME", ""))
@@ -80,6 +86,8 @@ def find_commit_hooks(
         definitions=tuple(filter(None, (own_directory, *linked, *_MANAGER_FILES))),
         configured=tuple(configured),
         programs=tuple(programs),
+        startup_files=startup_files,
+        startup_hook=first_file if startup_files else "",
     )
 
 
@@ -169,7 +177,7 @@ def digest_hooks(repository: Repository, hooks: CommitHooks, base: str) -> str:
     digest.update(" ".join(hooks.skipped).encode())
     for hook in hooks.configured:
         digest.update(ascii(hook).encode())
-    programs = filter(is_readable_file, hooks.programs)
+    programs = filter(is_readable_file, (*hooks.programs, *hooks.startup_files))
     # A hook may run those in `pre-commit.d`, or those in `.git/hooks` from another directory.
     paths = [*_list_files(hooks.directory, recursive=hooks.checkout_path != os.curdir), *programs]
     paths += _list_files(os.path.realpath(f"{repository.common_dir}/hooks"), recursive=True)

@@ -80,14 +80,28 @@ _HOOK_SETTING = re.compile(r"core\.(whitespace|commentchar)=.*|(hooks|gerrit)\.\
 _PATCH_POSITION = re.compile(rb"^(@@ .*|index .*\n(?=--- ))", re.MULTILINE)
 """The parts of a patch that depend on the rest of a text file. Binary files keep their ids."""
 _SCRIPT = """\
-state=$1 base=$2 commit=$3 directory=$4 skipped=$5
-shift 5
+state=$1 base=$2 commit=$3 directory=$4 skipped=$5 startup_hook=$6
+shift 6
 git update-ref refs/heads/waggle/next "$base" || exit
 git symbolic-ref HEAD refs/heads/waggle/next || exit
 [ "$directory" = .git/hooks ] || git config core.hooksPath "$directory" || exit
 cp "$state/message" .git/COMMIT_EDITMSG || exit
 show_changes() {
     git diff --no-ext-diff "$commit" -- | grep '' || git diff --no-ext-diff --cached "$commit" --
+}
+run_startup_files() {
+    n=$hook hook_name=$hook startup=$state/startup GIT_EDITOR=: \\
+        sh -c '. "$startup"; exit 0' "$directory/$hook" $arguments </dev/null
+}
+check_with_startup_files() {
+    run_startup_files >"$state/output" 2>&1 && return
+    status=$?
+    # If they fail with nothing staged too, they miss something here, and the change is not why.
+    (export GIT_INDEX_FILE="$state/index"; git read-tree "$base" && run_startup_files) \\
+        >/dev/null 2>&1 || return 0
+    cat "$state/output"
+    echo "Your start-up file for husky refused the commit."
+    exit $status
 }
 show_changes >"$state/before"
 for hook; do
@@ -97,6 +111,10 @@ for hook; do
         prepare-commit-msg) arguments='.git/COMMIT_EDITMSG message' ;;
         commit-msg) arguments=.git/COMMIT_EDITMSG ;;
     esac
+    if [ "$hook" = "$startup_hook" ]; then
+        check_with_startup_files
+        rm "$state/startup"  # it may hold a token, and the hook runs the candidate's code
+    fi
     case " $skipped " in
         *" $hook "*) options='-c core.hooksPath=/dev/null' ;;
         *) options= ;;
@@ -156,6 +174,16 @@ def build_commit_hook_prompt_hint(repository: Repository) -> str:
         "A commit-msg hook will check your commit message, so follow the conventions that"
         " `git log` shows."
     )
+
+
+def describe_startup_files(hooks: CommitHooks) -> tuple[str, str]:
+    """Return why a check in the start-up files of `hooks` may be off, and the next step."""
+    problem = (
+        f"a check in {' or '.join(hooks.startup_files)} may not protect agents' changes. waggle "
+        f"runs husky's start-up file only before the {hooks.startup_hook} hook, without a network "
+        "or your home directory, and ignores it if it also fails there with nothing staged"
+    )
+    return problem, "To be sure of such a check, move it to a hook, or to `tests` in .waggle.toml."
 
 
 async def run_commit_hooks(
@@ -285,7 +313,8 @@ def _read_hook_settings(repository: Repository) -> dict[str, str]:
 def _read_scripts(test_env: TestEnvironment, hooks: CommitHooks) -> list[str]:
     """Return the text of each hook file, and of each configured command and its program."""
     hook_files = [(hooks.directory, name) for name in hooks.names]
-    hook_files += [os.path.split(os.path.realpath(path)) for path in hooks.programs]
+    other_files = (*hooks.programs, *hooks.startup_files)
+    hook_files += [os.path.split(os.path.realpath(path)) for path in other_files]
     scripts = [os.fsdecode(agent_home.read_small_file(*place) or b"") for place in hook_files]
     return scripts + [_expand_home(hook.command, test_env.home) for hook in hooks.configured]
 
@@ -343,7 +372,8 @@ async def _run_hooks_on_staged(
     )
     state = test_env.sandbox.to_sandbox_path(checkout, os.path.join(checkout.tmp, "hooks"))
     directory = hooks.checkout_path or hooks.directory
-    arguments = (state, base, staged, directory, " ".join(hooks.skipped), *hooks.names)
+    skipped = " ".join(hooks.skipped)
+    arguments = (state, base, staged, directory, skipped, hooks.startup_hook, *hooks.names)
     command = shlex.join(["sh", f"{state}/run", *arguments])
     variables = {"PRE_COMMIT_HOME": f"{state}/pre-commit"}
     process_end = await runner.run_in_sandbox(
@@ -383,6 +413,8 @@ def _install_hooks_and_runner(
         "run": runner_script.encode(errors="surrogateescape"),
         "message": message.encode(errors="replace"),
     }
+    if hooks.startup_hook in hooks.names:
+        files["startup"] = b"\n".join(map(read_file, hooks.startup_files))
     for name, data in files.items():
         agent_home.create_if_missing(checkout.tmp, f"hooks/{name}", data, 0o600)
     # Installed hooks name their interpreter by its absolute path, which need not be on PATH.

@@ -35,6 +35,7 @@ from waggle.workqueue.landing.commit_hooks import (
     FULL_SCOPE,
     HookOutcome,
     HookScope,
+    describe_startup_files,
     run_commit_hooks,
 )
 from waggle.workqueue.landing.host_notices import HostNotice
@@ -110,6 +111,8 @@ async def land_commits(
         scope=scope if run_hooks else None,
     )
     repository, commit = test_env.repository, rewritten.commit
+    if run_hooks:
+        await asyncio.to_thread(announce_startup_files, repository, environ, mover.warn)
     if run_hooks and mover.target.remote:
         await asyncio.to_thread(announce_skipped_push_hook, repository, environ, mover.warn)
     notice = await asyncio.to_thread(mover.move_and_record, commit, environ)
@@ -125,6 +128,16 @@ def describe_skipped_hooks(names: Sequence[str]) -> str:
         return ""
     hooks = f"{' and '.join(names)} {'hook' if len(names) == 1 else 'hooks'}"
     return f"waggle skipped the project's {hooks}, as `skip_hooks` in .waggle.toml asks."
+
+
+def announce_startup_files(
+    repository: Repository, environ: Mapping[str, str], warn: Callable[[str], None]
+) -> None:
+    """Call `warn` if the user has a start-up file for husky that may check commits."""
+    hooks = find_commit_hooks(repository, environ=environ)
+    if hooks.startup_files:
+        problem, next_step = describe_startup_files(hooks)
+        warn(f"{problem[0].upper()}{problem[1:]}. {next_step}")
 
 
 def announce_skipped_push_hook(

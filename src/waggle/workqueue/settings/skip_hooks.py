@@ -31,6 +31,6 @@ def apply_skip_hooks(
         versions = {lookups.find_tree_entry(git, at, tracked.path) for at in (target, base, commit)}
         if len(versions) == 1:
             skipped.append(name)
-    configured = {hook.event for hook in hooks.configured}
-    names = tuple(name for name in hooks.names if name not in skipped or name in configured)
+    personal = {hooks.startup_hook, *(hook.event for hook in hooks.configured)}
+    names = tuple(name for name in hooks.names if name not in skipped or name in personal)
     return replace(hooks, names=names, skipped=tuple(skipped))

@@ -57,6 +57,7 @@ from waggle.workqueue.landing.commit_hooks import HookScope
 from waggle.workqueue.landing.landing import (
     MovedTarget,
     announce_skipped_push_hook,
+    announce_startup_files,
     land_commits,
     rewrite_with_hooks_and_signing,
 )
@@ -466,6 +467,8 @@ def _push_branch(
     text = build_pull_request_text(
         context.space, snapshot.queue, planned.results, planned.taken_back, summary
     )
+    if run_hooks:
+        announce_startup_files(repository, context.environ, partial(context.emit, "warning"))
     if run_hooks and branch.remote:
         announce_skipped_push_hook(repository, context.environ, partial(context.emit, "warning"))
     update_and_push_branch(repository, branch, rewritten.commit, context.environ)

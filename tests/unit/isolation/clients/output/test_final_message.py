@@ -111,6 +111,7 @@ def test_echoed_prompt_or_instructions_are_ignored() -> None:
     assert not find_commit_message(instructions)
     assert build_instructions("acp:my-agent", [])
     assert build_instructions("sh agent.sh", ["make test"]) == ""
+    assert "`COMMIT MESSAGE:`" in build_instructions("sh agent.sh", [], "A hook checks it.")
 
 
 def _build_gemini_message(text: str) -> str:
