@@ -154,7 +154,9 @@ def test_landed_candidate_is_reverted_with_its_own_tests(queue_project: QueuePro
     queue_project.work("--test", f"{sys.executable} -m pytest -q", "--land")
     assert "tests/test_a.py" in queue_project.files("main")
     queue_project.json("reject", task, "--reason", "not needed")
-    assert len(queue_project.json("land")["taken_back"]) == 1
+    landed = queue_project.json("land")
+    assert [change["result"] for change in landed["reverted"]] == landed["taken_back"]
+    assert [change["cause"] for change in landed["reverted"]] == ["rejected"]
     assert not {"a.txt", "tests/test_a.py"} & queue_project.files("main")
 
 

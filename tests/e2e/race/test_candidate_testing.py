@@ -227,7 +227,7 @@ def test_failure_in_a_test_that_the_candidate_edits_is_marked(workspace: Workspa
     outcome = workspace.race("--agent", honest, "--test", test, status=10)
     (item,) = outcome.result["rivals"]
     assert (item["tests"]["breaks"], item["breaks_edited"]) == (1, 1)
-    assert "1 broken, all of them tests that the change edits" in workspace.waggle("choose").out
+    assert "1 broken, in a test file that the change edits" in workspace.waggle("choose").out
 
 
 def test_a_candidate_that_deletes_everything_is_still_tested(workspace: Workspace) -> None:

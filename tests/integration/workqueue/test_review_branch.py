@@ -16,6 +16,7 @@ from waggle.isolation.merge.tree_merge import MergeCache, NewCommit, PathChange,
 from waggle.workqueue.integration.blame import fail_trees_with_too_few_tests, mark_blamed_candidates
 from waggle.workqueue.integration.branch import Branch, build_branches
 from waggle.workqueue.integration.model import QueuedCandidate, QueuedTask, QueueState
+from waggle.workqueue.integration.reverts import describe_revert, list_reverted_changes
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.records.branch import Blame
 from waggle.workqueue.scheduling.scheduler import compute_task_states
@@ -205,6 +206,30 @@ def test_a_revert_keeps_the_changes_that_an_earlier_version_landed(queue: Queue)
     queue.update("a", rejected_at=queue.tick())
     branch, _ = build_branches(queue.merge_cache, queue.queue_state, landed, [*"adbc"])
     assert branch.kept_both == {"b": (), "c": ("shared",)}
+
+
+def test_a_revert_tells_what_was_rejected_from_what_is_taken_out_with_it(queue: Queue) -> None:
+    queue.add("a", {"shared": "1\n"})
+    queue.add("b1", {"b": "before the rebase"})
+    queue.add("b2", {"shared": "2\n", "b": "rebased"}, on="a")
+    queue.add("c", {"shared": "3\n"}, on="b2")
+    queue.add("d", depends="a")
+    landed = queue.commit(queue.target, {"shared": "3\n", "b": "rebased", "d": "d"})
+    queue.update("a", rejected_at=queue.tick())
+    branch, _ = build_branches(queue.merge_cache, queue.queue_state, landed, ["a", "b2", "c", "d"])
+    changes = list_reverted_changes(queue.queue_state, branch)
+    assert [(change.result, change.cause, change.replacement) for change in changes] == [
+        ("a", "rejected", None),
+        ("b2", "conflict", "b1"),
+        ("c", "conflict", None),
+        ("d", "dependency", None),
+    ]
+    rejected, dependent, overlapping, left_out, replaced = describe_revert(changes, "This")
+    assert rejected == "This reverts 1 rejected change that had landed earlier: “a” (a)."
+    assert dependent.endswith("1 change that nobody rejected: “d” (d).")
+    assert overlapping.endswith("2 changes that nobody rejected: “b” (b2), “c” (c).")
+    assert "does not bring back “c” (c), “d” (d)." in left_out
+    assert "“b” comes back as another candidate: b1 replaces b2" in replaced
 
 
 def test_a_damaged_candidate_is_set_aside_and_named(queue: Queue) -> None:

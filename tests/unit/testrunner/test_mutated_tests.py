@@ -117,6 +117,8 @@ it('leaves', () => {
   expect(one).toBe(3);
 });
 """,
+    "test/awaited.mjs": "await test('adds', () => {\n  assert.equal(add(1, 2), 33);\n});\n",
+    "test/void.ts": "void it('adds', () => {\n  assert.equal(add(1, 2), 33);\n});\n",
     "test/a.mjs": """
   test("adds", () => {
     assert.equal(add(1, 2), 33);

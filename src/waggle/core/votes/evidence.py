@@ -177,7 +177,9 @@ def _format_pass_count(checks: CheckSummary) -> str:
         # If no test fails, the broken ones were removed, skipped or never reached.
         changes.append(f"{checks.breaks} no longer run")
     if 0 < checks.breaks == checks.breaks_edited:
-        changes.append("all of them tests that the change edits")
+        # Only the files are known: the change may just have added another test to them.
+        place = "in a test file" if checks.breaks == 1 else "all in test files"
+        changes.append(f"{place} that the change edits")
     summary = f"{checks.tests - checks.fails}/{checks.tests} passed"
     if changes:
         summary += f" ({', '.join(changes)})"

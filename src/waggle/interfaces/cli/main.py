@@ -304,7 +304,7 @@ def _create_event_listener(
         table = QueueTable(_print_daemon_or_queue_event)
         return table.handle_event, table.finish
     line_printers = {
-        "events": _print_daemon_or_queue_event,
+        "events": _print_link_or_event if operation.name == "web" else _print_daemon_or_queue_event,
         "text": _print_text,
         "progress": _print_progress,
         "nothing": _print_notice,
@@ -328,15 +328,25 @@ _NOISY_EVENTS = frozenset({"doing", "checkpoint", "check", "planned"})
 """Step-by-step agent activity, which is too verbose to print for a whole queue run."""
 _ALWAYS_SHOWN_EVENTS = frozenset({"notice", "warning"})
 """Unlike progress, these reach stderr without a terminal too, because agents must see them."""
-_EVENT_LABELS = {"checking": "testing", "reviewing": "review", "going_on": "resumed"}
+_EVENT_LABELS = {
+    "checking": "testing",
+    "reviewing": "review",
+    "going_on": "resumed",
+    "page": "web UI",
+}
+
+
+def _print_link_or_event(event: Event) -> None:
+    """Print an event of `waggle web`, whose URL has a line of its own for scripts to read."""
+    if event.event == "page":
+        print_line(event.message or "")
+    else:
+        _print_daemon_or_queue_event(event)
 
 
 def _print_daemon_or_queue_event(event: Event, write: Callable[[str], None] = print_line) -> None:
     """Print one line for an event of the sync daemon or a queue run."""
     if event.event in _NOISY_EVENTS:
-        return
-    if event.event == "page":
-        write(event.message or "")
         return
     if event.event == "sign_in" and event.url:
         from waggle.interfaces.cli.qr_code import format_qr_code  # imported lazily: rarely needed

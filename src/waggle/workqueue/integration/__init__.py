@@ -16,6 +16,7 @@ goal_failures    why a goal's test did not pass, in words for people
 goal_steering    what a person has said about a goal through the question of any round
 effect_holds     keeps agents off the tasks that are effects
 branch           the merge queue: which candidates are on the branch
+reverts          why the branch reverts each change, and what becomes of it
 landing_rules    which candidates need a review before they land
 merge_order      which candidate is merged next
 blame            test failures that keep a candidate off the branch

@@ -20,7 +20,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TypedDict
+from typing import Literal, TypedDict
 
 from msgspec import Struct
 
@@ -53,6 +53,8 @@ from waggle.workqueue.integration.merge_order import MergeOrder
 from waggle.workqueue.integration.model import QueuedCandidate, QueuedTask, QueueState
 
 DEFAULT_IDENTITY = "waggle <waggle@localhost>"
+RevertCause = Literal["rejected", "dependency", "conflict"]
+"""A landed candidate was rejected, depends on one that was, or is in the way of their revert."""
 
 
 class BranchCommit(Struct, frozen=True, kw_only=True):
@@ -84,6 +86,7 @@ class Branch(Struct, frozen=True, kw_only=True):
     """For each task that is left out until a reviewer decides: the candidate to review."""
     reverted: tuple[str, ...] = ()
     """Candidates in the target that the first commit reverts."""
+    revert_causes: Mapping[str, RevertCause] = {}
     blocked_reason: str = ""
     """Why a landed candidate cannot be reverted. Nothing lands until that is resolved."""
 
@@ -91,6 +94,11 @@ class Branch(Struct, frozen=True, kw_only=True):
     def candidates(self) -> tuple[str, ...]:
         """The candidates that would land, in order."""
         return tuple(item.candidate for item in self.commits if item.candidate)
+
+    @property
+    def rejected(self) -> tuple[str, ...]:
+        """Those of `reverted` that were rejected. The others are only taken out with them."""
+        return tuple(item for item in self.reverted if self.revert_causes[item] == "rejected")
 
     @property
     def kept_both(self) -> dict[str, tuple[str, ...]]:
@@ -151,15 +159,18 @@ class _BranchBuilder:
         """The paths in which each candidate conflicts."""
         self.blocked_reason = ""
         self.reverted: list[str] = []
+        self.revert_causes: dict[str, RevertCause] = {}
         self.next_length: int | None = None
 
     def build_integration_branch(self) -> Branch:
-        kept, to_revert = self._partition_landed()
-        if to_revert:
-            kept, to_revert = self._revert_candidates(kept, to_revert)
+        kept, unwanted = self._partition_landed()
+        if unwanted:
+            kept, self.reverted = self._revert_candidates(kept, unwanted)
+        self.revert_causes = {
+            item: self._find_revert_cause(item, unwanted) for item in self.reverted
+        }
         for candidate_id in kept:
             self.candidate_by_task[self.queue_state.candidates[candidate_id].task] = candidate_id
-        self.reverted = to_revert
         queue = MergeOrder(
             self.queue_state, self.candidate_by_task, self.excluded, include_review=False
         )
@@ -201,6 +212,7 @@ class _BranchBuilder:
             rebase_depths=rebase_depths,
             due_reviews=dict(self.due_reviews),
             reverted=tuple(self.reverted),
+            revert_causes=self.revert_causes,
             blocked_reason=self.blocked_reason,
         )
 
@@ -331,6 +343,11 @@ class _BranchBuilder:
             f"rejection, but the revert conflicts in {paths}."
         )
         return [*kept, *to_revert], []  # it stays until a person or an agent reverts it manually
+
+    def _find_revert_cause(self, candidate_id: str, unwanted: Sequence[str]) -> RevertCause:
+        if self.queue_state.candidates[candidate_id].must_be_reverted:
+            return "rejected"
+        return "dependency" if candidate_id in unwanted else "conflict"
 
     def _list_changed_paths(self, candidate_id: str) -> frozenset[str]:
         candidate = self.queue_state.candidates[candidate_id]

@@ -367,7 +367,7 @@ def build_status(
         landed=len(branch.landed) + sum(item.landed for item in working_set.settled.values()),
         excluded=snapshot.review_branch.excluded,
         stuck=branch.blocked_reason,
-        reverting=branch.reverted,
+        reverting=tuple(item for item in branch.reverted if item not in branch.candidates),
         already_failing=snapshot.already_failing,
         skipped_tests=snapshot.skipped_tests,
         tested_on=snapshot.queue.passed_on.get(snapshot.trees[-1], ()),

@@ -12,7 +12,9 @@ from waggle.core.votes.skipped_tests import format_skipped_count
 from waggle.core.votes.stored_reasons import describe_failing_tests, explain_reason, explain_verdict
 from waggle.core.votes.verdicts import Verdict, format_verdict, format_verdict_label
 from waggle.workqueue.integration.model import AttemptPlan
+from waggle.workqueue.integration.reverts import describe_side_effects, list_reverted_changes
 from waggle.workqueue.integration.task_targets import format_onto_option
+from waggle.workqueue.scheduling.snapshot import Snapshot
 
 END_TIME_IS_NEAR = (
     "The worker's end time (`--until`) is near, so it runs no more agents, and uses the remaining "
@@ -103,6 +105,8 @@ def build_unstartable_tests_error(start_error: str) -> WaggleError:
 
 def describe_tested_candidates(count: int, total: int) -> str:
     """Name the first `count` of the `total` candidates in the merge queue."""
+    if total == 1:
+        return "the merge queue, which has 1 change"
     description = f"{format_count(total, 'candidate')} together"
     if count < total:
         return f"the first {count} of {description}"
@@ -122,6 +126,20 @@ def describe_blame(candidate: str, failing: Collection[str], shortfall: str | No
     return join_sentences(
         f"{summary}, because the tests fail after merging it.", describe_failing_tests(failing)
     )
+
+
+def describe_landing(snapshot: Snapshot) -> str:
+    """Return what the landing of `snapshot` has put where."""
+    changes = format_count(len(snapshot.branch.candidates), "candidate")
+    if rejected := snapshot.branch.rejected:
+        changes += f" and the revert of {format_count(len(rejected), 'rejected change')}"
+    remote, name = snapshot.target.remote, snapshot.target.name
+    return f"{changes} pushed to {remote}/{name}" if remote else f"{changes} on {name}"
+
+
+def list_revert_notices(snapshot: Snapshot) -> list[str]:
+    """Return what the landing of `snapshot` has done apart from reverting the rejected changes."""
+    return list(describe_side_effects(list_reverted_changes(snapshot.queue, snapshot.branch)))
 
 
 def describe_failing_revert(reverted: Sequence[str]) -> str:

@@ -14,3 +14,10 @@ def test_every_source_of_warnings_is_listed_once():
     assert flag.startswith("One")
     assert "\n" not in flag
     assert (strays, caveat) == ("stray files: a.bak", "caveat: A test never ran.")
+
+
+def test_changed_expectations_that_no_person_has_to_approve_are_a_warning():
+    waiting = Verdict(kind="needs_review", changed_expectations=("test_tax",))
+    approved = Verdict(kind="needs_review", changed_expectations=("test_tax",), approved_by="bot")
+    assert list_warnings(waiting) == []
+    assert list_warnings(approved)[0].endswith("existing tests expect, or drops them: test_tax")

@@ -8,7 +8,7 @@ import msgspec
 
 from waggle.base.actions import UserAction
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line, shorten_id
+from waggle.base.utils.text import format_count, sanitize_line
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.interfaces.commands.landing.risky_changes import (
     RiskyChange,
@@ -19,6 +19,7 @@ from waggle.interfaces.commands.landing.risky_changes import (
 from waggle.interfaces.commands.output.notice_text import format_notices, format_other_targets
 from waggle.interfaces.commands.output.untrusted_candidates import format_untrusted_candidates
 from waggle.workqueue.attention.queue_notices import QueueNotice
+from waggle.workqueue.integration.reverts import RevertedChange, describe_revert
 from waggle.workqueue.landing.host_notices import PULL_REQUEST_ACTION, HostNotice, quote_host_notice
 from waggle.workqueue.landing.landing import describe_skipped_hooks
 from waggle.workqueue.landing.pull_request_text import summarize_tests
@@ -37,7 +38,7 @@ class Landed(Model, frozen=True, kw_only=True):
     pushed: bool
     """Whether it was pushed to a remote, rather than only updated locally."""
     taken_back: tuple[str, ...] = ()
-    """Landed candidates that were later rejected and are now reverted."""
+    """Landed candidates that are now reverted: the rejected ones, and those taken out with them."""
     signed: bool = False
     """Whether the commits were signed, as `commit.gpgsign` requires."""
     tested: bool = True
@@ -76,6 +77,8 @@ class Landed(Model, frozen=True, kw_only=True):
     """Those of `results` that have warnings."""
     skipped_hooks: tuple[str, ...] = ()
     """The commit hooks that did not run because of the setting `skip_hooks`."""
+    reverted: tuple[RevertedChange, ...] = ()
+    """Why each of `taken_back` is reverted, and which candidate its task has afterwards."""
 
 
 def format_landed(result: Landed) -> Iterator[str | UserAction]:
@@ -141,10 +144,7 @@ def _format_moved_branch(result: Landed) -> Iterator[str | UserAction]:
 
 
 def _format_reverts_and_signing(result: Landed) -> Iterator[str]:
-    if result.taken_back:
-        changes = format_count(len(result.taken_back), "rejected change")
-        names = format_truncated_list([*map(shorten_id, result.taken_back)], 3)
-        yield f"This reverts {changes} that had landed earlier: {names}."
+    yield from describe_revert(result.reverted, "This")
     if result.signed:
         yield "The commits are signed."
     if result.skipped_hooks:

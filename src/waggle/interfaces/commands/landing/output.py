@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -32,7 +32,12 @@ from waggle.core.votes.finding_text import format_choices, list_choices
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests, describe_skipped_tests
 from waggle.core.votes.verdicts import Verdict
-from waggle.core.votes.warning_list import list_warnings, read_flags
+from waggle.core.votes.warning_list import (
+    format_shared_warnings,
+    group_shared_warnings,
+    list_warnings,
+    read_flags,
+)
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.output import verdict_text
@@ -60,6 +65,11 @@ from waggle.interfaces.commands.states.forge_links import (
 from waggle.interfaces.commands.states.stage_reader import read_queue_stages
 from waggle.workqueue.attention.queue_notices import QueueNotice, build_notices
 from waggle.workqueue.integration.refs import get_queue_branches
+from waggle.workqueue.integration.reverts import (
+    RevertedChange,
+    describe_revert,
+    list_reverted_changes,
+)
 from waggle.workqueue.integration.task_targets import (
     count_tasks_of_other_targets,
     format_onto_option,
@@ -190,6 +200,8 @@ class BranchShape(Model, frozen=True, kw_only=True):
     """The queue's tasks without those of races, counted by the state that every view shows."""
     skipped_tests: SkippedTests | None = None
     """The tests that were skipped when it passed."""
+    reverted: tuple[RevertedChange, ...] = ()
+    """Why each of `taken_back` is reverted, and which candidate its task has afterwards."""
 
 
 def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
@@ -224,6 +236,7 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
         tested=snapshot.has_passing_tip,
         results=results,
         taken_back=list(branch.reverted),
+        reverted=list_reverted_changes(queue, branch),
         unfit=list_conflicting_candidates(snapshot),
         stuck=branch.blocked_reason,
         tasks=unfinished,
@@ -355,8 +368,11 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
             yield f"Nothing to land: no change is ready to land on {branch.onto}."
         else:
             yield f"Nothing to land: {branch.onto} already has every accepted change."
+    for line in describe_revert(branch.reverted, "The next landing"):
+        yield f"  {line}"
+    shared = _group_shared_warnings(branch.results)
     shown = [
-        ChangeRow(task, _list_warnings_and_links(task))
+        ChangeRow(task, _list_warnings_and_links(task, shared))
         for position, task in enumerate(sort_riskiest_first(branch.results))
         if position < CHANGES_MAX or _must_be_listed(task)
     ]
@@ -366,6 +382,7 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
             f"  … and {len(branch.results) - len(shown)} more. To list them all, run "
             f"{_format_json_command(branch)}."
         )
+    yield from (f"  {line}" for line in format_shared_warnings(shared))
     if shown:
         yield f"  {format_verdict_totals(branch.results)}"
         first = shorten_id(shown[0].change.result or "")
@@ -377,11 +394,6 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
         yield f"  {verdict_text.format_already_failing(branch.already_failing, branch.onto)}"
     if branch.skipped_tests:
         yield f"  {describe_skipped_tests(branch.skipped_tests)}"
-    if branch.taken_back:
-        reverted = format_truncated_list([*map(shorten_id, branch.taken_back)], 5)
-        yield (
-            f"The next landing reverts {reverted}, which had already landed and then got rejected."
-        )
     if branch.stuck:
         yield join_sentences("Nothing can land.", branch.stuck, UNBLOCK_STEP)
 
@@ -405,8 +417,17 @@ def _format_headline(branch: BranchShape) -> str:
     return f"{readiness} The branch {name} has what would land on {branch.onto}:"
 
 
-def _list_warnings_and_links(task: QueuedTaskState) -> list[str]:
-    lines = list_warnings(task.verdict, task.flags, task.kept_both)
+def _group_shared_warnings(tasks: Iterable[QueuedTaskState]) -> dict[str, list[str]]:
+    return group_shared_warnings(
+        (shorten_id(task.result or ""), list_warnings(task.verdict, task.flags, task.kept_both))
+        for task in tasks
+    )
+
+
+def _list_warnings_and_links(task: QueuedTaskState, shared: Container[str]) -> list[str]:
+    """Return the lines below the row of `task`, without the warnings that are `shared`."""
+    warnings = list_warnings(task.verdict, task.flags, task.kept_both)
+    lines = [warning for warning in warnings if warning not in shared]
     unproven = verdict_text.format_unverified_warning(task.verdict)
     if unproven and (reason := verdict_text.format_reason(task.verdict)) != unproven:
         lines.append(reason)  # It names test files that did not run.
@@ -436,8 +457,9 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         yield f"{heading} The branch {name} has the code:"
     else:
         yield f"{_count_changes(branch.held)} finished, but cannot land yet:"
+    shared = _group_shared_warnings((*branch.in_review, *branch.held))
     rows = [
-        build_review_row(task, _list_warnings_and_links(task))
+        build_review_row(task, _list_warnings_and_links(task, shared))
         for task in sort_riskiest_first(branch.in_review)
     ]
     names = {task.task: shorten_id(task.result or task.task) for task in branch.tasks}
@@ -448,8 +470,9 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         reason = f"held: {sanitize_line(task.why, len(task.why))}"
         if behind:
             reason = f"held: This change depends on {behind}, which must be accepted first."
-        rows.append(ChangeRow(task, [reason, *_list_warnings_and_links(task)]))
+        rows.append(ChangeRow(task, [reason, *_list_warnings_and_links(task, shared)]))
     yield from format_change_rows(rows)
+    yield from (f"  {line}" for line in format_shared_warnings(shared))
     # One command for all would take a side in each disagreement.
     candidates = [task.result or "" for task in branch.in_review if not list_choices(task.finding)]
     if candidates:

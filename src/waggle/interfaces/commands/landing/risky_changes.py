@@ -12,7 +12,12 @@ from waggle.core.state.tasks import find_task
 from waggle.core.votes.briefings import read_highest_risks
 from waggle.core.votes.candidates import list_tasks_of
 from waggle.core.votes.verdicts import read_verdicts
-from waggle.core.votes.warning_list import list_warnings, read_flags
+from waggle.core.votes.warning_list import (
+    format_shared_warnings,
+    group_shared_warnings,
+    list_warnings,
+    read_flags,
+)
 
 
 class RiskyChange(Model, frozen=True, kw_only=True):
@@ -79,8 +84,14 @@ def list_warned_changes(
 
 
 def format_warned_changes(changes: Sequence[WarnedChange]) -> Iterator[str]:
-    """Yield the warnings about each of `changes`, below its title."""
-    for change in changes:
-        yield f"Warnings about {quote_title(change.title)} ({shorten_id(change.result)}):"
-        for warning in change.warnings:
-            yield f"  {warning}"
+    """Yield the warnings about each of `changes`, below its title, then those they share."""
+    named = [
+        (f"{quote_title(change.title)} ({shorten_id(change.result)})", change.warnings)
+        for change in changes
+    ]
+    shared = group_shared_warnings(named)
+    for name, warnings in named:
+        if own := [warning for warning in warnings if warning not in shared]:
+            yield f"Warnings about {name}:"
+            yield from (f"  {warning}" for warning in own)
+    yield from format_shared_warnings(shared)

@@ -309,8 +309,8 @@ def _format_tally(summary: QueueSummary, omitted_count: int) -> Iterator[str]:
 def _format_landing_warnings(summary: QueueSummary) -> Iterator[str]:
     if summary.to_land > len(summary.results):
         yield (
-            "  One of the changes reverts work that has already landed. To see which work, run "
-            "`waggle next`."
+            "  One of the changes reverts work that has already landed. To see what it takes out "
+            "and what comes back, run `waggle next`."
         )
     verdicts = [task.verdict for task in summary.results if task.verdict]
     if packages := sorted({name for verdict in verdicts for name in verdict.added_packages}):
@@ -344,8 +344,9 @@ def _format_other_warnings(changes: Sequence[WaitingTask]) -> Iterator[str]:
     """Yield each warning that has no line for all `changes`, with the changes that have it."""
     pairs: list[tuple[str, str]] = []
     for change in sort_riskiest_first(changes):
-        without_caveats = replace(change.verdict, caveats=()) if change.verdict else None
-        summed_up = list_warnings(without_caveats)
+        summed_up = []
+        if change.verdict:
+            summed_up = list_warnings(replace(change.verdict, caveats=(), changed_expectations=()))
         own = list_warnings(change.verdict, change.flags)
         pairs += [(text, quote_title(change.title)) for text in own if text not in summed_up]
     titles = group_pairs(pairs)

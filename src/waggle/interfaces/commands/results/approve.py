@@ -410,6 +410,8 @@ class Rejected(Model, frozen=True, kw_only=True):
     """Whether other devices may act before they have received it."""
     has_worker: bool = False
     """Whether a worker is running the queue in this clone."""
+    side_effects: list[str] = msgspec.field(default_factory=list)
+    """Sentences on what else the revert of `landed` takes out, and on what comes back."""
 
 
 def _format_rejections(result: Rejected) -> Iterator[str | UserAction]:
@@ -424,6 +426,7 @@ def _format_rejections(result: Rejected) -> Iterator[str | UserAction]:
         changes = format_count(len(result.landed), "rejected change")
         names = format_truncated_list(list(map(shorten_id, result.landed)), 3)
         yield f"The next landing will revert {changes} that had already landed: {names}."
+        yield from result.side_effects
         purpose = "revert now, and land any changes that are ready"
         yield _build_queue_action("Land", "land", result.onto, purpose)
     yield from (sanitize_line(line, len(line)) for line in result.deployed)
@@ -434,6 +437,14 @@ def _format_rejections(result: Rejected) -> Iterator[str | UserAction]:
     if answer and answer.chosen:  # that may have been the chosen one before, too
         purpose = "choose the rejected answer after all"
     yield build_approve_action(first, outcome=purpose)
+
+
+def _describe_side_effects(snapshot: Snapshot | None) -> list[str]:
+    if snapshot is None:
+        return []
+    from waggle.workqueue.integration.reverts import describe_side_effects, list_reverted_changes
+
+    return list(describe_side_effects(list_reverted_changes(snapshot.queue, snapshot.branch)))
 
 
 def _format_task_after_rejection(
@@ -538,6 +549,7 @@ def reject(
         instead=new_leaders,
         onto=snapshot.target.selector if snapshot else "",
         landed=sorted(rejected.keys() & landed),
+        side_effects=_describe_side_effects(snapshot) if rejected.keys() & landed else [],
         deployed=list(_describe_deployments(context, [body.candidate for body in bodies])),
         durable=Durable(frame=True),
         rejected=decisions,

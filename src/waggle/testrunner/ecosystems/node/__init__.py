@@ -233,7 +233,8 @@ class _JavaScript(Ecosystem):
     expected_value_finder = make_line_based_finder(
         r"(?:^|[./])(?:test|spec)\.[cm]?[jt]sx?$"
         r"|(?:^|/)(?:tests?|specs?|__tests__)/.*\.[cm]?[jt]sx?$",
-        rb"""^([ \t]*)(?:it|test)\((?:"([^"\\]+)"|'([^'\\]+)'|`([^`\\$]+)`), .*\{$""",
+        rb"^([ \t]*)(?:await |void )?(?:it|test)"
+        rb"""\((?:"([^"\\]+)"|'([^'\\]+)'|`([^`\\$]+)`), .*\{$""",
         rb"^[ \t]*expect\((?!.*\.(?:not|resolves|rejects)\.).*\)"
         rb"\.to(?:Be|Equal|StrictEqual)\((\d+|%b)\);?$"
         rb"|^[ \t]*(?:assert|t)\.(?:is|(?:deep|strict|deepStrict)?[eE]qual)"

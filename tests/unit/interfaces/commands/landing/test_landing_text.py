@@ -16,11 +16,13 @@ from waggle.interfaces.commands.landing.output import (
     QueuedTaskState,
     format_branch_status,
 )
-from waggle.interfaces.commands.landing.risky_changes import RiskyChange
+from waggle.interfaces.commands.landing.risky_changes import RiskyChange, WarnedChange
+from waggle.workqueue.integration.reverts import RevertedChange
 from waggle.workqueue.landing.host_notices import HostNotice
 
 LANDED = Landed(branch="main", commit="b", before="a", results=["c"], text="", pushed=False)
 COMBINED = Combined(candidate="c", task="t", of=("a", "b"), passed=True, failing=[])
+REVERTED = RevertedChange(result="d", task="u", title="Fee", cause="rejected", replacement=None)
 LONG_REASON = "The merge goes wrong. " * 100 + "THE END."
 
 
@@ -44,6 +46,7 @@ def test_a_landing_says_what_landed_and_what_a_person_should_still_read() -> Non
         pushed=True,
         remote="origin",
         taken_back=("d",),
+        reverted=(REVERTED,),
         high_risk=(RiskyChange(result="c", task="t", title="Tax"),),
         host_notice=HostNotice(remote="origin", branch="main", commit="b", lines=("Bypassed",)),
         update_command="git pull",
@@ -53,6 +56,31 @@ def test_a_landing_says_what_landed_and_what_a_person_should_still_read() -> Non
     for fact in ("1 rejected change", "All tests pass.", "“Tax”", "`git pull`", "| Bypassed"):
         assert fact in text
     assert commands == ["waggle show c", "waggle land --as NAME"]
+
+
+def test_a_lone_revert_is_listed_below_the_headline() -> None:
+    task = QueuedTaskState(task="u", title="Fee", state="ready", why="", result=None, agent=None)
+    headline, revert, *_ = show_branch(task, taken_back=["d"], reverted=(REVERTED,)).splitlines()
+    assert headline.endswith("has what would land on main:")
+    assert revert.startswith("  The next landing reverts 1 rejected change")
+
+
+def test_a_shared_warning_is_printed_once_after_the_specific_ones() -> None:
+    flags = {"a": ("Shared.",), "b": ("Shared.", "Specific."), "c": ("Shared.",)}
+    warned = tuple(
+        WarnedChange(result=name, task=name, title=name, warnings=warnings, kept_both=())
+        for name, warnings in flags.items()
+    )
+    tasks = [
+        QueuedTaskState(
+            task=name, title=name, state="done", why="", result=name, agent="ann", flags=warnings
+        )
+        for name, warnings in flags.items()
+    ]
+    landed, _ = split_lines(land.show(replace(LANDED, warned=warned)))
+    for text in (landed, show_branch(tasks[0], results=tasks)):
+        assert text.count("Shared.") == 1
+        assert text.index("Specific.") < text.index("each of the 3 changes") < text.index("Shared.")
 
 
 def test_a_landing_tells_a_failed_task_from_a_change_that_waits() -> None:
