@@ -44,6 +44,7 @@ from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.testrunner.runs.settings import Excuses
 from waggle.workqueue.attention.queue_notices import build_notices
 from waggle.workqueue.decisions.selection import refuse_text
+from waggle.workqueue.integration.reverts import list_reverted_changes
 from waggle.workqueue.integration.target import Target, build_update_command, describe_rename
 from waggle.workqueue.integration.task_targets import (
     count_tasks_of_other_targets,
@@ -296,6 +297,7 @@ def _build_branch_report(context: Context, snapshot: Snapshot) -> Landed:
         commit=snapshot.tip,
         results=list(snapshot.branch.candidates),
         taken_back=snapshot.branch.reverted,
+        reverted=list_reverted_changes(snapshot.queue, snapshot.branch),
         signed=requires_signature(context.repository, context.environ),
         tested=bool(commands),
         test_commands=commands,
@@ -501,6 +503,7 @@ def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidat
         results=plan.candidates,
         warned=list_warned_changes(context.space, plan.kept_both),
         taken_back=(),
+        reverted=(),
         already_failing=plan.already_failing,
         skipped_tests=plan.skipped_tests,
         awaiting_review=landing_plan.count_awaiting_review(snapshot, plan.candidates),
