@@ -160,6 +160,17 @@ def test_landed_candidate_is_reverted_with_its_own_tests(queue_project: QueuePro
     assert not {"a.txt", "tests/test_a.py"} & queue_project.files("main")
 
 
+def test_every_command_names_what_a_revert_takes_out(queue_project: QueueProject) -> None:
+    tasks = []
+    for text in "12":
+        tasks.append(queue_project.task(f"open('a.txt', 'w').write('{text}')"))
+        queue_project.work(*TEST, "--land")
+    for command in (("reject", tasks[0], "--reason", "no"), ("next",), ("land",)):
+        output = queue_project.waggle(*command).out
+        assert " 1 rejected change that had " in output, output
+        assert "also takes out 1 change that nobody rejected" in output, output
+
+
 def test_worker_exits_if_the_tests_fail_after_a_revert(queue_project: QueueProject) -> None:
     task = queue_project.task("open('a.txt', 'w').write('x')")
     assert len(queue_project.work(*TEST, "--land").result["landed"]) == 1
