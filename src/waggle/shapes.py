@@ -248,6 +248,7 @@ from waggle.workqueue.attention.queue_notices import QueueNotice
 from waggle.workqueue.attention.summary_shapes import Morning, QueueSummary, WaitingTask
 from waggle.workqueue.attention.unreviewed_changes import UnreviewedChange
 from waggle.workqueue.goals.goal_state import GoalStatus
+from waggle.workqueue.integration.reverts import RevertedChange
 from waggle.workqueue.landing.host_notices import HostNotice
 from waggle.workqueue.records.branch import (
     LandingRefused,
@@ -511,6 +512,7 @@ __all__ = [
     "ResultReoffered",
     "ResumedRun",
     "Retired",
+    "RevertedChange",
     "ReviewCommentShape",
     "ReviewDiff",
     "ReviewFailure",

@@ -500,7 +500,7 @@ class BranchTester:
         """Record the candidate at which the tests start to fail."""
         candidate = snapshot.branch.commits[index - 1].candidate
         if candidate is None:
-            reason = progress_text.describe_failing_revert(snapshot.branch.reverted)
+            reason = progress_text.describe_failing_revert(snapshot.branch.rejected)
             self._report_cannot_land(snapshot, reason)
             return
         tree = snapshot.trees[index]
@@ -569,12 +569,9 @@ class BranchTester:
             return
         self._landing_delay_s = RETRY_DELAY_S
         self.landed |= snapshot.branch.kept_both
-        candidates = format_count(len(snapshot.branch.candidates), "candidate")
-        if snapshot.branch.reverted:
-            candidates += f" and the revert of {len(snapshot.branch.reverted)}"
-        remote, name = snapshot.target.remote, snapshot.target.name
-        where = f"pushed to {remote}/{name}" if remote else f"on {name}"
-        self._notify("landed", f"{candidates} {where}")
+        self._notify("landed", progress_text.describe_landing(snapshot))
+        for notice in progress_text.list_revert_notices(snapshot):
+            self._notify("notice", notice)
         if moved.skipped_hooks:
             self._notify("notice", describe_skipped_hooks(moved.skipped_hooks))
         if moved.host_notice:
