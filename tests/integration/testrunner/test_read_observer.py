@@ -87,6 +87,13 @@ def test_file_left_in_tmpdir_may_be_a_build(host: Host, choice: SandboxChoice) -
     assert [test_run.reads.may_have_built for test_run in test_runs[:2]] == [False, True]
 
 
+def test_a_cache_and_an_empty_lock_file_are_no_build(host: Host) -> None:
+    (host.home / ".cache/uv").mkdir(parents=True)
+    leaves = "echo x >~/.cache/uv/interpreter && touch /tmp/tool.lock"
+    first, _ = run_tests(host, leaves, "echo last")
+    assert (first.ended.exit, first.reads.may_have_built) == (0, False)
+
+
 def test_mounted_output_counts_as_read_and_can_be_overwritten(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -35,6 +35,8 @@ UNREAD_TIME_NS = 10**18
 MOUNT_FILES_MAX = 200
 """This many files of a mounted directory show which kinds of output it holds."""
 _CACHE_DIRS = frozenset({".git", ".cache", "_logs", "node-compile-cache", *mounts.EXCLUDED_CACHES})
+_CACHE_LAYER_PREFIX = ".cache-"
+"""How the name of a run's layer over a directory in the user's `.cache` starts."""
 _CACHE_SUFFIXES = (".tsbuildinfo", ".eslintcache", ".log", "_update-notifier-last-checked")
 """Tools keep caches and logs under these names. Any other file that they leave may be a build."""
 
@@ -82,7 +84,8 @@ class ReadObserver:
         """Yield the path, time and size of each file that outlasts a command of this run."""
         tree = self._tree
         names = list_dir_if_present(tree.overlay_dir)
-        layers = [mounts.get_overlay_upper_dir(tree, name) for name in names]
+        kept = (name for name in names if not name.startswith(_CACHE_LAYER_PREFIX))
+        layers = [mounts.get_overlay_upper_dir(tree, name) for name in kept]
         # The layer of the home directory is a link to it, which the first command creates.
         own_layers = itertools.filterfalse(os.path.islink, layers)
         roots = {tree.tree, tree.home, *tree.list_temp_dirs(), *own_layers}
@@ -95,7 +98,8 @@ class ReadObserver:
                     if not name.endswith(_CACHE_SUFFIXES):
                         with contextlib.suppress(OSError):  # a test took the directory's rights
                             status = os.lstat(f"{parent}/{name}")
-                            yield f"{parent}/{name}", status.st_mtime_ns, status.st_size
+                            if status.st_size or not name.endswith(".lock"):  # it builds nothing
+                                yield f"{parent}/{name}", status.st_mtime_ns, status.st_size
 
     def watch_ignored_files(self) -> None:
         """Forget the reads of the single files that were copied in, such as `.env`."""
