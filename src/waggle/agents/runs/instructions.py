@@ -67,16 +67,19 @@ def build_race_instructions(command: command_lines.AgentCommand, task: Task) -> 
     return _format_rules([_WHOLE_SUITE_RULE if task.body.tests else "", *_AUTHOR_RULES])
 
 
-def build_instructions(spec: str, tests: Sequence[str], commit_rules: str = "") -> str:
+def build_instructions(
+    spec: str, tests: Sequence[str], commit_rules: str = "", *, has_notes: bool = False
+) -> str:
     """Return the text to append to the prompt of the agent `spec`.
 
     `tests` are the test commands, and `commit_rules` describes the repository's commit messages.
-    A plain command line gets only those rules, without which its change would be refused.
+    A plain command line may take its first prompt as exact data, so it gets only those rules, and
+    only if its prompt `has_notes` anyway, as that of a retry does.
     The final message is the recommended channel because every client can write it, whereas an
     unsandboxed client may not commit or write outside its directory.
     """
     if command_lines.resolve_agent_spec(spec).output_format is None:
-        if not commit_rules:
+        if not (commit_rules and has_notes):
             return ""
         how = f"End your output with a line `{COMMIT_MARKER}` followed by the commit message."
         return _format_rules([f"{how} {commit_rules}"])

@@ -302,7 +302,10 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         if task.id in read_issue_links(self.space.read_snapshot()):
             instructions = describe_pull_request(self.space, plan.agent, plan.base)
         if not task.body.wants_answer:
-            instructions += build_instructions(plan.agent, commands, commit_rules)
+            has_notes = bool(plan.extra_prompt)
+            instructions += build_instructions(
+                plan.agent, commands, commit_rules, has_notes=has_notes
+            )
         if plan.revises:
             prompt, earlier = build_revision_prompt_and_work(
                 self.space, task, run, plan.revises, plan.feedback, plan.shared_commit

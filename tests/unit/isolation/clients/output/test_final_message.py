@@ -111,7 +111,8 @@ def test_echoed_prompt_or_instructions_are_ignored() -> None:
     assert not find_commit_message(instructions)
     assert build_instructions("acp:my-agent", [])
     assert build_instructions("sh agent.sh", ["make test"]) == ""
-    assert "`COMMIT MESSAGE:`" in build_instructions("sh agent.sh", [], "A hook checks it.")
+    assert build_instructions("sh agent.sh", [], "A hook checks it.") == ""
+    assert "`COMMIT MESSAGE:`" in build_instructions("sh a.sh", [], "A hook.", has_notes=True)
 
 
 def _build_gemini_message(text: str) -> str:
