@@ -134,6 +134,18 @@ def test_the_locked_install_runs_if_the_user_has_installed_nothing(project: Proj
     project.change({"notes.md": "x"})
     assert project.run_queue(test="node --test tests/one.test.js")["counts"] == {"done": 1}
     assert not project.list_verdicts()[0]["already_failing"]
+    project.change({"more.md": "x"})  # the next worker finds the target's result stored
+    assert project.run_queue(test="node --test tests/one.test.js")["counts"] == {"done": 2}
+
+
+def test_a_coverage_threshold_is_not_called_a_changed_expectation(project: Project) -> None:
+    is_covered = "{ ! grep -q double app.py || grep -rq double tests; }"
+    new_test = write_test("self.assertEqual(app.double(2), 4)", "double")
+    project.change({"app.py": f"{APP}double = lambda x: 2 * x\n", "tests/test_new.py": new_test})
+    project.run_queue(test=f"{TEST} && {is_covered}")
+    (verdict,) = project.list_verdicts()
+    assert (verdict["kind"], verdict.get("changed_expectations", [])) == ("needs_review", [])
+    assert verdict["reason"].startswith("fails without its own tests")
 
 
 def test_a_hook_that_first_sees_a_change_at_landing_fails_only_that_task(project: Project) -> None:

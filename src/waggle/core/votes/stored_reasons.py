@@ -95,6 +95,11 @@ _VERDICT_REASONS = {
         "waggle cannot tell whether the change passes the tests as they were written before it. "
         f"When it ran them, `{{0}}, even after two repeats. {_SHORTAGE}."
     ),
+    "fails without its own tests: {}": (
+        "No existing test fails with the change. But without the change's own tests, {0} exits "
+        "with an error, as it would for a coverage threshold. waggle cannot tell whether that is "
+        "harmless."
+    ),
     "was not run against the existing tests: {}": (
         "waggle could not run the original tests on the changed code, because {0}"
     ),

@@ -211,6 +211,8 @@ class EnvironmentCache:
         self.setup_command = setup_command
         self.is_clean = False
         """Whether setups and tests do without the user's ignored code."""
+        self.installs_everything = False
+        """Whether `force_locked_installs` has made up for packages that the user lacks."""
         self.run_cache: RunCache | None = None
         """The finished test runs in these environments. Only a worker reuses them."""
         self.checked_targets: set[str] = set()
@@ -331,7 +333,9 @@ class EnvironmentCache:
         """
         before = self.compute_key(commit)
         self._planner.force_locked_installs()
-        return self.compute_key(commit) != before
+        has_changed = self.compute_key(commit) != before
+        self.installs_everything |= has_changed
+        return has_changed
 
     def describe_missing_setup(
         self, commit: str, among: Container[str] | None = None, commands: Sequence[str] = ()

@@ -91,7 +91,6 @@ async def check_baseline(
         blocker = await diagnose(suite_runner, commit, tested, test_run)
         if blocker and blocker.is_fatal and excuses_failures:
             if await asyncio.to_thread(environments.force_locked_installs, commit):
-                suite_runner.forget_result(commit)
                 await _install_locked_dependencies(suite_runner, commit, test_run, blocker)
                 return await check_baseline(
                     suite_runner, commit, excuses_failures=True, is_branch_only=is_branch_only

@@ -320,6 +320,16 @@ def find_broken_or_missing_tests(baseline: SuiteRun, run: SuiteRun) -> frozenset
     return frozenset(lost)
 
 
+def fail_only_by_exit_status(names: Collection[str], run: SuiteRun) -> bool:
+    """Return whether all `names` are commands that fail in `run` although their tests all pass."""
+    commands = {
+        format_command_as_test_name(command)
+        for command, result in run.commands.items()
+        if result.exit and result.results.outcomes and not result.results.fails
+    }
+    return run.is_complete and commands.issuperset(names)
+
+
 def explain_invalid_run(baseline: SuiteRun, run: SuiteRun) -> str:
     """Return why `run` proves nothing although `baseline` did, or "" if it is valid."""
     if run.was_interrupted and not baseline.was_interrupted:  # an excused failure would hide that

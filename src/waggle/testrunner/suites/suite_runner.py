@@ -48,7 +48,7 @@ from waggle.testrunner.suites.suite_run import (
 
 CACHED_TREES_MAX = 64
 """The results of this many trees are kept in memory."""
-_RESULTS_FORMAT = "5"
+_RESULTS_FORMAT = "6"
 """Part of the name of a tree's notes, so that results without today's observations are not used."""
 
 
@@ -153,6 +153,8 @@ class SuiteRunner:
         parts += self.env_key
         if self.test_environments.is_clean:
             parts += ("clean",)
+        elif self.environments.installs_everything:  # a new process has yet to find that out
+            parts += ("installed",)
         return blake2b("\0".join(parts).encode(), digest_size=32).hexdigest()
 
     def find_cached_result(self, commit: str) -> TestedTree | None:

@@ -35,6 +35,7 @@ from waggle.testrunner.suites.suite_run import (
     explain_interruption,
     explain_invalid_run,
     explain_unfinished_run,
+    fail_only_by_exit_status,
     find_broken_or_missing_tests,
     find_excusable_failures,
     find_fixed_tests,
@@ -318,10 +319,11 @@ def _check_fooled_tests(evidence: Evidence) -> Verdict | None:
 def _judge_old_harness_run(evidence: Evidence) -> Verdict | None:
     name = _select_old_harness_run_name(evidence)
     if name != "base" and (lost := _list_lost_tests(evidence, _get_run(evidence, name))):
-        return replace(
-            _make_needs_review_verdict(f"changes expected behaviour: {_format_names(lost)}", lost),
-            broken_tests=_limit_names(lost & _get_run(evidence, name).failing),
-        )
+        old, names = _get_run(evidence, name), _format_names(lost)
+        verdict = _make_needs_review_verdict(f"changes expected behaviour: {names}", lost)
+        if fail_only_by_exit_status(lost, old):
+            verdict = _make_needs_review_verdict(f"fails without its own tests: {names}")
+        return replace(verdict, broken_tests=_limit_names(lost & old.failing))
     if error := _get_run(evidence, name).setup_error:  # the base may have no passing test to lose
         cause = error.partition(":\n")[0]
         return _make_needs_review_verdict(f"was not run against the existing tests: {cause}")
