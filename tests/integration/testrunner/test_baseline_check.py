@@ -36,7 +36,7 @@ def project(tmp_path: Path) -> Project:
 def test_tests_that_ignore_the_sources_start_no_agent(
     project: Project, monkeypatch: pytest.MonkeyPatch, *, records_reads: bool
 ) -> None:
-    monkeypatch.setattr(read_observer, "_records_reads", lambda _directory: records_reads)
+    monkeypatch.setattr(read_observer, "records_reads", lambda _directory: records_reads)
     settings = Settings(commands=("sh check.sh",))
     with pytest.raises(WaggleError, match="does not test the code in waggle's checkout"):
         project.check(
@@ -53,7 +53,7 @@ def test_old_build_output_is_confirmed_once_and_needs_review(
     project: Project, monkeypatch: pytest.MonkeyPatch, kind: str
 ) -> None:
     monkeypatch.setattr(mounts, "COPIED_FILES_MAX", 0 if kind == "mounted" else 100)
-    monkeypatch.setattr(read_observer, "_records_reads", lambda _directory: kind != "noatime")
+    monkeypatch.setattr(read_observer, "records_reads", lambda _directory: kind != "noatime")
     project.write_old_build()
     files = {"test_cart.py": write_tests(), "test_built.py": write_tests("dist.built")}
     suite_runner = project.open_runner(files)

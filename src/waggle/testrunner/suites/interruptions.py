@@ -26,7 +26,7 @@ REPEAT_DELAYS_S = (2.0, 10.0)
 """The wait before each repeat, in which other programs can give back memory or disk space."""
 KILLED = "was killed"
 DISK_FULL = "reported a full disk"
-_KILL_SIGNALS = (signal.SIGKILL, signal.SIGTERM)
+_KILL_SIGNALS = (9, signal.SIGTERM)  # Windows has no name for SIGKILL, and must import this
 """What the kernel and the daemons that free memory send. Other signals show a crash."""
 _KILL_STATUSES = {status for number in _KILL_SIGNALS for status in (-number, 128 + number)}
 
