@@ -14,7 +14,7 @@ from waggle.base.git.locate import find_repository
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces import system
 from waggle.interfaces.registry import REGISTRY
-from waggle.isolation.sandbox.object_snapshot import snapshot_loose_objects
+from waggle.isolation.sandbox.object_snapshot import SNAPSHOT_DIR, snapshot_loose_objects
 from waggle.testrunner.suites import note_cache
 from waggle.workqueue.workers.worker import Worker
 from waggle.workqueue.workers.worker_setup import WorkerSummary
@@ -94,7 +94,7 @@ def test_packing_loses_no_object_and_shows_none_to_a_rival(
     project.git("config", *setting.split())
     old = project.git("commit-tree", "HEAD^{tree}", "-m", "unreferenced").strip()
     os.utime(objects / old[:2] / old[2:], (0, time.time() - 60))
-    snapshot_loose_objects(str(objects), str(race))
+    snapshot_loose_objects(str(objects), str(race / SNAPSHOT_DIR))
     rival = project.git("commit-tree", "HEAD^{tree}", "-m", "rival").strip()
     pack_visible_objects(space, str(project.worktrees))
     assert (objects / old[:2] / old[2:]).exists() == (setting != "gc.auto 1")

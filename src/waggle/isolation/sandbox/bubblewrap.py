@@ -495,7 +495,7 @@ class BubblewrapSandbox(Sandbox):
                 if os.path.exists(f"{path}/info/alternates"):  # they are already listed
                     table.add_mount(f"{mount_point}/info/alternates", EMPTY_FILE)
             else:
-                loose = object_snapshot.snapshot_loose_objects(path, os.path.dirname(tree.run_dir))
+                loose = object_snapshot.provide_snapshot(self.repository, tree)
                 table.add_mount(mount_point, _build_direct_mount(loose))
                 table.add_mount(f"{mount_point}/pack", _build_direct_mount(f"{path}/pack"))
 
