@@ -155,7 +155,7 @@ class BallotCollector(Struct, frozen=True, kw_only=True):
             sections.append(f"# Answer {number}\n\n{quoted}{answer.notice}")
         for directory in (self.directory, os.path.dirname(log_path)):
             os.makedirs(directory, exist_ok=True)
-        access = describe_access(spec, _ACCESS)
+        access = describe_access(spec, _ACCESS, reviewer.REVIEW_TIMEOUT_S)
         prompt = _PROMPT.format(task=material.task_text, answers="\n".join(sections), access=access)
         return await query_agent(
             await prepare_for_agents(self.environments, self.base, [spec]),

@@ -197,7 +197,7 @@ async def _ask_for_choice(
 ) -> PairAnswer:
     """Show `pair` in its order, and return the answer. Raise `failed` if there is none."""
     diffs = await asyncio.to_thread(_load_diffs, space.repository, pair, reviewer.spec)
-    access = describe_access(reviewer.spec, _ACCESS)
+    access = describe_access(reviewer.spec, _ACCESS, single_review.REVIEW_TIMEOUT_S)
     log_path = space.get_run_path(task.id, reviewer.get_log_name(pair[0].id, pair[1].id))
     for directory in (reviewer.directory, os.path.dirname(log_path)):
         os.makedirs(directory, exist_ok=True)

@@ -21,7 +21,9 @@ from waggle.agents.runs.availability import find_outage
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
 from waggle.agents.runs.session_files import read_session_files
 from waggle.agents.runs.streams import read_stream
+from waggle.base.git.locate import QUERY_MARKER_NAME
 from waggle.base.utils.files import remove_if_present, write_file
+from waggle.base.utils.text import format_age
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import LocalSpace
 from waggle.isolation.clients.output.client_errors import ClientFailure
@@ -109,6 +111,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     attachments: Sequence[str] = (),
     find_mark: FindMark = find_no_mark,
     role: Role = "reviewer",
+    change_base: str | None = None,
     on_answer: Callable[[ClientAnswer], object] = lambda _answer: None,
     on_warning: Callable[[str], object] = lambda _message: None,
 ) -> ClientAnswer:
@@ -122,6 +125,8 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     the files with long answers that `prompt` names, of which the agent gets copies. `find_mark`
     recognizes the marker that `prompt` asks for. `role` decides how far the project's services are
     confined. An endpoint gets no checkout, and the time limit of `test_env` if that has one.
+    The target branch is at `base` in the checkout, or at `change_base` if `base` is a change that
+    is under review, so that a diff against the target shows that change and no other.
     """
     command = command_lines.resolve_agent_spec(spec)
     if command.endpoint:
@@ -129,7 +134,8 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
         answer = await _query_endpoint(test_env, spec, prompt, attachments, log_path, timeout_s)
         on_answer(answer)
         return answer
-    tree = await runner.check_out_commit(test_env, directory, base)
+    target = replace(test_env.target, commit=change_base)
+    tree = await runner.check_out_commit(replace(test_env, target=target), directory, base)
     logins = create_login_manager(test_env)
     ended, gateway = asyncio.Event(), NetworkGateway()
     login_task = asyncio.create_task(logins.sync_periodically(ended))
@@ -137,6 +143,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     stdout_path, pid_file = _get_stdout_path(log_path), f"{directory}.process"
     try:
         remove_if_present(log_path)
+        write_file(os.path.join(tree.tree, ".git", QUERY_MARKER_NAME), b"")
         _reset_answer_file(tree.tree, answer_file, answer_template)
         build_start = partial(_build_start_and_stdin, test_env, logins, (gateway, services), tree)
         start, stdin = await asyncio.to_thread(build_start, command, prompt, attachments, run_label)
@@ -235,11 +242,14 @@ def _create_reader(command: command_lines.AgentCommand, now_ms: int) -> Transcri
     return TranscriptReader(command.output_format, lambda: now)
 
 
-def describe_access(spec: str, checkout: str) -> str:
-    """Return the text `checkout` about its files for the agent `spec`, or that it has none."""
+def describe_access(spec: str, checkout: str, timeout_s: float) -> str:
+    """Return the text `checkout` about its files and the time limit for the agent `spec`.
+
+    An endpoint has no files, and it replies in one step, so it cannot plan its time.
+    """
     if command_lines.is_endpoint(spec):
         return NO_ACCESS
-    return checkout
+    return f"{checkout} You have {format_age(round(timeout_s * 1000))} to reply."
 
 
 def _get_stdout_path(log_path: str) -> str:

@@ -133,6 +133,18 @@ def is_owned_by_other_user(repository: Repository, environ: Mapping[str, str]) -
 
 BROKER_LINK_NAME = "waggle-door"
 """The name of the link to the broker socket in a run's `.git` directory; see __main__.py."""
+QUERY_MARKER_NAME = "waggle-query"
+"""The file in `.git` that marks the temporary checkout of a reviewer, judge or planner."""
+
+
+def describe_missing_store(common_dir: str) -> str:
+    """Return the next step for someone who has found no store in the git directory `common_dir`."""
+    if os.path.exists(os.path.join(common_dir, QUERY_MARKER_NAME)):
+        return (
+            "You do not need waggle here. It made this temporary checkout for you to read, and "
+            "uses only the reply that your prompt asks for."
+        )
+    return "Run `waggle init` once in this repository, then run the command again."
 
 
 STORE_REPOSITORY_ENV = "WAGGLE_REPOSITORY"

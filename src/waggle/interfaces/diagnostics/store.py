@@ -7,6 +7,7 @@ import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, suppress
 
+from waggle.base.git.locate import describe_missing_store
 from waggle.base.git.private_refs import list_private_refs
 from waggle.base.git.subprocess_git import MissingObjectError
 from waggle.base.utils import local_files
@@ -43,9 +44,7 @@ def check_store(device: DeviceState) -> Diagnoses:
     """Waggle is initialized in this repository."""
     if not local_files.JOURNAL.exists(device.store_dir):
         message = f"waggle has not been set up in {device.common_dir}"
-        yield make_warning(
-            "store", message, "To set it up, run `waggle init`. Starting a race does that too."
-        )
+        yield make_warning("store", message, describe_missing_store(device.common_dir))
     elif not os.access(device.store_dir, os.W_OK):
         message = f"{device.store_dir} is not writable, so only read-only commands work"
         yield make_warning("store", message, "Make it writable for this user, or work in a clone.")

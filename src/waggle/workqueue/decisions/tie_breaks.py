@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from waggle.agents.reviews.judge import Judgment, ask_judge
+from waggle.agents.reviews.judge import SEVERAL_CORRECT, Judgment, ask_judge
 from waggle.agents.runs.task_text import list_answer_files, load_prompt_with_answers
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import read_cache_file, write_cache_file
@@ -100,11 +100,20 @@ def have_judge_answer(
     test_env: TestEnvironment,
     worktrees_dir: str,
     asker: Agent,
-) -> tuple[str, Judgment]:
+) -> tuple[str | None, Judgment]:
     """Ask the agent `judge`, and record and return the value that it picks, with its verdict.
 
-    The values are shuffled, so that their order gives nothing away. `asker` records the cost.
+    The values are shuffled, so that their order gives nothing away. `asker` records the cost. If
+    the judge finds several values correct, the value is None and no test is added. It is not asked
+    that question again, because chance would turn a repeated question into a pick.
     """
+    task_text = load_prompt_with_answers(space, task)
+    values = sorted(side.value for side in pending.question.sides)
+    subject = msgspec.json.encode([judge, task_text, pending.call.serialized, values])
+    name = f"judge-{blake2b(subject, digest_size=8).hexdigest()}.json"
+    open_verdict_path = space.get_run_path(task.id, name)
+    if earlier := read_cache_file(open_verdict_path, Judgment):
+        return None, earlier
     base = task.body.base or ""
     shuffle_key = space.runtime.entropy(16)
     sides = sorted(
@@ -116,7 +125,7 @@ def have_judge_answer(
             test_env,
             base,
             judge,
-            load_prompt_with_answers(space, task),
+            task_text,
             Question(pending.question.call, tuple(sides)),
             tempfile.mkdtemp(prefix="judge-", dir=worktrees_dir),
             space.get_run_path(task.id, "judge.log"),
@@ -124,6 +133,9 @@ def have_judge_answer(
             attachments=list_answer_files(space, task),
         )
     )
+    if verdict.number == SEVERAL_CORRECT:
+        write_cache_file(open_verdict_path, msgspec.json.encode(verdict))
+        return None, verdict
     correct_value = sides[verdict.number - 1].value
     record_answer_as_test(space, task, pending, correct_value, verdict.by)
     return correct_value, verdict

@@ -56,7 +56,7 @@ class QuestionShape(Model, frozen=True, kw_only=True):
     answer: str | None
     """The correct value."""
     judge: str | None = None
-    """The agent that answered."""
+    """The agent that was asked. If there is no `answer`, it found several values correct."""
     said: str = ""
     """The judge's explanation."""
 
@@ -285,7 +285,13 @@ def format_questions(task: str, questions: list[QuestionShape]) -> Iterator[str 
     """Yield each question with its answer, or with instructions for answering it."""
     for asked in questions:
         call = sanitize_line(asked.call)
+        judge = sanitize_line(asked.judge or "", 40)
         if asked.answer is None:
+            if judge:
+                yield (
+                    f"The judge {judge} found that the task allows more than one value for {call}, "
+                    f"so waggle added no test. It said: {sanitize_line(asked.said, 300)}"
+                )
             yield (
                 f"The candidates pass the same tests, but differ on {call}. Your answer will "
                 "decide between them, and is kept as a test of the task."
@@ -295,8 +301,7 @@ def format_questions(task: str, questions: list[QuestionShape]) -> Iterator[str 
             continue
         yield f"Added a test to the task: {call} returns {sanitize_line(asked.answer)}."
         yield from _format_values(asked)
-        if asked.judge:
-            judge = sanitize_line(asked.judge, 40)
+        if judge:
             yield f"The judge {judge} chose that value, and said: {sanitize_line(asked.said, 300)}"
 
 
