@@ -63,6 +63,8 @@ class SandboxedAgent(Struct, frozen=True, kw_only=True):
     """The agent's name and, if known, its session, model and vendor."""
     notes: str
     """A directory for marker files that the race reads."""
+    is_queued: bool = False
+    """Whether it works on a task of the queue, where agents neither publish nor vote."""
 
     @property
     def seen_candidates_marker_path(self) -> str:
@@ -292,17 +294,26 @@ class BrokerContext(Context):
         except (NotFoundError, AmbiguousError):
             # Give the same error for a hidden candidate and a missing one, so that ids cannot be
             # probed.
-            if stays_blind:
-                raise _build_not_allowed_error(
-                    "you can see only your own candidate, because the attempts at this task must "
-                    "stay independent",
-                    "Finish your work and exit. The candidates are compared afterwards.",
-                ) from None
-            raise _build_not_allowed_error(
-                "you can see only your own candidate until you have published it",
-                "Finish your work and run `waggle publish`. Then you can review the others and "
-                "vote.",
-            ) from None
+            raise self._build_hidden_candidate_error(stays_blind=stays_blind) from None
+
+    def _build_hidden_candidate_error(self, *, stays_blind: bool) -> WaggleError:
+        if stays_blind:
+            return _build_not_allowed_error(
+                "you can see only your own candidate, because the attempts at this task must "
+                "stay independent",
+                "Finish your work and exit. The candidates are compared afterwards.",
+            )
+        if self.sandboxed_agent.is_queued:
+            return _build_not_allowed_error(
+                "you can see only your own candidate, which waggle makes from your working tree "
+                "when you exit",
+                f"{_OWN_CHANGES_HINT} When you have finished, exit; waggle then tests your work.",
+            )
+        return _build_not_allowed_error(
+            "you can see only your own candidate until you have published it",
+            f"{_OWN_CHANGES_HINT} To review the others and vote, finish your work and run "
+            "`waggle publish` first.",
+        )
 
     def _execute_with_view_filter(
         self,
@@ -386,7 +397,8 @@ ADDED_TASKS_MAX = 20
 
 # --- permission checks ---------------------------------------------------------------------------
 
-_CONTINUE_HINT = "Continue with the race's task. Run `waggle prime` to see your current state."
+_OWN_CHANGES_HINT = "To see your changes so far, run `git status` and `git diff`."
+_CONTINUE_HINT = "Continue with your task. Run `waggle prime` to see your current state."
 _HINTS_BY_COMMAND = {"once": EFFECT_REFUSAL_HINT, "ask": EFFECT_REFUSAL_HINT}
 
 
@@ -397,7 +409,8 @@ def _require_race_task(context: BrokerContext, request: Any) -> None:  # noqa: A
         and context.resolve_task(request.task).id != context.sandboxed_agent.task
     ):
         raise _build_not_allowed_error(
-            f"you cannot use task {request.task} here, because it is not the task of this race",
+            f"you cannot use task {request.task} here, because it is not the task that you were "
+            "given",
             f"Repeat the command for your own task, {shorten_id(context.sandboxed_agent.task)}.",
         )
 
@@ -452,8 +465,7 @@ def _require_own_task(context: BrokerContext, request: Any) -> None:  # noqa: AN
     task = context.resolve_task(request.task)
     if task.id == context.sandboxed_agent.task:
         raise _build_not_allowed_error(
-            "the race's task is already assigned to all its agents; it cannot be taken, edited "
-            "or closed",
+            "waggle has already assigned this task to you, and you cannot take, edit or close it",
             "Work on it in your working tree. Its contents become your candidate when you exit.",
         )
     # A person may have used the agent's name, or have assigned its task to an effect since.
@@ -491,16 +503,20 @@ you exit, your working tree becomes your candidate and is tested. checkpoint sav
 fact_get and fact_search read shared facts; fact_add shares one. To review the other candidates,
 publish yours first: then candidates and diff show them, and you can vote.
 Errors say what happened and give a safe next step; `waggle X` in one is a shell command."""
+QUEUE_INSTRUCTIONS = """\
+You work on one task of a queue. Do the task; when you exit, your working tree becomes your
+candidate and is tested, so you need not publish or vote. checkpoint saves your progress.
+fact_get and fact_search read shared facts; fact_add shares one.
+Errors say what happened and give a safe next step; `waggle X` in one is a shell command."""
 
 
 class BrokerDispatcher(Dispatcher):
     """The MCP tools and resources that a sandboxed agent may use."""
 
-    instructions = INSTRUCTIONS
-
     def __init__(self, agent: SandboxedAgent, space_handle: SpaceHandle) -> None:
         super().__init__(BrokerContext(agent, space_handle, cwd=agent.tree))
         self.space_handle = space_handle
+        self.instructions = QUEUE_INSTRUCTIONS if agent.is_queued else INSTRUCTIONS
         self._agent = agent
 
     def clone(self) -> Dispatcher:

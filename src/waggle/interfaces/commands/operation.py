@@ -180,7 +180,7 @@ class Declaration(Struct, Generic[R], eq=False):
     tool: Tool | None = None
     in_race: RaceAccess | None = None
     """If None, an agent in a race is refused, with the reason below."""
-    race_refusal: str = "it is not available to agents in a race"
+    race_refusal: str = "it is not available to an agent that waggle has started"
 
 
 class operation(Declaration[R]):  # noqa: N801 - a decorator

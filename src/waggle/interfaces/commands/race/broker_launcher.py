@@ -108,6 +108,7 @@ class BrokerLauncher:
             "run": run.label,
             "by": by.fields(),
             "notes": self._log_dir,
+            "is_queued": run.base is not None,  # only a worker's run has a base of its own
         }
         _link_socket(tree, path)
         registration = {"guest": fields, "expected": _has_mcp_config(tree)}

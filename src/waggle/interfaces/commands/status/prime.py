@@ -99,11 +99,14 @@ def _format_resume_hint(db: sqlite3.Connection, replica: str, task: str) -> str:
 def build_race_section(db: sqlite3.Connection, replica: str, task: Task) -> Section:
     """Return the task of an agent in a race, and how to submit its work."""
     title = quote_untrusted(task.body.title, _TITLE_BYTES)
+    submission = "your working tree is submitted and tested when you exit"
+    if task.body.wants_answer:
+        submission = "give your answer as your prompt describes, and then exit"
     return Section(
         name="your task",
         lines=(
             f"{shorten_id(task.id)} {title}{_format_resume_hint(db, replica, task.id)}",
-            "complete it: your working tree is submitted and tested when you exit",
+            f"complete it: {submission}",
         ),
         total=2,
         more="waggle task show",
