@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import json
 import os
 
 import pytest
-from tests.support.race.workspace import InProcessWorkspace
+from tests.support.queue.client_project import ClientProject
 
 from waggle.agents.runs.rebases import apply_change, list_files_with_markers
 from waggle.base.git.locate import find_repository
@@ -14,40 +13,13 @@ from waggle.workqueue.integration.model import QueuedTask
 from waggle.workqueue.scheduling import retries
 from waggle.workqueue.scheduling.other_work import describe_other_tasks
 
-CLIENT = """
-import json, os, sys
-resumed = None
-for request in map(json.loads, sys.stdin):
-    if request["method"] == "session/load":
-        resumed = request["params"]["sessionId"]
-    if request["method"] == "session/prompt":
-        prompt = request["params"]["prompt"][0]["text"]
-        seen = {"prompt": prompt, "resumed": resumed, "notes": open("notes.md").read()}
-        print(json.dumps(seen), file=open(LOG, "a"))
-        exec(ACTION)
-    result = {"protocolVersion": 1, "sessionId": os.environ["WAGGLE_RUN"], "stopReason": "end_turn"}
-    result["agentCapabilities"] = {"loadSession": True}
-    print(json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": result}), flush=True)
-"""
 EXAMPLE = "<<<<<<< HEAD\na\n=======\nb\n>>>>>>> topic\n"
 WRITE = "open('notes.md', 'w').write(os.environ['WAGGLE_RUN'] + '\\n')"
 
 
-class RebaseProject(InProcessWorkspace):
-    def work(self, action, *args):
-        """Run an ACP agent that executes `action`, and return what it saw at each start."""
-        log = self.directory / "seen"
-        log.write_text("")
-        agent = self.write_agent("client", f"LOG = {str(log)!r}\nACTION = {action!r}\n{CLIENT}")
-        options = args or ("--no-reviewer",)
-        ran = self.waggle("work", "--no-box", "--test=true", f"--agent=acp:{agent}", *options)
-        self.output = str(ran)
-        return [json.loads(line) for line in log.read_text().splitlines()]
-
-
 @pytest.fixture
 def project(tmp_path, monkeypatch, capfd):
-    created = RebaseProject(tmp_path, monkeypatch, capfd)
+    created = ClientProject(tmp_path, monkeypatch, capfd)
     created.commit({"notes.md": "old\n", "guide.md": EXAMPLE})
     created.json("init")
     created.json("task", "add", "Write the notes")
@@ -113,6 +85,39 @@ def test_stopped_rebase_continues_from_its_checkpoint(project):
 
     assert seen["notes"] == "run-2\n"
     assert project.git("show", "waggle/next:notes.md").strip() == "run-2"
+
+
+@pytest.mark.parametrize("follows_failed_rebase", [False, True])
+def test_taking_their_side_keeps_the_tasks_edits(project, follows_failed_rebase):
+    project.work(f"{WRITE}; open('guide.md', 'a').write('more\\n')")
+    project.commit({"notes.md": "teammate\n"})
+    take = "os.system('git checkout -q --theirs .')"
+    if follows_failed_rebase:  # the markers stay in the retry's files, until it removes a side
+        take += "; os.system('sed -i /^[\\<=\\>t]/d notes.md')"
+        take = f"if 'keeps conflict markers' in prompt: {take}"
+
+    project.work(take)
+
+    assert project.git("show", "waggle/next:notes.md").strip() == "run-1"
+    assert project.git("show", "waggle/next:guide.md").strip().endswith("more")
+
+
+@pytest.mark.parametrize(
+    ("refused", "subject"), [("nothing", "Add notes"), ("^Add", "docs: add notes")]
+)
+def test_rebase_keeps_the_commit_message_unless_a_hook_refuses_it(project, refused, subject):
+    project.work(f"{WRITE}; reply = 'COMMIT MESSAGE: Add notes'")
+    project.commit({"notes.md": "teammate\n"})
+    hook = project.repo_root / ".git/hooks/commit-msg"
+    hook.parent.mkdir(exist_ok=True)
+    hook.write_text(f'#!/bin/sh\n! grep -q {refused} "$1"\n')
+    hook.chmod(0o755)
+
+    (seen,) = project.work(f"{WRITE}; reply = 'COMMIT MESSAGE: docs: add notes'")
+
+    assert "```\nAdd notes\n```" in seen["prompt"]
+    assert "You have 10 minutes" in seen["prompt"]
+    assert project.git("log", "-1", "--format=%s", "waggle/next").strip() == subject
 
 
 def test_only_markers_of_the_merge_count(project):

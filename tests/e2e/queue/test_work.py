@@ -107,7 +107,7 @@ print("take it" if os.path.exists("notes.txt") else "refuse it")
 def test_candidate_rejected_by_a_reviewer_is_retried(queue_project: QueueProject) -> None:
     """A reviewer can reject a passing candidate, and the next attempt gets the reason."""
     queue_project.task(
-        "import os; told = 'rejected it: ' + 'it lacks notes' in os.environ['WAGGLE_PROMPT']; "
+        "import os; told = 'it lacks' + ' notes' in os.environ['WAGGLE_PROMPT']; "
         "open('a.txt', 'w').write('x'); told and open('notes.txt', 'w').write('x')"
     )
     reviewer = queue_project.write_agent("reviewer", REVIEWER)

@@ -10,6 +10,7 @@ import pytest
 from tests.support.git.configured_hooks import configure_hook
 from tests.support.queue.hook_project import CHECK_WHITESPACE, MESSAGE, TRAILER, Project
 
+from waggle.agents.runs.instructions import build_commit_hook_prompt_hint
 from waggle.base.git.locate import find_repository
 from waggle.isolation.sandbox import backend
 from waggle.isolation.sandbox.policy import SandboxPolicy
@@ -18,7 +19,6 @@ from waggle.workqueue.landing import commit_hooks
 from waggle.workqueue.landing.commit_hooks import (
     HookOutcome,
     HookScope,
-    build_commit_hook_prompt_hint,
 )
 from waggle.workqueue.landing.landing import rewrite_with_hooks_and_signing
 

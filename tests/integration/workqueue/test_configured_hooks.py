@@ -8,9 +8,10 @@ import pytest
 from tests.support.git.configured_hooks import NEEDS_NEW_GIT, configure_hook
 from tests.support.queue.hook_project import CHECK_WHITESPACE, MESSAGE, TRAILER, Project
 
+from waggle.agents.runs.instructions import build_commit_hook_prompt_hint
 from waggle.base.git.locate import find_repository
 from waggle.isolation.worktree.hooks import has_push_hook
-from waggle.workqueue.landing.commit_hooks import HookOutcome, build_commit_hook_prompt_hint
+from waggle.workqueue.landing.commit_hooks import HookOutcome
 
 pytestmark = NEEDS_NEW_GIT
 

@@ -17,7 +17,7 @@ from waggle.agents.records import remarks
 from waggle.agents.records.remarks import StoredRemark, format_location
 from waggle.agents.records.runs import Run, list_runs
 from waggle.agents.runs import author_reports, task_text
-from waggle.agents.runs.instructions import build_race_instructions
+from waggle.agents.runs.instructions import build_commit_hook_prompt_hint, build_instructions
 from waggle.agents.runs.prompt_parts import format_answers
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.base.git.locate import Repository
@@ -82,15 +82,21 @@ def plan_outdated_revisions(space: LocalSpace, task: Task) -> list[int]:
 
 
 def build_prompt_and_earlier_work(
-    space: LocalSpace, task: Task, run: Run
+    space: LocalSpace, task: Task, run: Run, queue_tests: Sequence[str] = ()
 ) -> tuple[str, EarlierWork | None]:
     """Return the prompt for a new conversation, and the earlier work that `run` continues.
 
+    `queue_tests` are the commands that judge the run besides those of its task.
     The earlier work is None for a first attempt, which follows neither comments nor an answer.
     """
     chain = resume.list_questions_leading_to_run(space, run)
     prompt, first = _build_prompt_and_work_from_review(space, task, chain[0][0] if chain else run)
-    prompt += build_race_instructions(command_lines.resolve_logged_spec(run.command), task)
+    if not task.body.wants_answer:
+        prompt += build_instructions(
+            run.command,
+            (*queue_tests, *task.body.tests),
+            build_commit_hook_prompt_hint(space.repository),
+        )
     if not chain:
         return prompt, first
     candidate_ids = [first.candidate if first else None, *(asker.candidate for asker, _ in chain)]
@@ -128,6 +134,7 @@ def build_prompt_and_work_from_candidate(
     The first `WHOSE` in `request` names the candidate's author.
     """
     previous_run = find_authoring_run(space, task.id, candidate)
+    request += author_reports.quote_commit_message(space, candidate)
     change = format_diff_for_prompt(space.repository, run.base or task.body.base or "", commit)
     continued = build_earlier_work(space, previous_run, run, request.replace("WHOSE", "your", 1))
     earlier = replace(continued, candidate=candidate, commit=commit, must_change=True)

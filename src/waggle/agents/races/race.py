@@ -347,7 +347,12 @@ class Race:
 
     async def _run_attempt(self, run: Run, *, is_stopped: bool) -> bool:
         """Run the agent of `run` to completion, and return whether it could start."""
-        run_context = RunContext(test_env=self.test_env, brokers=self.brokers, logins=self._logins)
+        run_context = RunContext(
+            test_env=self.test_env,
+            brokers=self.brokers,
+            logins=self._logins,
+            prepare_environment=self._environments.prepare,
+        )
         prompt, earlier = feedback.build_prompt_and_earlier_work(self.space, self.task, run)
         attempt = get_attempt_class(run)(
             self.space,

@@ -18,7 +18,7 @@ from waggle.agents.runs.conversation import Conversation
 from waggle.agents.runs.denied_hosts import DeniedHosts
 from waggle.agents.runs.edit_offers import FileEdits
 from waggle.agents.runs.inherited_edits import ContinuedWork, read_inherited_edits
-from waggle.agents.runs.instructions import get_reply_schema
+from waggle.agents.runs.instructions import describe_failed_setup, get_reply_schema
 from waggle.agents.runs.launcher import build_program_start_and_stdin, build_run_env_vars
 from waggle.agents.runs.memory_note import SharedMemory, find_shared_memory
 from waggle.agents.runs.run_context import RunContext, RunOptions, build_agent_identity
@@ -30,6 +30,7 @@ from waggle.agents.runs.submission import (
 )
 from waggle.agents.runs.uncaptured_files import UncapturedWork
 from waggle.base.errors import WaggleError
+from waggle.base.git.scratch import UnmergedEntry
 from waggle.base.utils.files import write_private_file
 from waggle.base.utils.waiting import finish_despite_cancellation
 from waggle.core.events import EndStatus, Event, EventName
@@ -42,6 +43,7 @@ from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.isolation.sandbox.services.run import ServiceRun
 from waggle.isolation.worktree import run_dirs
 from waggle.isolation.worktree.run_dirs import Worktree
+from waggle.testrunner.setup.environments import SetupError
 
 SUCCESS = ProcessEnd(exit=0, timed_out=False, duration_ms=0)
 _CONTEXT_EXCEEDED = (
@@ -75,6 +77,10 @@ class AgentRun:
     other_tasks = ""
     """The paragraph that names the other tasks in progress."""
     is_rebase = False
+    unmerged: Sequence[UnmergedEntry] | None = None
+    """The conflicts in its index, or None if the earlier work in its files is not staged."""
+    _setup_note = ""
+    """What the agent is told if its environment does not fit its files."""
     is_shared_only = False
     """Whether the agent has finished with edits to shared files, and with nothing else."""
     shared_file_losses: tuple[str, ...] = ()
@@ -162,19 +168,25 @@ class AgentRun:
                     "waggle has stopped that agent."
                 ),
             )
-        repository, commit = self.space.repository, self.checkpointer.commit
+        content = self.checkpointer.commit or self.start_commit
         tree = run_dirs.reopen_worktree(self.directory, self.base)
         if tree is None:
             await asyncio.to_thread(run_dirs.remove_run_dir, self.directory)
             tree = await asyncio.to_thread(
                 run_dirs.create_worktree,
-                repository,
+                self.space.repository,
                 self.directory,
                 self.base,
-                content=commit or self.start_commit,
-                target=self.run_context.test_env.target,
+                content=content,
+                unmerged=self.unmerged,
+                target=self.run_context.test_env.target.for_author(),
             )
-        is_fresh = mounts.read_provisions(tree) is None
+        provisions = mounts.read_provisions(tree)
+        is_fresh = provisions is None
+        if provisions is None:
+            await self._use_environment_of(content)
+        elif provisions.prepared is not None:  # a resumed run keeps what it has
+            await self._use_environment_of(provisions.prepared.base)
         await asyncio.to_thread(
             self.run_context.test_env.sandbox.provision_worktree,
             tree,
@@ -182,6 +194,18 @@ class AgentRun:
         )
         self.shared_copies.provide(tree, self._read_inherited_edits(), is_fresh=is_fresh)
         return tree
+
+    async def _use_environment_of(self, commit: str | None) -> None:
+        """Replace the base's environment, since `commit` may declare other dependencies."""
+        prepare = self.run_context.prepare_environment
+        if prepare is None or commit is None or commit == self.base:
+            return
+        try:
+            test_env = await prepare(commit)
+        except SetupError as error:
+            self._setup_note = describe_failed_setup(error.message)
+        else:
+            self.run_context = msgspec.structs.replace(self.run_context, test_env=test_env)
 
     def _read_inherited_edits(self) -> FileEdits:
         try:
@@ -281,7 +305,7 @@ class AgentRun:
         self, tree: Worktree, gateway: NetworkGateway, services: ServiceRun, *, restart: bool
     ) -> ProcessEnd:
         briefing = self.steering.build_briefing(self._planned_prompt)
-        self.prompt = briefing.prompt
+        self.prompt = briefing.prompt + self._setup_note
         self._memory = find_shared_memory(self.space, self.run, tree)
         try:
             start, stdin = await asyncio.to_thread(
@@ -378,7 +402,7 @@ class AgentRun:
             tree,
             self.command,
             self.task,
-            prompt=prompt,
+            prompt=prompt + self._setup_note,
             session=self.conversation.session_id,
             variables=build_run_env_vars(self.space.name, self.run, self.by, self.prompt, home),
             memory=self._memory,

@@ -13,6 +13,7 @@ from waggle.agents import command_lines
 from waggle.agents.records.runs import list_rebase_runs
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.git.scratch import UnmergedEntry
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
 from waggle.isolation.merge.tree_merge import MergeCache, NewCommit, write_commits
@@ -31,6 +32,8 @@ class AppliedChange(Struct, frozen=True):
     """The files that have conflict markers."""
     unmarked: tuple[str, ...]
     """The other conflicts: deleted, renamed or binary files."""
+    unmerged: tuple[UnmergedEntry, ...] = ()
+    """The entries that git's index has for the conflicts."""
 
 
 def apply_change(
@@ -38,7 +41,8 @@ def apply_change(
 ) -> AppliedChange | None:
     """Merge `change` onto `base`, keeping its conflicts. Return None if it cannot be used."""
     try:
-        changes, conflicts = MergeCache(repository).create_memory_tree(base).preview_merge(*change)
+        tree = MergeCache(repository).create_memory_tree(base)
+        changes, conflicts, unmerged = tree.preview_merge(*change)
     except WaggleError:  # it is damaged, or a history filter has removed it
         return None
     new_commit = NewCommit(
@@ -53,6 +57,7 @@ def apply_change(
         write_commits(repository, base, [new_commit])[0].commit if changes else base,
         marked=tuple(path for path in conflicts if path in with_markers),
         unmarked=tuple(path for path in conflicts if path not in with_markers),
+        unmerged=unmerged,
     )
 
 
@@ -83,6 +88,12 @@ async def add_unresolved_conflicts(
             edits = commits.list_file_changes(repository, applied.commit, commit)
             untouched |= set(applied.unmarked) - {edit.path for edit in edits}
     return replace(evidence, untouched_conflicts=commits.format_paths(sorted(untouched)))
+
+
+def adds_conflict_markers(repository: Repository, base: str, commit: str) -> bool:
+    """Return whether the change from `base` to `commit` adds the start of a conflict to a file."""
+    added = _count_added_markers(repository, base, commit).values()
+    return any(line.startswith(b"<") for markers in added for line in markers.elements())
 
 
 def list_files_with_markers(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Awaitable, Callable, Collection
 from typing import TYPE_CHECKING, Protocol
 
 from msgspec import Struct
@@ -48,8 +48,11 @@ class RunContext(Struct, frozen=True, kw_only=True):
     """The resources that the runs of a race or a worker share."""
 
     test_env: TestEnvironment
+    """The environment of the run's base."""
     brokers: BrokerPool
     logins: LoginManager
+    prepare_environment: Callable[[str], Awaitable[TestEnvironment]] | None = None
+    """Returns the environment of a commit with earlier work, or raises SetupError."""
 
 
 def build_agent_identity(run: Run, session: str | None) -> Agent:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 AGENT_TIMEOUT_S = 3600.0
 """The default time limit for an agent."""
+REBASE_TIMEOUT_S = 600.0
+"""The time limit for an agent to rebase a candidate onto the merge queue."""
 
 
 class _DefaultSeconds(float):

@@ -46,10 +46,22 @@ _ISOLATION = {
 }
 _BUILT_IN_DRIVERS = frozenset({b"unspecified", b"set", b"unset", b"text", b"binary", b"union"})
 """The values of the `merge` attribute that name no program."""
-_STAGE = re.compile(rb"([0-7]{6}) [0-9a-f]{40} ([123])\t(.*)", re.DOTALL)
+_STAGE = re.compile(r"([0-7]{6}) ([0-9a-f]{40}) ([123])\t(.*)", re.DOTALL)
 _STRUCTURAL_CONFLICT = re.compile(rb"CONFLICT ?\((?!contents?\))")
-_MOVED_ASIDE = re.compile(r"~(HEAD|[0-9a-f]{40})(_\d+)?$")
+_OURS, _THEIRS = "current-code", "task-change"
+"""The branches of a merge, whose names an agent reads in the conflict markers."""
+_MOVED_ASIDE = re.compile(rf"~(HEAD|{_OURS}|{_THEIRS})(_\d+)?$")
 """The suffix that git gives a file when a directory needs its name."""
+
+
+class UnmergedEntry(NamedTuple):
+    """One version of a conflicted path, as git's index holds it."""
+
+    mode: str
+    oid: str
+    stage: str
+    """1 for the merge base, 2 for ours and 3 for theirs."""
+    path: str
 
 
 class MergeOutcome(NamedTuple):
@@ -62,6 +74,7 @@ class MergeOutcome(NamedTuple):
     """The conflicted paths. Some conflicts between directory renames have none."""
     only_content_conflicts: bool
     """Whether every conflict is between two edits of a regular file."""
+    unmerged: tuple[UnmergedEntry, ...]
 
 
 class _ScratchGit(Git):
@@ -99,7 +112,7 @@ class ScratchRepository:
         self._common_dir = common_dir
         self._git_dir, self._work_tree = directory / "git", directory / "tree"
         self._work_tree.mkdir()
-        for name in ("objects/info", "refs", "info"):
+        for name in ("objects/info", "refs/heads", "info"):
             (self._git_dir / name).mkdir(parents=True)
         (self._git_dir / "HEAD").write_bytes(b"ref: refs/heads/main\n")
         (self._git_dir / "config").write_bytes(_CONFIG.encode())
@@ -115,7 +128,6 @@ class ScratchRepository:
         self.git: Git = _ScratchGit(str(self._git_dir), str(self._work_tree), environ | _ISOLATION)
         self.objects = Objects(str(self._git_dir))
         self.objects.git = self.git
-        self._ours = self._theirs = ""
 
     def passes_fsck(self, pack: Pack) -> bool:
         """Return whether git's checks accept every object in `pack`."""
@@ -134,8 +146,9 @@ class ScratchRepository:
         """
         # Before git 2.40 a merge base can only be given as a common parent.
         parent = f"parent {_add_commit(pack, base, '', 'base')}\n"
-        self._ours = _add_commit(pack, ours, parent, "ours")
-        self._theirs = _add_commit(pack, theirs, parent, "theirs")
+        for branch, tree, side in ((_OURS, ours, "ours"), (_THEIRS, theirs, "theirs")):
+            commit = _add_commit(pack, tree, parent, side)
+            (self._git_dir / "refs/heads" / branch).write_bytes(f"{commit}\n".encode())
         self.git.run("index-pack", "--stdin", data=bytes(pack))
         if has_merge_tree(self._common_dir):
             for path, content in attributes.items():
@@ -163,7 +176,7 @@ class ScratchRepository:
         return value not in _BUILT_IN_DRIVERS
 
     def _merge_in_memory(self) -> MergeOutcome:
-        arguments = ("merge-tree", "--write-tree", "-z", self._ours, self._theirs)
+        arguments = ("merge-tree", "--write-tree", "-z", _OURS, _THEIRS)
         status, output = self.git.run_with_status(*arguments, ok_statuses=(0, 1))
         if not output:
             raise GitFailedError(arguments, status, "")
@@ -176,9 +189,9 @@ class ScratchRepository:
         (self._git_dir / "info/sparse-checkout").write_bytes(b".gitattributes\n")
         with (self._git_dir / "info/attributes").open("ab") as attributes:
             attributes.write(b"* -text -ident !eol !working-tree-encoding\n")
-        self.git.run("checkout", "--quiet", "--force", "--detach", self._ours)
+        self.git.run("checkout", "--quiet", "--force", "--detach", _OURS)
         status, messages = self.git.run_with_status(
-            "merge", "--strategy=ort", "--no-ff", "--no-commit", self._theirs, ok_statuses=(0, 1)
+            "merge", "--strategy=ort", "--no-ff", "--no-commit", _THEIRS, ok_statuses=(0, 1)
         )
         tree = self.git.run_text("rev-parse", "--verify", "AUTO_MERGE")
         return _parse_merge_outcome(
@@ -194,12 +207,15 @@ def _add_commit(pack: Pack, tree: str, parent_line: str, message: str) -> str:
 
 def _parse_merge_outcome(status: int, tree: str, stages: bytes, messages: bytes) -> MergeOutcome:
     """Parse the unmerged index entries and the messages of a merge."""
-    matches = filter(None, map(_STAGE.fullmatch, stages.split(b"\0")))
-    modes = group_pairs((row[3].decode(errors="surrogateescape"), row[1][:3]) for row in matches)
-    only_content = bool(modes) and all(kinds == [b"100"] * 3 for kinds in modes.values())
+    rows = stages.decode(errors="surrogateescape").split("\0")
+    matches = filter(None, map(_STAGE.fullmatch, rows))
+    unmerged = tuple(UnmergedEntry(*match.groups()) for match in matches)
+    modes = group_pairs((entry.path, entry.mode[:3]) for entry in unmerged)
+    only_content = bool(modes) and all(kinds == ["100"] * 3 for kinds in modes.values())
     return MergeOutcome(
         tree=tree,
         is_clean=status == 0,
         conflicts=tuple(sorted({_MOVED_ASIDE.sub("", path) for path in modes})),
         only_content_conflicts=only_content and not _STRUCTURAL_CONFLICT.search(messages),
+        unmerged=unmerged,
     )

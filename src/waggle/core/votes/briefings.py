@@ -152,6 +152,22 @@ def read_briefings(view: ViewSnapshot, candidates: Collection[str]) -> dict[str,
     return briefings
 
 
+def read_rejections(view: ViewSnapshot, candidates: Collection[str]) -> dict[str, ChangeReview]:
+    """Return the review of each of `candidates` that a reviewer has rejected, in their order."""
+    return {
+        candidate: briefing.review
+        for candidate, briefing in read_briefings(view, candidates).items()
+        if briefing.review and briefing.review.decision == "rejected"
+    }
+
+
+def format_review_for_prompt(review: ChangeReview) -> str:
+    """Return all of `review`, with its `CHECK:` line first, because that names the defect."""
+    if review.check and review.check != review.reason:
+        return f"CHECK: {review.check}\n\n{review.reason}"
+    return review.reason
+
+
 def read_highest_risks(view: ViewSnapshot, candidates: Collection[str]) -> dict[str, Risk]:
     """Return the highest grade that a trusted device has recorded for each of `candidates`."""
     rows = view.db.execute(

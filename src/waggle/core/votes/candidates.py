@@ -219,6 +219,12 @@ def read_summary(db: sqlite3.Connection, candidate: str) -> str:
     return str(summary or "")
 
 
+def read_commit_message(db: sqlite3.Connection, candidate: str) -> str:
+    """Return the commit message that a candidate's author wrote, or "" if it wrote none."""
+    (message,) = db.execute("SELECT message FROM candidate WHERE id=?", (candidate,)).fetchone()
+    return str(message or "")
+
+
 def read_stored_flags(db: sqlite3.Connection, candidate: str) -> tuple[str, ...]:
     """Return the flags of `candidate` as its device wrote them; none if it is unknown."""
     row = db.execute("SELECT flags FROM candidate WHERE id=?", (candidate,)).fetchone()

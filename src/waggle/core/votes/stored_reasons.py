@@ -229,9 +229,9 @@ _CAVEATS = {
         "The test command {0} was not run, because the change touches none of the `paths` that "
         "are set for it."
     ),
-    (
-        "it makes the same change as a candidate that was rejected"
-    ): "A person has already rejected another candidate that made the same change.",
+    "it makes the same change as a candidate that was rejected": (
+        "A person or a reviewer has already rejected another candidate that made the same change."
+    ),
     "no test loaded {}": "No test loaded {0}, so the tests did not check the change there.",
     "waggle could not observe which files the tests read (the checkout does not record access "
     "times)": (

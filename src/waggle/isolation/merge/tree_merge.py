@@ -29,7 +29,7 @@ from waggle.base.git.locate import Repository
 from waggle.base.git.pack import Pack
 from waggle.base.git.private_refs import format_private_ref
 from waggle.base.git.removed_commits import RemovedCommitError, load_removed_commits
-from waggle.base.git.scratch import has_merge_tree, open_scratch_repository
+from waggle.base.git.scratch import UnmergedEntry, has_merge_tree, open_scratch_repository
 from waggle.base.git.small_packs import consolidate_small_packs
 from waggle.base.git.subprocess_git import ZERO_OID, MissingObjectError, TooLargeError
 from waggle.base.git.trees import TreeBuilder
@@ -240,14 +240,16 @@ class MemoryTree:
         resolve = keep_both_insertions if is_replay else keep_independent_insertions
         return self._merge_change(before, after, resolve)
 
-    def preview_merge(self, before: str, after: str) -> tuple[tuple[PathChange, ...], list[str]]:
-        """Return the changes that a merge leaves in a work tree, and the paths that conflict.
+    def preview_merge(
+        self, before: str, after: str
+    ) -> tuple[tuple[PathChange, ...], list[str], tuple[UnmergedEntry, ...]]:
+        """Return a merge's changes to a work tree, its conflicted paths, and their index entries.
 
         Raise WaggleError as `merge` does, and if the result could not be checked out.
         """
         result = self.copy().merge(before, after)
         if not isinstance(result, MergeConflict):
-            return result, []
+            return result, [], ()
         objects = self.cache.objects
         attributes = {
             path: content + b"\n* !conflict-marker-size\n"
@@ -271,7 +273,8 @@ class MemoryTree:
             )
         # A file whose name a directory needs is left as NAME~COMMIT.
         moved = {path.rpartition("~")[0]: path for path, file in files.items() if file}
-        return changes, [moved.get(path, path) for path in outcome.conflicts or result.paths]
+        conflicts = [moved.get(path, path) for path in outcome.conflicts or result.paths]
+        return changes, conflicts, outcome.unmerged
 
     def merge_strictly(self, before: str, after: str) -> ChangesOrConflict:
         """Merge like `merge`, but report two insertions at one place as a conflict, as git does."""

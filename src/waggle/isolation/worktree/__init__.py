@@ -2,6 +2,7 @@
 
 run_dirs        a run's directory, with its own repository
 run_refs        the branches of that repository
+run_index       its index, with the conflicts of a rebase
 agent_home      safe access to an agent's home directory
 capture         captures the changes in a working tree
 index_spelling  captures renames that change only the case of a name

@@ -30,12 +30,14 @@ from msgspec import Struct, field
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
+from waggle.base.git.scratch import UnmergedEntry
 from waggle.base.git.subprocess_git import ZERO_OID, Git, GitFailedError
 from waggle.base.utils.files import read_file, read_first_bytes, remove_if_present, write_file
 from waggle.base.utils.globs import escape_ignore_pattern
 from waggle.base.utils.spelling import ignores_case
 from waggle.isolation.worktree import filters, lfs
 from waggle.isolation.worktree.commits import open_common_git, to_display_path
+from waggle.isolation.worktree.run_index import write_index
 from waggle.isolation.worktree.run_refs import RunTarget, write_refs
 
 _CONFIG_OVERRIDES = (
@@ -89,6 +91,11 @@ class Worktree(Struct, frozen=True, kw_only=True):
         """Return every directory that holds temporary files of this run."""
         links = glob.glob(f"{glob.escape(self.tmp)}-*")
         return [self.tmp, *map(os.path.realpath, links)]
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether this is the checkout of a test run or a query, and not that of an author."""
+        return os.path.exists(self._get_path("plain"))
 
     @property
     def overlay_dir(self) -> str:
@@ -201,6 +208,7 @@ def create_worktree(
     commit: str,
     *,
     content: str | None = None,
+    unmerged: Sequence[UnmergedEntry] | None = None,
     plain: bool = False,
     lower: Worktree | None = None,
     target: RunTarget | None = None,
@@ -209,7 +217,8 @@ def create_worktree(
 
     No hooks run, and nothing is written to the user's repository. Files are converted as in the
     user's checkout, unless `plain` is set. If `lower` is another plain checkout, only the
-    differences from it are written, and a sandbox shows the two as one.
+    differences from it are written, and a sandbox shows the two as one. `unmerged` stages
+    `content`, with these conflicts.
     """
     worktree = Worktree(run_dir=directory, base=commit)
     for subdir in (worktree.tree, worktree.home, worktree.tmp, worktree.overlay_dir):
@@ -231,10 +240,10 @@ def create_worktree(
         config_args = ("-c", "core.fsync=none", "-c", "lfs.skipDownloadErrors=true")
         git.run(*config_args, "read-tree", "--reset", "-u", content or commit)
     _create_run_repository(repository, worktree, settings, plain=plain or lower is not None)
-    write_refs(repository, os.path.join(worktree.tree, ".git"), commit, target)
-    if content is not None:  # the agent's repository may not see the objects of `content`
-        agent_index = os.path.join(worktree.tree, ".git", "index")
-        git.run("read-tree", commit, env={"GIT_INDEX_FILE": agent_index})
+    git_dir = os.path.join(worktree.tree, ".git")
+    write_refs(repository, git_dir, commit, target)
+    if content is not None:
+        write_index(repository, git, git_dir, (commit, content), unmerged)
     shutil.copy2(worktree.index, f"{worktree.initial_index_path}.new")
     os.replace(f"{worktree.initial_index_path}.new", worktree.initial_index_path)
     return worktree
@@ -359,8 +368,7 @@ def copy_user_timestamps(repository: Repository, worktree: Worktree) -> None:
     """
     if repository.work_tree is None:
         return
-    is_plain = os.path.exists(os.path.join(worktree.run_dir, "plain"))
-    git = (PlainGit if is_plain else TreeGit)(repository, worktree)
+    git = (PlainGit if worktree.is_plain else TreeGit)(repository, worktree)
     changed = list_user_changes(repository, worktree.base)
     run_root, user_root = os.fsencode(worktree.tree), os.fsencode(repository.work_tree)
     for path in git.run("ls-files", "-z").split(b"\0"):
@@ -369,8 +377,11 @@ def copy_user_timestamps(repository: Repository, worktree: Worktree) -> None:
                 user_stat = os.lstat(os.path.join(user_root, path))
                 times = (user_stat.st_atime_ns, user_stat.st_mtime_ns)
                 os.utime(os.path.join(run_root, path), ns=times, follow_symlinks=False)
+    agent_index = os.path.join(worktree.tree, ".git", "index")
+    is_copy = read_file(agent_index) == read_file(worktree.index)  # not with earlier work
     git.run_with_status("update-index", "-q", "--refresh", ok_statuses=(0, 1))
-    shutil.copyfile(worktree.index, os.path.join(worktree.tree, ".git", "index"))
+    if is_copy:
+        shutil.copyfile(worktree.index, agent_index)
 
 
 def exclude_paths(tree: Worktree, paths: Iterable[str], *, fresh: bool) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 
 from msgspec import Struct
@@ -13,6 +14,8 @@ from waggle.base.utils.files import write_file
 from waggle.isolation.worktree.commits import find_merge_base
 
 CANDIDATE_REF = "refs/heads/waggle-candidate"
+CANDIDATES_BRANCH = re.compile(r"refs/(heads|remotes/[^/]+)/waggle[/-](?!(onto/.+/)?next$)")
+"""Matches waggle's branches that can hold the work of a rival, which is all but the merge queue."""
 _PACKED_REFS_HEADER = "# pack-refs with: "
 """Other readers than git, such as .NET's SDK, require this first line.
 
@@ -27,6 +30,15 @@ class RunTarget(Struct, frozen=True, kw_only=True):
     """Its name, or "" for the user's current branch."""
     commit: str | None = None
     """Its commit, or None if that is the run's own."""
+    hides_candidates: bool = False
+    """Whether the run lacks the branches with other candidates, whose objects it cannot read."""
+
+    def for_author(self) -> RunTarget:
+        """Return the target as an author sees it: at the run's base, with all accepted changes.
+
+        An author that starts a branch from an older commit would undo those changes.
+        """
+        return RunTarget(branch=self.branch, hides_candidates=True)
 
     def find_start(self, repository: Repository, commit: str) -> str:
         """Return the last commit of the target that `commit` contains.
@@ -48,6 +60,8 @@ def write_refs(repository: Repository, git_dir: str, commit: str, target: RunTar
     user_refs = git.list_refs_with_targets("refs/heads", "refs/remotes", "refs/tags")
     packed, files = {}, {}
     for ref, (oid, destination) in user_refs.items():
+        if target is not None and target.hides_candidates and CANDIDATES_BRANCH.match(ref):
+            continue
         if destination:
             files[ref] = f"ref: {destination}"
         else:

@@ -14,6 +14,7 @@ from msgspec import Struct
 from waggle.agents.records.agent_questions import AgentQuestion
 from waggle.agents.records.query_costs import AgentOutage, FailedReview
 from waggle.agents.runs.endpoint_faults import RunResponse
+from waggle.base.git.scratch import UnmergedEntry
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.ids import get_writer_name
 from waggle.core.state.fields import WORKER_NAME_PREFIX
@@ -319,13 +320,17 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """Whether that change is what an agent left when it crashed or ran out of time."""
     continues_rejected: bool = False
     """Whether that change is a candidate that has failed."""
+    follows_failure: bool = False
+    """Whether its prompt describes failed attempts, whose work the agent may look for."""
+    unmerged: tuple[UnmergedEntry, ...] | None = None
+    """The conflicts in the agent's index, or None if the earlier work is not staged."""
     extra_prompt: str = ""
     """Text that is appended to the task in the agent's prompt."""
     other_tasks: str = ""
     """The paragraph that names the other tasks in progress."""
     rebases: str | None = None
     refused_changes: tuple[tuple[str, str], ...] = ()
-    """The base and commit of each candidate for the task that a person has rejected."""
+    """The base and commit of each candidate for the task that a person or a reviewer rejected."""
     rebased_change: tuple[str, str] | None = None
     """The base and commit of the candidate that it `rebases`."""
     was_approved: bool = False
@@ -341,7 +346,7 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     broken_tests: frozenset[str] = frozenset()
     """The tests whose earlier version was seen to fail with a candidate that the base contains."""
     message: str = ""
-    """The commit message of the candidate that it rebases, for an agent that leaves none."""
+    """The earlier commit message. A rebase keeps it, and a revision does if it has no new one."""
     promised_tests: int | None = None
     """How many tests that candidate adds."""
     answered: AgentQuestion | None = None

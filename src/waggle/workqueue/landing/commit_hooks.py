@@ -166,16 +166,6 @@ class HookScope(Struct, frozen=True, kw_only=True):
 FULL_SCOPE: HookScope = HookScope()
 
 
-def build_commit_hook_prompt_hint(repository: Repository) -> str:
-    """Return a sentence for the agent's prompt if a hook checks commit messages, or else ""."""
-    if "commit-msg" not in find_commit_hooks(repository).names:
-        return ""
-    return (
-        "A commit-msg hook will check your commit message, so follow the conventions that"
-        " `git log` shows."
-    )
-
-
 def describe_startup_files(hooks: CommitHooks) -> tuple[str, str]:
     """Return why a check in the start-up files of `hooks` may be off, and the next step."""
     problem = (

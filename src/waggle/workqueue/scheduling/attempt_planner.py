@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -13,6 +13,7 @@ from waggle.agents.records.costs import rank_agents_by_price
 from waggle.agents.runs.author_reports import quote_reports
 from waggle.agents.runs.prompt_parts import format_answers
 from waggle.core.log.space import LocalSpace
+from waggle.core.votes.briefings import ChangeReview, format_review_for_prompt, read_rejections
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import format_diff_for_prompt
 from waggle.testrunner.runs.runner import TestEnvironment
@@ -113,7 +114,8 @@ class AttemptPlanner:
         continuable = [] if joined_attempt else earlier_attempts
         initial_change = self._find_change_to_continue(snapshot, continuable, scheduled.failures)
         last = max(earlier_attempts, key=lambda attempt: attempt.at, default=None)
-        extra_prompt = answers + _describe_failures(failed)
+        rejections = self._read_rejections(snapshot, task.id)
+        extra_prompt = answers + _describe_failures(failed, rejections)
         if initial_change and last and last.is_interrupted:
             extra_prompt += _INTERRUPTED_PROMPT
         continued = _find_candidate_with_change(snapshot, task.id, initial_change)
@@ -130,10 +132,20 @@ class AttemptPlanner:
             initial_change=initial_change,
             continues=continued,
             continues_rejected=is_rejected,
-            refused_changes=_list_refused_changes(queue_state.candidates.values(), task.id),
+            follows_failure=any(attempt.note for attempt in failed),
+            refused_changes=_list_refused_changes(
+                queue_state.candidates.values(), task.id, rejections
+            ),
             continues_unfinished=last is not None and last.is_unfinished,
             extra_prompt=extra_prompt,
         )
+
+    def _read_rejections(self, snapshot: Snapshot, task: str) -> dict[str, ChangeReview]:
+        """Return the reviews that rejected candidates of `task`, unless a person overruled them."""
+        candidates = snapshot.queue.candidates.values()
+        own = [item for item in candidates if item.task == task]
+        undecided = [item.id for item in own if not (item.approved or item.accepted)]
+        return read_rejections(self._space.read_snapshot(), undecided)
 
     def _quote_reports(self, task: QueuedTask, plan: AttemptPlan, earlier: Sequence[str]) -> str:
         # The question of a goal has the reports of its tasks in its own text.
@@ -228,13 +240,17 @@ class AttemptPlanner:
         feedback = snapshot.queue.revisions[revised.id]
         redo_on = next((item.redo_on for item in feedback if item.redo_on), "")
         start = snapshot.queue.candidates.get(redo_on, revised)
+        rejections = self._read_rejections(snapshot, task.id)
         return AttemptPlan(
             task=task.id,
             agent=self._choose_agent(task, (), authors or available, busy),
             base=start.base if start.published_change else revised.base,
             based_on=tuple(sorted(author.based_on)) if author else (),
             held_for=revised.held_for,
-            extra_prompt=format_answers(questions) + _describe_failures(failed),
+            extra_prompt=format_answers(questions) + _describe_failures(failed, rejections),
+            refused_changes=_list_refused_changes(
+                snapshot.queue.candidates.values(), task.id, rejections
+            ),
             message=revised.message,
             revises=revised.id,
             feedback=feedback,
@@ -367,9 +383,10 @@ def _has_failed(candidate: QueuedCandidate) -> bool:
 
 
 def _list_refused_changes(
-    candidates: Iterable[QueuedCandidate], task: str
+    candidates: Iterable[QueuedCandidate], task: str, rejected_by_reviewer: Collection[str]
 ) -> tuple[tuple[str, str], ...]:
-    refused = (item for item in candidates if item.task == task and item.rejected)
+    own = (item for item in candidates if item.task == task)
+    refused = (item for item in own if item.rejected or item.id in rejected_by_reviewer)
     return tuple((item.base, item.commit) for item in refused if item.commit)
 
 
@@ -397,11 +414,15 @@ def _find_answered_attempt(attempts: Sequence[Attempt]) -> Attempt | None:
     return last if last and last.question and last.question.answer is not None else None
 
 
-def _describe_failures(failed: Sequence[Attempt]) -> str:
+def _describe_failures(failed: Sequence[Attempt], rejections: Mapping[str, ChangeReview]) -> str:
     """Return the part of a prompt that says why earlier attempts failed."""
     listed = ""
     for attempt in failed[-REPORTED_FAILURES_MAX:]:
         reason, _, output = attempt.note.partition("\n")
-        if reason:
+        review = rejections.get(attempt.candidate or "")
+        if review:  # the note has only its start
+            listed += f"\n- {attempt.agent}: the reviewer {review.reviewer} rejected it."
+            listed += format_output_for_prompt(format_review_for_prompt(review), "The review")
+        elif reason:
             listed += f"\n- {attempt.agent}: {reason}{format_output_for_prompt(output)}"
     return f"\n\nEarlier attempts at this task failed:{listed}" if listed else ""

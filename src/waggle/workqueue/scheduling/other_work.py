@@ -32,9 +32,13 @@ _CLASH = (
 _REDO = "\n\nMake the same change so that it works with the current code. The old change was:\n\n{}"
 _APPLIED = """
 
-Your files have the current code with the change for your task already applied, uncommitted. Do not
-start over: fix only the clash, and keep what both sides do. Reread files before you edit them."""
-_MARKED = "\n\nResolve the conflict markers in {}. The current code comes first. Leave no marker."
+Your files have the current code with the change for your task already applied and staged, but not
+committed. Do not start over: fix only the clash, and keep what both sides do. Reread files before
+you edit them. Stay on this branch; git has no rebase to continue or abort."""
+_MARKED = """
+
+Resolve the conflict markers in {}. The current code comes first and is git's `--ours`. Your task's
+change is `--theirs`. Leave no marker."""
 _UNMARKED = """
 
 These paths conflict without markers, for example because one side deleted or renamed them. A binary

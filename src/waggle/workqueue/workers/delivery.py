@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import sys
 import tempfile
 from collections.abc import Callable, Sequence
 from functools import cache, partial
@@ -41,7 +42,9 @@ from waggle.core.state.claims import list_active_claims
 from waggle.core.state.task_lists import is_forge_task
 from waggle.core.state.tasks import Task
 from waggle.core.sync.trial_push import try_push
+from waggle.core.votes.briefings import format_review_for_prompt, read_rejections
 from waggle.core.votes.candidate_entries import HELD_FOR_MAX, MESSAGE_CHARS_MAX
+from waggle.core.votes.candidates import list_landable
 from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.votes.warning_list import list_omissions, read_flags
@@ -99,8 +102,12 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
         *,
         flags: Sequence[str] = (),
         approved: tuple[str, str] | None = None,
+        begun_at: int = sys.maxsize,
     ) -> ReviewerVote | None:
-        """Emit `started`, and return the vote of `reviewer` on `change`, or log its failure."""
+        """Emit `started`, and return the vote of `reviewer` on `change`, or log its failure.
+
+        `begun_at` is the timestamp at which the author began, if others may have worked beside it.
+        """
         self.listen(started)
         space, runner = self.space, self.tests.runner
         _, commit = change
@@ -120,10 +127,21 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
                 flags=flags,
                 approved=approved,
                 attachments=list_answer_files(space, task),
+                earlier_rejection=self._find_earlier_rejection(task, begun_at),
             )
         except WaggleError as error:
             self._report_failed_review(reviewer, commit, error, started)
             return None
+
+    def _find_earlier_rejection(self, task: Task, begun_at: int) -> str:
+        """Return the last review that rejected a candidate of `task` from before `begun_at`.
+
+        Candidates that were made side by side get independent reviews.
+        """
+        view = self.space.read_snapshot()
+        earlier = [row.id for row in list_landable(view, [task.id]) if row.at < begun_at]
+        reviews = list(read_rejections(view, earlier).values())
+        return format_review_for_prompt(reviews[-1]) if reviews else ""
 
     async def request_comparison(
         self, spec: str, task: Task, runner: SuiteRunner, rank: Callable[[], Outcome]
@@ -205,8 +223,8 @@ class Delivery:
         return replace(submission, flags=tuple(dict.fromkeys((*submission.flags, *earlier))))
 
     async def _judge_and_publish(self, submission: Submission) -> DeliveryResult:
-        message = submission.claims.message or self.plan.message or None
-        submission = replace(submission, claims=replace(submission.claims, message=message))
+        first, *others = self._list_messages(submission)
+        submission = _replace_message(submission, first)
         report_wait = cache(
             partial(
                 self._emit,
@@ -228,7 +246,7 @@ class Delivery:
                 # No other device could test or land it, nor any candidate that builds on it.
                 gate_result = to_rejected_result(self.space, gate_result, refusal)
             if _may_land(gate_result.verdict):
-                gate_result, submission = await self._run_hooks(gate_result, submission)
+                gate_result, submission = await self._run_hooks(gate_result, submission, others)
         gate_result, vote = await self._review_or_defer(gate_result, submission)
         own = gate_result.own
         are_branch_tests = tests is self.context.tests and not tests.runner.settings.slow_commands
@@ -261,6 +279,16 @@ class Delivery:
         self.verdict = gate_result.verdict
         return DeliveryResult(written.id if written else None, self._describe_outcome(gate_result))
 
+    def _list_messages(self, submission: Submission) -> list[str]:
+        """Return the candidate's commit message, and then any to try if a hook refuses it."""
+        own, earlier = submission.claims.message, self.plan.message
+        if not self.plan.rebases:
+            return [own or earlier]
+        # The agent of a rebase tends to describe the conflict, and not the change.
+        if own and own != earlier:
+            return [earlier, own]
+        return [earlier]
+
     def _build_origin(self, submission: Submission) -> Origin:
         branch_tests, own_tests = self.context.tests, self.task.body.tests
         # The target as it was when the agent started: it cannot pass tests added since.
@@ -282,7 +310,7 @@ class Delivery:
         )
 
     def _list_repetition_caveats(self, commit: str) -> tuple[str, ...]:
-        """Say so if `commit` is a change that a person has rejected, and may not expect again."""
+        """Say so if `commit` is a change that was rejected, which nobody expects again."""
         for refused in self.plan.refused_changes:
             if is_same_change(self.space.repository, refused, (self.base, commit)):
                 return ("it makes the same change as a candidate that was rejected",)
@@ -306,7 +334,7 @@ class Delivery:
         )
 
     async def _run_hooks(
-        self, gate_result: GateResult, submission: Submission
+        self, gate_result: GateResult, submission: Submission, other_messages: Sequence[str] = ()
     ) -> tuple[GateResult, Submission]:
         """Run the user's commit hooks; return the verdict and the message as they leave them."""
         # The candidate has no id yet, so the trailer uses its commit as a placeholder.
@@ -333,10 +361,15 @@ class Delivery:
                 ),
             )
         elif outcome.rejection:
+            for other in other_messages:
+                result, renamed = await self._run_hooks(
+                    gate_result, _replace_message(submission, other)
+                )
+                if _may_land(result.verdict):
+                    return result, renamed
             return to_rejected_result(self.space, gate_result, outcome.rejection), submission
         elif (edited := clean_message(outcome.message)) != clean_message(message):
-            claims = replace(submission.claims, message=edited[:MESSAGE_CHARS_MAX])
-            return gate_result, replace(submission, claims=claims)
+            return gate_result, _replace_message(submission, edited[:MESSAGE_CHARS_MAX])
         return gate_result, submission
 
     async def _review_or_defer(
@@ -462,6 +495,10 @@ class Delivery:
 def describe_rejection(vote: ReviewerVote) -> str:
     """Return why a candidate that `vote` rejects has failed. Later agents' prompts quote this."""
     return f"the reviewer {vote.by.name} rejected it: {vote.reason}"
+
+
+def _replace_message(submission: Submission, message: str) -> Submission:
+    return replace(submission, claims=replace(submission.claims, message=message or None))
 
 
 def _may_land(verdict: Verdict) -> bool:

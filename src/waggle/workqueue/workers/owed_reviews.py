@@ -90,6 +90,7 @@ async def run_owed_review(context: DeliveryContext, queue: QueueState, candidate
         candidate.verdict,
         started,
         flags=read_flags(space.read_snapshot(), candidate_id),
+        begun_at=next((item.at for item in queue.attempts if item.candidate == candidate_id), 0),
     )
     if vote is None:
         return False

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from functools import partial
 from typing import Protocol
 
@@ -23,13 +23,15 @@ from waggle.agents.records.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.agents.reviews.answer_jury import AnswerJury, Judges, announce_named_judge
 from waggle.agents.reviews.comparison import compare_candidates, release_comparisons
 from waggle.agents.runs.attempt import AttemptRunner
+from waggle.agents.runs.author_reports import quote_commit_message
 from waggle.agents.runs.endpoint_attempt import EndpointAttempt, get_attempt_class
 from waggle.agents.runs.inherited_edits import ContinuedWork
-from waggle.agents.runs.instructions import build_instructions
+from waggle.agents.runs.instructions import build_commit_hook_prompt_hint, build_instructions
 from waggle.agents.runs.run_context import BrokerPool, RunContext, RunOptions, prepare_for_agents
 from waggle.agents.runs.sessions import EarlierWork, build_earlier_work
 from waggle.agents.runs.submission import NOTE_CHARS_MAX, REFUSAL_CODES, DeliveryResult, Submission
 from waggle.agents.runs.task_text import load_prompt_with_answers
+from waggle.agents.runs.time_limits import REBASE_TIMEOUT_S
 from waggle.base.errors import WaggleError
 from waggle.base.unexpected import needs_restart
 from waggle.base.utils.text import join_sentences
@@ -47,7 +49,6 @@ from waggle.isolation.worktree import commits
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.loader import load_queue_state, read_tree_test_results
 from waggle.workqueue.integration.model import LEASE_S, AttemptPlan, QueueState
-from waggle.workqueue.landing.commit_hooks import build_commit_hook_prompt_hint
 from waggle.workqueue.records.forge import read_issue_links, read_revision_runs
 from waggle.workqueue.records.forge_entries import ForgeRevision
 from waggle.workqueue.scheduling.rivals import (
@@ -67,8 +68,7 @@ from waggle.workqueue.workers.start_files import prepare_start_commit
 
 TASK_DIR_CHARS = 16
 """The length of the task id prefix that names the directory of its attempts."""
-REBASE_TIMEOUT_S = 600.0
-"""The time limit for an agent to rebase a candidate onto the branch."""
+
 JUDGE_RETRY_DELAYS_S = (5.0, 60.0)
 """The pauses after which finished work is judged again if judging it raised an error."""
 _COMPARISON_SLOT = 0
@@ -156,15 +156,20 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             if run is None:
                 run = self._plan_new_run(task, plan)
             else:
-                plan = replace(plan, continues_rejected=False)  # a resumed run has its own files
+                # A resumed run has its own files.
+                plan = replace(plan, continues_rejected=False, follows_failure=False)
                 if run.command != command_lines.abbreviate_home(plan.agent):
                     plan = replace(plan, agent=run.command)
             progress.authors.add(f"{self.space.replica}/{run.name}")
             self.listen(Event(event="planned", task=task.id, slot=run.slot, agent=run.name))
-            test_env = await self._hold_environment(run.base or plan.base, stack, [plan.agent])
-            if not is_forge_task(self.space.refresh_view(), task.id):
-                test_env = self.forge_guard.reopen_for_local_task(test_env)
-            await self._run_agent(task, run, plan, test_env, progress)
+
+            async def prepare_environment(commit: str) -> TestEnvironment:
+                test_env = await self._hold_environment(commit, stack, [plan.agent])
+                if is_forge_task(self.space.refresh_view(), task.id):
+                    return test_env
+                return self.forge_guard.reopen_for_local_task(test_env)
+
+            await self._run_agent(task, run, plan, prepare_environment, progress)
 
     async def _hold_environment(
         self, commit: str, stack: contextlib.ExitStack, agents: Collection[str]
@@ -179,15 +184,17 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         task: Task,
         run: Run,
         plan: AttemptPlan,
-        test_env: TestEnvironment,
+        prepare_environment: Callable[[str], Awaitable[TestEnvironment]],
         progress: AttemptProgress,
     ) -> None:
         base = run.base or plan.base
+        test_env = await prepare_environment(base)
         options = self._build_run_options(plan)
         start_commit, plan = await asyncio.to_thread(
             prepare_start_commit, self.space.repository, base, plan
         )
-        prompt, earlier = self._build_prompt(task, run, plan)  # threads cannot share the view
+        # Threads cannot share the view, which this reads.
+        prompt, earlier = self._build_prompt(task, run, plan, has_earlier_work=bool(start_commit))
         delivery = Delivery(self.delivery, task, run, plan, progress.hold_test_slot)
         submitted: list[Submission] = []
 
@@ -204,23 +211,22 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
             task,
             run,
             options,
-            RunContext(test_env=test_env, brokers=brokers, logins=self.logins),
+            RunContext(
+                test_env=test_env,
+                brokers=brokers,
+                logins=self.logins,
+                prepare_environment=prepare_environment,
+            ),
             self._build_listener(plan, delivery),
             prompt,
             publish=publish,
             start_commit=start_commit,
             earlier=earlier,
         )
-        attempt.submits_when_stopped = False
-        attempt.other_tasks = plan.other_tasks
+        _apply_plan(attempt, plan, start_commit)
         attempt.check_no_change = build_no_change_check(self.delivery.tests, task, base)
         if not task.body.wants_answer:  # nobody joins a question
             attempt.on_finished = delivery.announce_finished_agent
-        if plan.rebases or start_commit:
-            attempt.continued_candidate = plan.rebases or plan.continues
-            attempt.is_rebase = bool(plan.rebases)
-        continued_commit = plan.initial_change[1] if plan.initial_change and start_commit else None
-        attempt.continued_work = ContinuedWork(commit=continued_commit, question=plan.answered)
         adopted = None
         try:
             if isinstance(attempt, EndpointAttempt):
@@ -293,18 +299,23 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         self.space.append(build_charged_draft(self.space, end), attempt.by)
 
     def _build_prompt(
-        self, task: Task, run: Run, plan: AttemptPlan
+        self, task: Task, run: Run, plan: AttemptPlan, *, has_earlier_work: bool
     ) -> tuple[str, EarlierWork | None]:
         """Return the agent's prompt, and the conversation that it resumes, if any."""
-        commands = tuple(dict.fromkeys((*self.delivery.tests.commands, *task.body.tests)))
-        commit_rules = build_commit_hook_prompt_hint(self.space.repository)
         instructions = ""
-        if task.id in read_issue_links(self.space.read_snapshot()):
-            instructions = describe_pull_request(self.space, plan.agent, plan.base)
+        if plan.rebases:
+            instructions += quote_commit_message(self.space, plan.rebases)
+        elif plan.continues and has_earlier_work:
+            instructions += quote_commit_message(self.space, plan.continues)
+        if not plan.rebases and task.id in read_issue_links(self.space.read_snapshot()):
+            instructions += describe_pull_request(self.space, plan.agent, plan.base)
         if not task.body.wants_answer:
-            has_notes = bool(plan.extra_prompt)
             instructions += build_instructions(
-                plan.agent, commands, commit_rules, has_notes=has_notes
+                plan.agent,
+                (*self.delivery.tests.commands, *task.body.tests),
+                build_commit_hook_prompt_hint(self.space.repository),
+                has_notes=bool(plan.extra_prompt),
+                is_rebase=bool(plan.rebases),
             )
         if plan.revises:
             prompt, earlier = build_revision_prompt_and_work(
@@ -539,6 +550,18 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         self.space.append_all([Draft(body=entry) for entry in entries if entry], self.by)
         local_runs = list_runs(self.space.refresh_view(), task.id, self.space.replica)
         return next(run for run in local_runs if run.slot == body.slot)
+
+
+def _apply_plan(attempt: AttemptRunner, plan: AttemptPlan, start_commit: str | None) -> None:
+    """Tell `attempt` what it continues, and that a stop leaves its work for another worker."""
+    attempt.submits_when_stopped = False
+    attempt.other_tasks = plan.other_tasks
+    attempt.unmerged = plan.unmerged
+    if plan.rebases or start_commit:
+        attempt.continued_candidate = plan.rebases or plan.continues
+        attempt.is_rebase = bool(plan.rebases)
+    continued_commit = plan.initial_change[1] if plan.initial_change and start_commit else None
+    attempt.continued_work = ContinuedWork(commit=continued_commit, question=plan.answered)
 
 
 def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:

@@ -84,19 +84,25 @@ def _prepare_and_execute(context: Context, task: Task, run: Run, previous_candid
     tests = build_tests(context, base_env, config.settings, options.directory)
     context.run_async(tests.establish_baseline(onto))
     previous = load_queue_state(space, tests.branch_commands).candidates[previous_candidate]
-    test_env = context.run_async(tests.runner.environments.prepare(previous.commit))
+    environments = tests.runner.environments
+    test_env = context.run_async(environments.prepare(run.base or previous.base))
     announce_runs(context, task, test_env)
     context.on_event(
         Event(event="planned", task=task.id, slot=run.slot, agent=run.name, status=run.status)
     )
-    prompt, earlier = feedback.build_prompt_and_earlier_work(space, task, run)
+    prompt, earlier = feedback.build_prompt_and_earlier_work(space, task, run, tests.commands)
     with contextlib.closing(BrokerLauncher(context, task.id)) as brokers:
         attempt = AttemptRunner(
             space,
             task,
             run,
             options,
-            RunContext(test_env=test_env, brokers=brokers, logins=create_login_manager(test_env)),
+            RunContext(
+                test_env=test_env,
+                brokers=brokers,
+                logins=create_login_manager(test_env),
+                prepare_environment=environments.prepare,
+            ),
             context.on_event,
             prompt,
             publish=_build_delivery(context, task, run, previous, tests).publish,
