@@ -115,7 +115,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     on_answer: Callable[[ClientAnswer], object] = lambda _answer: None,
     on_warning: Callable[[str], object] = lambda _message: None,
 ) -> ClientAnswer:
-    """Send `prompt` to an agent in a temporary checkout of `base` in `directory`.
+    """Send `prompt` to an agent in a temporary checkout of `base` in `directory`; see `_check_out`.
 
     Its output goes to `log_path`. `run_label` becomes WAGGLE_RUN. `answer_file` is a file at the
     root of the checkout to which it can write its answer. It starts as `answer_template` and counts
@@ -125,8 +125,6 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     the files with long answers that `prompt` names, of which the agent gets copies. `find_mark`
     recognizes the marker that `prompt` asks for. `role` decides how far the project's services are
     confined. An endpoint gets no checkout, and the time limit of `test_env` if that has one.
-    The target branch is at `base` in the checkout, or at `change_base` if `base` is a change that
-    is under review, so that a diff against the target shows that change and no other.
     """
     command = command_lines.resolve_agent_spec(spec)
     if command.endpoint:
@@ -134,17 +132,14 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
         answer = await _query_endpoint(test_env, spec, prompt, attachments, log_path, timeout_s)
         on_answer(answer)
         return answer
-    target = replace(test_env.target, commit=change_base)
-    tree = await runner.check_out_commit(replace(test_env, target=target), directory, base)
+    tree = await _check_out(test_env, directory, base, change_base)
     logins = create_login_manager(test_env)
     ended, gateway = asyncio.Event(), NetworkGateway()
     login_task = asyncio.create_task(logins.sync_periodically(ended))
     services = ServiceRun(role, test_env.warn)
     stdout_path, pid_file = _get_stdout_path(log_path), f"{directory}.process"
     try:
-        remove_if_present(log_path)
-        write_file(os.path.join(tree.tree, ".git", QUERY_MARKER_NAME), b"")
-        _reset_answer_file(tree.tree, answer_file, answer_template)
+        _reset_output_files(log_path, tree.tree, answer_file, answer_template)
         build_start = partial(_build_start_and_stdin, test_env, logins, (gateway, services), tree)
         start, stdin = await asyncio.to_thread(build_start, command, prompt, attachments, run_label)
         for warning in logins.take_access_warnings():
@@ -171,6 +166,19 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     answer = replace(answer, denied_hosts=await _report_refusals(gateway, log_path, on_warning))
     _explain_failure(test_env, tree, answer, log_path, find_mark)
     return answer
+
+
+async def _check_out(
+    test_env: TestEnvironment, directory: str, commit: str, change_base: str | None
+) -> Worktree:
+    """Check out `commit` for a query, with the target branch at `change_base` or else at `commit`.
+
+    A diff against the target then shows the change that is under review, and no other.
+    """
+    target = replace(test_env.target, commit=change_base)
+    tree = await runner.check_out_commit(replace(test_env, target=target), directory, commit)
+    write_file(os.path.join(tree.tree, ".git", QUERY_MARKER_NAME), b"")
+    return tree
 
 
 def _explain_failure(
@@ -265,7 +273,9 @@ async def _wait_for_exit(
     return process_end
 
 
-def _reset_answer_file(tree: str, name: str | None, template: str) -> None:
+def _reset_output_files(log_path: str, tree: str, name: str | None, template: str) -> None:
+    """Remove an earlier log, and start the answer file `name`, if any, as `template`."""
+    remove_if_present(log_path)
     if not name:
         return
     path = os.path.join(tree, name)
