@@ -151,7 +151,7 @@ def quote_reports(space: LocalSpace, earlier: Sequence[str], dependencies: Seque
 def quote_commit_message(space: LocalSpace, candidate: str) -> str:
     """Return the part of a prompt with the commit message of the `candidate` that a run edits."""
     view = space.read_snapshot()
-    message = candidates.read_commit_message(view.db, candidate)
+    message = candidates.get_origin(view.db, candidate).commit_message
     if not message or not _is_author_trusted(view, candidate):
         return ""
     return _COMMIT_MESSAGE_PROMPT.format(fence_as_data(remove_invisible(message)))

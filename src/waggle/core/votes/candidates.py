@@ -200,29 +200,24 @@ class CandidateOrigin(Struct, frozen=True):
     is_from_worker: bool
     """Whether a worker of the queue made it."""
     at: int = 0
+    commit_message: str | None = None
 
 
 def get_origin(db: sqlite3.Connection, candidate: str) -> CandidateOrigin:
     """Return a candidate's author, commit and base. Raise `not_found` if it is unknown."""
     rows = db.execute(
-        "SELECT a.text, commit_id, base, worker_status, at FROM candidate c "
+        "SELECT a.text, commit_id, base, worker_status, at, message FROM candidate c "
         f"{build_name_join_sql('a', 'c.author')} WHERE c.id = ?",
         (resolve_id(db, candidate),),
     )
-    author, commit, base, worker_status, at = rows.fetchone()
-    return CandidateOrigin(author, commit, base, worker_status != WorkerStatus.NONE, at)
+    author, commit, base, worker_status, at, message = rows.fetchone()
+    return CandidateOrigin(author, commit, base, worker_status != WorkerStatus.NONE, at, message)
 
 
 def read_summary(db: sqlite3.Connection, candidate: str) -> str:
     """Return what a candidate's author says about it, or "" if it says nothing."""
     (summary,) = db.execute("SELECT summary FROM candidate WHERE id=?", (candidate,)).fetchone()
     return str(summary or "")
-
-
-def read_commit_message(db: sqlite3.Connection, candidate: str) -> str:
-    """Return the commit message that a candidate's author wrote, or "" if it wrote none."""
-    (message,) = db.execute("SELECT message FROM candidate WHERE id=?", (candidate,)).fetchone()
-    return str(message or "")
 
 
 def read_stored_flags(db: sqlite3.Connection, candidate: str) -> tuple[str, ...]:

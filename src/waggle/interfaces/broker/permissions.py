@@ -419,7 +419,7 @@ def _require_publish_allowed(context: BrokerContext, request: Any) -> None:  # n
     """Allow publishing only the working tree, and only before seeing the other candidates."""
     if request.commit is not None:
         raise _build_not_allowed_error(
-            "in a race you can publish only your working tree, not a commit", "Omit --commit."
+            "here you can publish only your working tree, not a commit", "Omit --commit."
         )
     if os.path.exists(context.sandboxed_agent.seen_candidates_marker_path):
         raise _build_not_allowed_error(
@@ -455,7 +455,7 @@ def _refuse_restricted_task_options(context: BrokerContext, request: Any) -> Non
         forbidden.append("attempts")
     if forbidden:
         raise _build_not_allowed_error(
-            f"an agent in a race cannot set --{forbidden[0]} on a task",
+            f"an agent that waggle started cannot set --{forbidden[0]} on a task",
             "Omit it, and describe your proposal in --prompt.",
         )
 
@@ -480,7 +480,7 @@ def _refuse_test_setting_edits(context: BrokerContext, request: Any) -> None:  #
     del context
     if request.work or request.protect or request.no_globs:
         raise _build_not_allowed_error(
-            "an agent in a race cannot change which of a candidate's files the tests use",
+            "an agent that waggle started cannot change which of a candidate's files the tests use",
             "Omit --work, --protect and --no-globs.",
         )
 

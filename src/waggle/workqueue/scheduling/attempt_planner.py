@@ -133,9 +133,7 @@ class AttemptPlanner:
             continues=continued,
             continues_rejected=is_rejected,
             follows_failure=any(attempt.note for attempt in failed),
-            refused_changes=_list_refused_changes(
-                queue_state.candidates.values(), task.id, rejections
-            ),
+            refused_changes=_list_refused_changes(snapshot, task.id, rejections),
             continues_unfinished=last is not None and last.is_unfinished,
             extra_prompt=extra_prompt,
         )
@@ -248,9 +246,7 @@ class AttemptPlanner:
             based_on=tuple(sorted(author.based_on)) if author else (),
             held_for=revised.held_for,
             extra_prompt=format_answers(questions) + _describe_failures(failed, rejections),
-            refused_changes=_list_refused_changes(
-                snapshot.queue.candidates.values(), task.id, rejections
-            ),
+            refused_changes=_list_refused_changes(snapshot, task.id, rejections),
             message=revised.message,
             revises=revised.id,
             feedback=feedback,
@@ -383,9 +379,9 @@ def _has_failed(candidate: QueuedCandidate) -> bool:
 
 
 def _list_refused_changes(
-    candidates: Iterable[QueuedCandidate], task: str, rejected_by_reviewer: Collection[str]
+    snapshot: Snapshot, task: str, rejected_by_reviewer: Collection[str]
 ) -> tuple[tuple[str, str], ...]:
-    own = (item for item in candidates if item.task == task)
+    own = (item for item in snapshot.queue.candidates.values() if item.task == task)
     refused = (item for item in own if item.rejected or item.id in rejected_by_reviewer)
     return tuple((item.base, item.commit) for item in refused if item.commit)
 

@@ -182,8 +182,8 @@ def _raise_if_race_agent(environ: Mapping[str, str]) -> None:
     if is_race_agent(environ):
         raise WaggleError(
             "not_allowed",
-            "an agent in a race cannot act as the operator, who is the person that approves and "
-            "rejects work",
+            "an agent that waggle started cannot act as the operator, who is the person that "
+            "approves and rejects work",
             "Vote instead with `waggle vote CANDIDATE --up`; only the operator decides.",
         )
 

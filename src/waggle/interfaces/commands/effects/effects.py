@@ -282,7 +282,9 @@ def resolve(
         )
     if context.in_race:
         raise WaggleError(
-            "not_allowed", "an agent in a race cannot resolve effects", "Ask the operator."
+            "not_allowed",
+            "an agent that waggle started cannot resolve effects",
+            "Ask the operator.",
         )
     note = f"{context.agent.name}: {reason or 'no reason given'}"
     title = next((row.title for row in list_effect_tasks(context.space) if row.key == effect), "")

@@ -47,7 +47,7 @@ PROMPT = "make the tests pass"
     show=format_demo,
     progress_style="race",
     status=lambda result: 1 if result.list_failures() else 0,
-    race_refusal="an agent in a race cannot start another race",
+    race_refusal="an agent that waggle started cannot start a race",
 )
 def demo(
     context: Context,

@@ -217,7 +217,7 @@ def format_race_or_clients(result: RaceResult | ClientList | TableSummary) -> It
     progress_style="race",
     writes=True,
     status=_get_exit_status,
-    race_refusal="an agent in a race cannot start another race",
+    race_refusal="an agent that waggle started cannot start a race",
 )
 def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | TableSummary:
     """Run several agents on one task and rank their changes.

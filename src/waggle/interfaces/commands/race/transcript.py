@@ -185,7 +185,7 @@ def transcript(
     functions and models that answered it.
     """
     if follow and (from_ or context.in_race):
-        reason = "with --from" if from_ else "by an agent in a race"
+        reason = "with --from" if from_ else "by an agent that waggle started"
         raise WaggleError("usage", f"--follow cannot be used {reason}", "Leave out --follow.")
     if step := _read_step(context, task, agent, (limit, from_, find)):
         return step

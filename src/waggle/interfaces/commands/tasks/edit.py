@@ -336,8 +336,8 @@ def _edit_task(
     if request.no_review and is_race_agent(context.environ):
         raise WaggleError(
             "not_allowed",
-            "nothing was changed, because an agent in a race cannot remove a task's need for "
-            "approval",
+            "nothing was changed, because an agent that waggle started cannot remove a task's "
+            "need for approval",
             "Omit --no-review. The user can approve the candidate or edit the task.",
         )
     from waggle.core.state import prompts

@@ -44,7 +44,8 @@ def resolve_terms(context: Context, task: Task, request: TermOptions) -> TaskTer
     if context.in_race or is_race_agent(context.environ):
         raise WaggleError(
             "not_allowed",
-            "nothing was changed, because an agent in a race cannot change how a task is decided",
+            "nothing was changed, because an agent that waggle started cannot change how a task "
+            "is decided",
             "Omit --answer, --no-answer, --attempts and --lead. To ask a question, use "
             "`waggle task add TITLE --answer`.",
         )

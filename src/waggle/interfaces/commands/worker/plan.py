@@ -175,7 +175,8 @@ def _format_task(
     writes=True,
     status=lambda result: EXIT_PARTIAL if result.not_read else 0,
     race_refusal=(
-        "an agent in a race cannot make a plan, but it can add a single task with `waggle task add`"
+        "an agent that waggle started cannot make a plan, but it can add a single task with "
+        "`waggle task add`"
     ),
 )
 def plan(  # noqa: PLR0913 - the command's options

@@ -155,7 +155,7 @@ def _format_new_candidate(
         arguments=(Arg("result", "task or candidate id", name="target"), Arg("text", "messages")),
         hidden=("lifted",),
     ),
-    race_refusal="an agent in a race cannot start other agents",
+    race_refusal="an agent that waggle started cannot start other agents",
 )
 def remark(
     context: Context,
