@@ -10,8 +10,22 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-BROKER_SOCKET_PATHS = ("/run/waggle/door", ".git/waggle-door")
-"""Broker socket paths inside and outside a sandbox, for clients that drop the environment."""
+SANDBOX_BROKER_PATH = "/run/waggle/door"
+"""The broker's socket in a sandbox that has its own file system."""
+BROKER_POINTER_PATH = ".git/waggle-door"
+"""The file that names the socket for any other run."""
+
+
+def _find_broker_socket() -> str | None:
+    """Return the socket of this run's broker, for a client that drops the environment."""
+    if os.path.exists(SANDBOX_BROKER_PATH):
+        return SANDBOX_BROKER_PATH
+    try:
+        with open(BROKER_POINTER_PATH, "rb") as pointer:
+            path = os.fsdecode(pointer.read())
+    except OSError:  # this is not the directory of a run
+        return None
+    return path if os.path.exists(path) else None
 
 
 GC_THRESHOLD_OBJECTS = 50_000
@@ -74,7 +88,7 @@ def _dispatch(arguments: Sequence[str]) -> int:
         from waggle.interfaces.cli import chdir
 
         chdir_result = chdir.apply_directory_options(
-            arguments, in_agent_run=any(map(os.path.exists, BROKER_SOCKET_PATHS))
+            arguments, in_agent_run=_find_broker_socket() is not None
         )
         if isinstance(chdir_result, int):
             return chdir_result
@@ -87,9 +101,7 @@ def _dispatch(arguments: Sequence[str]) -> int:
 
         enable_debug_log()
     # The commands of an agent in a race run outside its sandbox; see broker/server.py.
-    broker_path = os.environ.get("WAGGLE_DOOR") or next(
-        filter(os.path.exists, BROKER_SOCKET_PATHS), None
-    )
+    broker_path = os.environ.get("WAGGLE_DOOR") or _find_broker_socket()
     if broker_path is not None:
         from waggle.interfaces.broker import client
 

@@ -45,10 +45,6 @@ IN_LOGS = {
     "workqueue.integration.goal_chains.REQUEST_START": "Is the goal met?",
     "workqueue.integration.goal_chains.TITLE_PREFIX": "Check the goal: ",
     "workqueue.routines.history._MANUAL_MARK": " now ",
-    ("workqueue.scheduling.attempt_planner._INTERRUPTED_PROMPT"): (
-        "\n\nAn earlier attempt at this task was interrupted, and its changes may already be in "
-        "your directory.\nCheck what is there, and do only what is missing."
-    ),
 }
 VERSION_MARKERS = {
     "workqueue.integration.model.NEWER_GATE": "it needs a newer version of waggle",

@@ -35,6 +35,7 @@ def look(role, prompt=""):
     view = [role, status, commits, diff, "a.txt" in run("git ls-tree main")]
     advice = run("(waggle prime; waggle diff) 2>&1 || true")
     run(f"git log --all --patch && git blame shares.py && {TEST}")
+    assert not run("find -L . -type l")  # a dangling link breaks `node --test`
     if role != "rebase":  # git refuses these during any conflict
         run("echo '# edited' >> shares.py && git stash && git diff --quiet HEAD")
         run("git checkout -b habit main && git diff --quiet main && git checkout -")

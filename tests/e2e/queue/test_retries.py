@@ -67,3 +67,38 @@ def test_retry_gets_the_setup_of_its_files_or_is_told(project, declared, install
 def test_standing_rules_leave_room_for_the_task(is_rebase):
     rules = build_instructions("claude", ["npm test"], "A hook checks it.", is_rebase=is_rebase)
     assert len(rules.split()) < 350
+
+
+def test_retry_after_a_rejection_does_not_start_on_unapproved_work(project):
+    project.json("task", "add", "Add an index", "--review", "--priority=1")
+    action = "seen['files'] = os.listdir(); open(prompt[:3] + '.md', 'w').write('new')"
+    rejects_notes = "import sys; print('REJECT' if 'Write the' in sys.stdin.read() else 'APPROVE')"
+
+    seen = project.work(action, "--reviewer", project.write_agent("reviewer", rejects_notes))
+
+    assert [item["prompt"][:3] for item in seen].count("Wri") == retries.ATTEMPTS_MAX
+    assert "Add.md" in project.git("ls-tree", "waggle/review")
+    assert not any("Add.md" in item["files"] for item in seen)
+
+
+def test_race_lands_after_its_agent_corrects_only_the_message(project):
+    hooks = project.repo_root / ".git/hooks"
+    hooks.mkdir(exist_ok=True)
+    for name, script in (("pre-commit", "echo Progress"), ("commit-msg", 'grep -q ^docs "$1"')):
+        (hooks / name).write_text(f"#!/bin/sh\n{script}\n")
+        (hooks / name).chmod(0o755)
+    agent = project.write_agent(
+        "writer",
+        "import sys; open('notes.md', 'w').write('new'); "
+        "print('COMMIT MESSAGE:', 'docs: notes' if 'Fix it' in sys.stdin.read() else 'Notes')",
+    )
+    refused = project.waggle("race", "Notes", "--agent", agent, "--test=true", "--no-box", "--land")
+    assert "waggle remark" in refused.out
+    assert "Progress" not in refused.out
+
+    revised = project.waggle("remark", "writer", "Fix it")
+    project.json("approve", "writer.2")
+    landed = project.waggle(*refused.out.split("and then run `waggle ")[1].split("`")[0].split())
+
+    assert (revised.status, landed.status) == (0, 0), (revised, landed)
+    assert project.git("log", "-1", "--format=%s").strip() == "docs: notes"

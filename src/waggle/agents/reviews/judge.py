@@ -108,7 +108,10 @@ async def ask_judge(  # noqa: PLR0913 - the arguments are independent
             "question`.",
         )
     by = Agent(name=command.name, model=summary.model or command.model, vendor=command.vendor)
-    explanation = truncate_middle(answer.final_message, EXPLANATION_CHARS_MAX)
+    reason = answer.final_message
+    if _find_number_mark(reason):  # the user sees the values in another order
+        reason = reason.rpartition("\n")[0].strip()
+    explanation = truncate_middle(reason, EXPLANATION_CHARS_MAX)
     return Judgment(number=number, by=by, explanation=explanation)
 
 

@@ -406,6 +406,7 @@ class AgentRun:
             session=self.conversation.session_id,
             variables=build_run_env_vars(self.space.name, self.run, self.by, self.prompt, home),
             memory=self._memory,
+            users_text=f"{briefing.text.text}\n{briefing.news}",
             other_tasks=self.other_tasks,
             schema=self.schema,
             attachments=briefing.attachments,

@@ -122,7 +122,10 @@ class AttemptRunner(AgentRun):
             self._explain_failure(tree, process_end, has_changes=False)
             self._drop_checkpoints()
             return
-        is_unchanged = not await asyncio.to_thread(self._has_changes, full_commit or self.base)
+        has_changes = await asyncio.to_thread(self._has_changes, full_commit or self.base)
+        is_unchanged = not (
+            has_changes or await self._corrects_only_message(tree, full_commit, report, said)
+        )
         message = self._drop_echo(said.select(answer_text.find_author_mark).text)
         if (
             is_unchanged
@@ -147,6 +150,21 @@ class AttemptRunner(AgentRun):
             )
         await self._publish_and_end_run(full_commit, claims, status, process_end)
         self._explain_failure(tree, process_end, has_changes=True)
+
+    async def _corrects_only_message(
+        self, tree: Worktree, commit: str | None, report: AgentReport, said: ModelReply
+    ) -> bool:
+        """Return whether a candidate that was sent back in a race has a new commit message.
+
+        That may be all that a commit hook asks for. The queue would retry such a change by itself.
+        """
+        if self.run.base is not None or commit is None or self.continued_candidate is None:
+            return False
+        if await asyncio.to_thread(self._has_same_tree, commit, self.base):
+            return False
+        earlier = candidates.get_origin(self.space.refresh_view(), self.continued_candidate)
+        claims = await asyncio.to_thread(self._build_claims, tree, report, said)
+        return claims.message not in {None, earlier.commit_message}
 
     def _explain_failure(
         self, tree: Worktree, process_end: ProcessEnd, *, has_changes: bool

@@ -47,6 +47,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     gateway: NetworkGateway,
     services: ServiceRun,
     memory: SharedMemory,
+    users_text: str = "",
     other_tasks: str = "",
     attachments: Sequence[str] = (),
     schema: str | None = None,
@@ -54,7 +55,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     """Return how to start `command` on `task` in `tree`, and its standard input.
 
     `attachments` are the files with long answers, of which the agent gets copies. `schema` is a
-    result of `select_schema`.
+    result of `select_schema`. `users_text` is the part of `prompt` that the user wrote.
     """
     directory, tests = task.body.folder or "", task.body.tests
     if not os.path.isdir(os.path.join(tree.tree, directory)):
@@ -75,8 +76,7 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
     sandboxed = test_env.sandbox.capabilities.runs_unattended
     tests = tuple(dict.fromkeys([*tests, *(strip_leading_cd(directory, test) for test in tests)]))
     memory_note = _build_memory_note(command, memory, directory, tests, sandboxed=sandboxed)
-    notes = {"WAGGLE_MEMORY": memory_note, "WAGGLE_OTHER_TASKS": other_tasks}
-    notes = {name: note for name, note in notes.items() if note}
+    notes = _drop_empty({"WAGGLE_MEMORY": memory_note, "WAGGLE_OTHER_TASKS": other_tasks})
     if command.output_format:  # a plain command may search its prompt for keywords
         context += "".join(f"\n\n{note}" for note in notes.values())
     launch = command_lines.build_launch(
@@ -99,9 +99,14 @@ def build_program_start_and_stdin(  # noqa: PLR0913 - the arguments are independ
         broker=broker,
         directory=directory,
     )
-    missing_files = describe_missing_files(test_env.sandbox, tree, task, prompt)
+    users_text = answer_copies.refer_to_copies(users_text, copies)
+    missing_files = describe_missing_files(test_env.sandbox, tree, task, users_text)
     logins.add_warnings([ClientWarning(text) for text in missing_files])
     return start, launch.stdin
+
+
+def _drop_empty(notes: Mapping[str, str]) -> dict[str, str]:
+    return {name: note for name, note in notes.items() if note}
 
 
 def _build_memory_note(

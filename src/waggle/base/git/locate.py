@@ -131,8 +131,8 @@ def is_owned_by_other_user(repository: Repository, environ: Mapping[str, str]) -
     return any(os.stat(path).st_uid != os.geteuid() for path in paths)
 
 
-BROKER_LINK_NAME = "waggle-door"
-"""The name of the link to the broker socket in a run's `.git` directory; see __main__.py."""
+BROKER_POINTER_NAME = "waggle-door"
+"""The file in a run's `.git` directory that names the broker's socket; see __main__.py."""
 QUERY_MARKER_NAME = "waggle-query"
 """The file in `.git` that marks the temporary checkout of a reviewer, judge or planner."""
 

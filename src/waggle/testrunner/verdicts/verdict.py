@@ -246,7 +246,7 @@ def _judge_test_run(evidence: Evidence, own: SuiteRun) -> Verdict | None:
             reason += f". {evidence.missing_setup}"
         elif evidence.added_packages:  # waggle cannot tell whether a setup command installs them
             packages = _format_names(evidence.added_packages)
-            reason += f". Check that the setup installs what the change adds: {packages}"
+            reason += f". If a package is missing, check that the setup installs {packages}"
         if evidence.missing_setup and evidence.lacks_installer:
             return _make_untested_verdict(f"could not be tested here: {reason}")
         is_shared = not evidence.required_commands and failures <= base.failing - base.passed_alone

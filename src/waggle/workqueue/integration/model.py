@@ -151,7 +151,7 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     repeats: str | None = None
     """The candidate that it was asked to rebase, if it makes exactly the same change."""
     is_superseded: bool = False
-    """Whether a revision has replaced it."""
+    """Whether a revision has replaced it, or it lacks what people wrote on a pull request."""
     outdated_text: str = ""
     """The hash of the text that it was made for, if that changed before it landed."""
     is_declined: bool = False
@@ -166,6 +166,8 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     """Whether an invited worker recorded it."""
     published_change: tuple[str, str] | None = None
     """Its own base and commit, if those above include what others pushed to its pull request."""
+    former_shared_change: tuple[str, str] | None = None
+    """A base and a commit with it and what others pushed, if its open pull request has moved on."""
 
     @property
     def needs_approval(self) -> bool:
@@ -320,6 +322,10 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """Whether that change is what an agent left when it crashed or ran out of time."""
     continues_rejected: bool = False
     """Whether that change is a candidate that has failed."""
+    follows_interruption: bool = False
+    """Whether that change is the checkpoint of an attempt that was stopped or killed."""
+    has_conflicting_progress: bool = False
+    """Whether there was a change to continue, which conflicts with the base."""
     follows_failure: bool = False
     """Whether its prompt describes failed attempts, whose work the agent may look for."""
     unmerged: tuple[UnmergedEntry, ...] | None = None
@@ -355,7 +361,7 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """The candidate that it revises in response to `feedback`."""
     feedback: tuple[ForgeFeedback, ...] = ()
     shared_commit: str | None = None
-    """The commit that the revision starts from, if it includes what others have pushed."""
+    """The commit that a revision or rebase starts from, if it has what others have pushed."""
 
 
 class BranchPrefix(Struct, frozen=True, kw_only=True):

@@ -106,6 +106,7 @@ check_with_startup_files() {
 show_changes >"$state/before"
 for hook; do
     echo "$hook" >"$state/hook"
+    echo "waggle runs the $hook hook."
     case $hook in
         pre-commit) arguments= ;;
         prepare-commit-msg) arguments='.git/COMMIT_EDITMSG message' ;;
@@ -486,7 +487,11 @@ def _interpret_hook_run(
     if not process_end.exit:
         rejection = "" if clean_message(message) else "the commit hooks left an empty message"
         return HookOutcome(message=message, rejection=rejection)
-    output = _quote_output(read_last_lines(log, _OUTPUT_LINES))
+    # The progress of an earlier hook would push this one's error out of the stored reason.
+    _, _, own_output = read_last_lines(log, _OUTPUT_LINES).rpartition(
+        f"waggle runs the {hook} hook."
+    )
+    output = _quote_output(own_output.strip("\n"))
     missing = _MISSING_TOOL.search(read_last_lines(log, OUTPUT_LINES_MAX))
     cause = (
         missing[0] if missing else output if process_end.exit in {126, 127} or not hook else None

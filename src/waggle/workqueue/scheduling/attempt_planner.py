@@ -36,17 +36,19 @@ FRESH_START_FAILURES = 2
 """
 REPORTED_FAILURES_MAX = 3
 """The number of earlier failed attempts that are described in the prompt."""
-_INTERRUPTED_PROMPT = """\
+
+_SHARED_REBASE_PROMPT = """\
 
 
-An earlier attempt at this task was interrupted, and its changes may already be in your directory.
-Check what is there, and do only what is missing."""
+That change includes commits that people have pushed to its pull request. Keep their work, even
+where the task does not ask for it."""
 _OUTDATED_PROMPT = """\
 
 
-The change below was made for an earlier text of this task. Your files already contain it, unless it
-conflicts with later work. Revise it to fit the text above, and remove what that no longer asks for.
-If it fits already, leave it as it is.
+The change below was made before this task was edited or the user sent a message about it. Your
+files already contain it, unless it conflicts with later work. Revise it to fit the text above and
+any message at the end, and remove what they no longer ask for. If it fits already, leave it as
+it is.
 
 {change}"""
 
@@ -116,8 +118,7 @@ class AttemptPlanner:
         last = max(earlier_attempts, key=lambda attempt: attempt.at, default=None)
         rejections = self._read_rejections(snapshot, task.id)
         extra_prompt = answers + _describe_failures(failed, rejections)
-        if initial_change and last and last.is_interrupted:
-            extra_prompt += _INTERRUPTED_PROMPT
+        follows_interruption = bool(initial_change and last and last.is_interrupted)
         continued = _find_candidate_with_change(snapshot, task.id, initial_change)
         is_rejected = continued is not None and _has_failed(queue_state.candidates[continued])
         outdated = _find_outdated_candidate(queue_state.candidates.values(), task.id)
@@ -132,6 +133,7 @@ class AttemptPlanner:
             initial_change=initial_change,
             continues=continued,
             continues_rejected=is_rejected,
+            follows_interruption=follows_interruption,
             follows_failure=any(attempt.note for attempt in failed),
             refused_changes=_list_refused_changes(snapshot, task.id, rejections),
             continues_unfinished=last is not None and last.is_unfinished,
@@ -198,10 +200,14 @@ class AttemptPlanner:
         """Return `plan` as a rebase of `old`. A client continues one that another has begun."""
         reason = snapshot.review_branch.exclusion_clauses.get(old.id, "")
         clash = describe_clash(self._test_env.repository, old, plan.base, reason)
+        shared_commit = old.commit if old.published_change else None
+        if shared_commit:
+            clash += _SHARED_REBASE_PROMPT
         begun = [
             item
             for item in earlier_attempts
             if item.rebases == old.id and command_lines.is_client(item.command)
+            if item.shared_commit == shared_commit  # or else it lacks what was pushed since
         ]
         progress = None
         if command_lines.is_client(plan.agent):
@@ -210,9 +216,11 @@ class AttemptPlanner:
             plan,
             rebases=old.id,
             rebased_change=(old.base, old.commit),
+            shared_commit=shared_commit,
             was_approved=old.approved or bool(old.verdict and old.verdict.approved_by),
             initial_change=progress,
-            extra_prompt=clash + plan.extra_prompt + (_INTERRUPTED_PROMPT if progress else ""),
+            follows_interruption=progress is not None,
+            extra_prompt=clash + plan.extra_prompt,
             message=old.message,
             promised_tests=old.promised_tests if old.verdict else None,
         )
@@ -238,11 +246,12 @@ class AttemptPlanner:
         feedback = snapshot.queue.revisions[revised.id]
         redo_on = next((item.redo_on for item in feedback if item.redo_on), "")
         start = snapshot.queue.candidates.get(redo_on, revised)
+        is_shared = bool(redo_on or start.published_change)
         rejections = self._read_rejections(snapshot, task.id)
         return AttemptPlan(
             task=task.id,
             agent=self._choose_agent(task, (), authors or available, busy),
-            base=start.base if start.published_change else revised.base,
+            base=start.base,
             based_on=tuple(sorted(author.based_on)) if author else (),
             held_for=revised.held_for,
             extra_prompt=format_answers(questions) + _describe_failures(failed, rejections),
@@ -250,7 +259,7 @@ class AttemptPlanner:
             message=revised.message,
             revises=revised.id,
             feedback=feedback,
-            shared_commit=start.commit if start.published_change else None,
+            shared_commit=start.commit if is_shared else None,
         )
 
     def plan_race(
@@ -281,14 +290,16 @@ class AttemptPlanner:
         for plan, command in zip(plans, commands, strict=True):
             usable = [item for item in saved if item.command == command]
             usable += [item for item in saved if item.command not in commands]
-            prompt = plan.extra_prompt
             if usable:
                 saved.remove(usable[0])
-            else:
-                prompt = prompt.replace(_INTERRUPTED_PROMPT, "")
             change = self._find_change_to_continue(snapshot, usable[:1], failures=0)
             divided.append(
-                replace(plan, initial_change=change, continues_rejected=False, extra_prompt=prompt)
+                replace(
+                    plan,
+                    initial_change=change,
+                    continues_rejected=False,
+                    follows_interruption=change is not None,
+                )
             )
         return divided
 

@@ -75,6 +75,8 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
     """The earliest start of its next attempt, if it is backing off after a failure."""
     failures: int = 0
     """The number of failed attempts on the current candidates of its dependencies."""
+    was_rejected: bool = False
+    """Whether its last attempt passed the tests, and a person, reviewer or hook rejected it."""
     candidate_to_rebase: str | None = None
     """A candidate that cannot be merged and that no agent has tried to rebase."""
     is_revision: bool = False
@@ -100,8 +102,8 @@ class ScheduledTask(Struct, frozen=True, kw_only=True):
 
     @property
     def is_retry(self) -> bool:
-        """Whether its next attempt follows a failed one and is not a rebase."""
-        return self.failures > 0 and self.candidate_to_rebase is None
+        """Whether its next attempt follows a failure that the work of other tasks may explain."""
+        return self.failures > 0 and self.candidate_to_rebase is None and not self.was_rejected
 
 
 def compute_task_states(
@@ -374,6 +376,7 @@ def _compute_unblocked_task_state(
         reason=reason,
         ready_ms=retries.compute_retry_time_ms(failed, attempts) if to_rebase is None else 0,
         failures=failures,
+        was_rejected=last is not None and last.is_rejected,
         candidate_to_rebase=to_rebase,
         explains_conflict=explains_conflict,
     )

@@ -22,6 +22,7 @@ from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.scheduling.review_turns import ReviewTurn
 from waggle.workqueue.workers.delivery import DeliveryContext, describe_rejection
 from waggle.workqueue.workers.reviewers import list_authors
+from waggle.workqueue.workers.revision_prompts import describe_requests_for_reviewer
 
 _WITHOUT_REVIEWER = ReviewTurn(agent="", due_ms=0)
 
@@ -91,6 +92,7 @@ async def run_owed_review(context: DeliveryContext, queue: QueueState, candidate
         started,
         flags=read_flags(space.read_snapshot(), candidate_id),
         begun_at=next((item.at for item in queue.attempts if item.candidate == candidate_id), 0),
+        requests=describe_requests_for_reviewer(space, candidate.task, [candidate_id]),
     )
     if vote is None:
         return False
@@ -130,6 +132,6 @@ def _apply_vote(verdict: Verdict, vote: ReviewerVote) -> Verdict:
 
 def _describe_vote(vote: ReviewerVote) -> str:
     if vote.rejects:
-        reason = vote.reason.partition("\n")[0]
+        reason = vote.check or vote.reason.partition("\n")[0]
         return f"The reviewer {vote.by.name} rejected the change: {reason}"
     return f"The reviewer {vote.by.name} approved the change."

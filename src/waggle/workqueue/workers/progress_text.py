@@ -37,6 +37,17 @@ def describe_error(consequence: str, error: WaggleError) -> str:
 
 def describe_start(plan: AttemptPlan) -> str:
     """Return what the agent of `plan` starts from, or "" if it starts afresh."""
+    parts = [_describe_purpose(plan)]
+    if plan.has_conflicting_progress:
+        parts.append(
+            "the last attempt's work conflicts with newer changes, so the agent gets it only as a "
+            "diff in its prompt"
+        )
+    return "; ".join(filter(None, parts))
+
+
+def _describe_purpose(plan: AttemptPlan) -> str:
+
     if plan.rebases:
         return "rebasing an earlier candidate onto the newer changes"
     if plan.joins_agent:

@@ -42,3 +42,6 @@ def test_prompt_names_the_rejected_change_only_if_it_was_applied(
 
     assert (start_commit is not None) == is_applied
     assert ("already contain the rejected change" in adjusted.extra_prompt) == is_told
+    has_conflict = later_files == {"notes": "teammate"}
+    assert ("+attempt" in adjusted.extra_prompt) == has_conflict
+    assert adjusted.has_conflicting_progress == has_conflict

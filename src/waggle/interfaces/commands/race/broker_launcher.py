@@ -17,9 +17,10 @@ import tempfile
 import threading
 from collections import deque
 from collections.abc import Mapping
+from functools import partial
 from typing import TYPE_CHECKING
 
-from waggle.base.git.locate import BROKER_LINK_NAME
+from waggle.base.git.locate import BROKER_POINTER_NAME
 from waggle.base.utils.files import read_first_bytes, remove_if_present
 from waggle.base.utils.process import start_daemon_thread
 
@@ -110,7 +111,7 @@ class BrokerLauncher:
             "notes": self._log_dir,
             "is_queued": run.base is not None,  # only a worker's run has a base of its own
         }
-        _link_socket(tree, path)
+        _write_socket_pointer(tree, path)
         registration = {"guest": fields, "expected": _has_mcp_config(tree)}
         with socket.socket(socket.AF_UNIX) as listening:
             listening.bind(path)
@@ -194,11 +195,12 @@ def get_viewed_marker_path(log_dir: str, run: str) -> str:
     return os.path.join(log_dir, f"{run}.looked")
 
 
-def _link_socket(tree: str, path: str) -> None:
-    """Put a link to the broker socket into the worktree's `.git` directory.
+def _write_socket_pointer(tree: str, path: str) -> None:
+    """Write the `path` of the broker socket into the worktree's `.git` directory.
 
-    Without a sandbox, the socket has no fixed path. The link lets clients find it even if they do
-    not pass on their environment, as with the MCP servers that codex starts.
+    Without a sandbox, the socket has no fixed path. This lets clients find it even if they do not
+    pass on their environment, as with the MCP servers that codex starts. A symlink would dangle in
+    a sandbox, and break tools that walk the whole tree, such as `node --test`.
     """
     try:
         git_dir_fd = os.open(
@@ -207,9 +209,11 @@ def _link_socket(tree: str, path: str) -> None:
     except OSError:
         return  # The agent removed or replaced `.git`, so it has to rely on WAGGLE_DOOR.
     try:
-        with contextlib.suppress(FileNotFoundError):  # There was no link yet.
-            os.remove(BROKER_LINK_NAME, dir_fd=git_dir_fd)
-        os.symlink(path, BROKER_LINK_NAME, dir_fd=git_dir_fd)
+        with contextlib.suppress(FileNotFoundError):  # This is the run's first start.
+            os.remove(BROKER_POINTER_NAME, dir_fd=git_dir_fd)
+        opener = partial(os.open, mode=0o600, dir_fd=git_dir_fd)
+        with open(BROKER_POINTER_NAME, "xb", opener=opener) as pointer:
+            pointer.write(os.fsencode(path))
     finally:
         os.close(git_dir_fd)
 

@@ -309,8 +309,8 @@ def _format_next_steps(result: RaceResult) -> Iterator[str]:
         yield f"The winning change has landed on your branch as commit {result.landed[:12]}."
         return
     if result.not_landed:
-        reason = sanitize_line(result.not_landed, len(result.not_landed))
-        yield join_sentences("waggle did not land the change that ranks first.", reason)
+        text = join_sentences("waggle did not land the change that ranks first.", result.not_landed)
+        yield from (sanitize_line(line, len(line)) for line in text.split("\n"))
     elif result.pending_slow_tests:
         commands = format_truncated_list(result.pending_slow_tests, 2, 50)
         yield f"The slow tests have not run on the winning change: {commands}"

@@ -66,6 +66,7 @@ from waggle.testrunner.suites import baselines
 from waggle.testrunner.suites.baselines import has_baseline
 from waggle.testrunner.suites.untested import describe_untested_parts
 from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.landing.landing import HookRejectedError
 from waggle.workqueue.settings.detection import announce_unrun_checks
 from waggle.workqueue.settings.precedence import collect_test_options, warn_about_unused_settings
 from waggle.workqueue.settings.suite_config import TestOptions
@@ -357,6 +358,13 @@ def _land_winner(
                 context, task, result.winner.id, work_settings, settings.excuses
             )
             return msgspec.structs.replace(result, landed=landed.commit, pending_slow_tests=())
+        except HookRejectedError as error:
+            remark = f"waggle remark {shorten_id(result.winner.id)} TEXT"
+            reason = (
+                f"A commit hook did not accept it: {error.rejection}\nTo have its agent correct "
+                f"the files or the commit message, run `{remark}` with what the hook asks for. "
+                f"Choose the new candidate with `waggle approve ID`, and then run `{resume}`."
+            )
         except WaggleError as error:
             reason = f"The landing stopped with this error: {error.message}. {error.next_step}"
     return msgspec.structs.replace(result, not_landed=reason)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import os
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -255,6 +256,10 @@ def _plan_agent_commands(context: Context, body: TaskAdd, request: RaceRequest) 
     changed = []
     if not (request.base or all(map(command_lines.is_endpoint, specs))):
         changed = list_unseen_changes(context.cwd_repository, context.cwd, specs)
+    if request.exam_files:  # nobody should be advised to commit the hidden tests
+        hidden = os.path.realpath(os.path.join(context.cwd, request.exam_files))
+        root = os.path.realpath(context.cwd_repository.work_tree or context.cwd)
+        changed = [path for path in changed if not Path(root, path).is_relative_to(hidden)]
     if changed:
         examples = format_truncated_list(changed, 3)
         start = "the task's base commit" if request.task or request.resume else "your last commit"
