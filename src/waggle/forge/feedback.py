@@ -57,10 +57,7 @@ class FeedbackPlan(Struct, kw_only=True):
 
     entries: list[ForgeFeedback] = []
     stops: dict[Notice, str] = {}
-    """What is left to a person, with the reasons.
-
-    Every round compares a reason with the one in the log, so these clauses must not be reworded.
-    """
+    """What is left to a person, with the reasons."""
     notices: list[Notice] = []
 
 
@@ -75,7 +72,7 @@ class _Request(Struct, frozen=True, kw_only=True):
     starts_revision: bool = True
     """If not, it only goes along with a request that does."""
     blocks_merge: bool = True
-    """Whether a person is needed if no agent can meet it."""
+    """Whether a person is needed even if the agent finds that nothing has to change."""
     redo: BranchChange | None = None
     """The offered change, if it has to be made again on top of what others have pushed."""
 
@@ -232,7 +229,12 @@ def _review_earlier_feedback(
         and (failure := state.failed_revisions.get(sent[request.key].feedback_key))
         and failure.candidate in current
     ]
-    blocking = {failure.at for request, failure in failed if request.blocks_merge}
+    unmet = [
+        (request, failure)
+        for request, failure in failed
+        if request.blocks_merge or not failure.changed_nothing
+    ]
+    blocking = {failure.at for _, failure in unmet}
     unsent, plan = [request for request in requests if request.key not in sent], FeedbackPlan()
     for request, failure in failed:
         key = f"{number}-{failure.at}"
@@ -240,7 +242,7 @@ def _review_earlier_feedback(
             plan.notices.append(describe_failed_revision(key, failure.reason, failure.details))
         elif sent[request.key].resets < resets:
             unsent.append(replace(request, key=f"{request.key}{_RETRY_SEPARATOR}{resets}"))
-        elif request.blocks_merge:
+        elif (request, failure) in unmet:
             reason = f"{request.summary}, and {failure.reason}"
             plan.stops[describe_needs_human(key, head.commit, reason, failure.details)] = reason
     return unsent, plan

@@ -38,7 +38,7 @@ from waggle.workqueue.integration.commit_message import (
     REVERT_TRAILER,
     append_trailers,
 )
-from waggle.workqueue.integration.forge_state import iter_lineage
+from waggle.workqueue.integration.forge_state import iter_lineage, list_versions
 from waggle.workqueue.integration.remote_branches import run_transfer
 from waggle.workqueue.integration.target import find_separate_push_url, push_refs
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -239,11 +239,13 @@ class PullCommits:
         except WaggleError:  # it needs a later commit of the target, or fails there as well
             tree, new_commits = self._merge_offer(offer, target)
         start = self._find_shared_start(offer, head)
-        if start is None and head.shared:
-            named = (change.candidate for change in head.changes)
-            start = self._replay(fork, named, head.reverted).commit
-        if start and isinstance(result := tree.merge_strictly(start, head.commit), MergeConflict):
-            return result
+        if start:
+            others_changes = [(start, head.commit)]
+        else:
+            others_changes = self._list_others_changes(offer, head, fork)
+        for before, after in others_changes:
+            if isinstance(result := tree.merge_strictly(before, after), MergeConflict):
+                return result
         parents = ["-p", head.commit, *(() if tree.commit == fork else ("-p", target))]
         last = new_commits[-1]
         identity = {
@@ -255,6 +257,24 @@ class PullCommits:
         return commits.open_common_git(self._repository).run_text(
             "commit-tree", self._write_tree(tree).tree, *parents, "-m", message, env=identity
         )
+
+    def _list_others_changes(
+        self, offer: Offer, head: BranchHead, fork: str
+    ) -> list[tuple[str, str]]:
+        """Return the commits before and after each change by others that `offer` may lack."""
+        named = [change.candidate for change in head.changes]
+        changes = []
+        for offered in offer.changes:
+            if set(list_versions(offered.candidate, self._snapshot.queue.attempts)) & set(named):
+                continue
+            # What a revision has absorbed no longer stands out from the branch's candidate.
+            for former in sorted(self._candidates.values(), key=lambda item: item.at):
+                if former.task == offered.task and former.former_shared_change:
+                    base, commit = former.former_shared_change
+                    changes.append((self._replay(base, [former.id], ()).commit, commit))
+        if head.shared:
+            changes.append((self._replay(fork, named, head.reverted).commit, head.commit))
+        return changes
 
     def _find_fork_point(self, commit: str) -> str:
         """Return the newest commit of the target in `commit`, or "" if they are unrelated."""

@@ -132,6 +132,8 @@ class FailedRevision(Struct, frozen=True, kw_only=True):
     at: int
     """When the last attempt started."""
     reason: str
+    changed_nothing: bool = False
+    """Whether the agent found that no change is needed, which may answer a question."""
     details: str = ""
     """The agent's last words, or the output of a hook that refused its work, as Markdown."""
 

@@ -220,7 +220,8 @@ class _Observer:
                 failed[entry.feedback_key] = FailedRevision(
                     candidate=last.revises or "",
                     at=last.at,
-                    reason=sanitize_line(reason, 300),
+                    reason=sanitize_line(reason, 400),
+                    changed_nothing=last.changed_nothing,
                     details=f"The agent says:\n\n{format_quote(words, COMMENT_CHARS_MAX)}"
                     if last.changed_nothing and words
                     else quote_last_rejection(self._round, queue, entry.task),

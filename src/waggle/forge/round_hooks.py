@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.space import LocalSpace
@@ -38,6 +38,8 @@ class RoundOptions(Struct, frozen=True, kw_only=True):
     wait_s: float
     """How long to wait while another device is reconciling."""
     dry_run: bool = False
+    warnings: set[str] = field(default_factory=set)
+    """The warnings that were given already. A worker keeps them from round to round."""
 
 
 def prepare_rewrite(
@@ -63,8 +65,14 @@ def prepare_rewrite(
         space.get_run_path(options.name),
         partial(checkout.report, "set_up"),
     )
-    announce_skipped_push_hook(checkout.repository, checkout.environ, checkout.warn)
-    announce_startup_files(checkout.repository, checkout.environ, checkout.warn)
+
+    def warn_once(message: str) -> None:
+        if message not in options.warnings:
+            options.warnings.add(message)
+            checkout.warn(message)
+
+    announce_skipped_push_hook(checkout.repository, checkout.environ, warn_once)
+    announce_startup_files(checkout.repository, checkout.environ, warn_once)
     return rewrite_with_hooks_and_signing(
         environments.base_env,
         base,

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 from tests.support.forge.project import POLICY, ForgeProject
-from tests.support.forge.pull_scenarios import list_comments
+from tests.support.forge.pull_scenarios import list_comments, list_open_pulls
 
 import waggle
 from waggle.forge.tokens import TOKEN_VARIABLE
@@ -113,6 +113,21 @@ def test_renamed_repository_keeps_its_tasks(forge_project: ForgeProject) -> None
     assert after["forge"]["issue"]["url"].endswith("-renamed/issues/1")
     driver = world.open_driver()
     assert driver.find_repository_id(former) == driver.get_repository_id()
+
+
+def test_worker_warns_once_about_a_pre_push_hook(forge_project: ForgeProject) -> None:
+    project = forge_project
+    project.activate_forge()
+    for title in ("Add notes", "Add more notes"):
+        project.world.create_issue(title)
+    hook = project.repo_root / ".git" / "hooks" / "pre-push"
+    hook.parent.mkdir(exist_ok=True)
+    hook.write_text("#!/bin/sh\nexit 1\n")
+    hook.chmod(0o755)
+    agent = project.write_agent("agent", "import os; open(os.urandom(4).hex(), 'w').write('x')")
+    outcome = project.waggle("work", "--agent", agent)
+    assert len(list_open_pulls(project.world)) == 2
+    assert (outcome.out + outcome.err).count("without running your pre-push hook") == 1
 
 
 def test_comment_on_a_failed_task_quotes_the_hook(

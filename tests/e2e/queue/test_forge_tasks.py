@@ -15,10 +15,13 @@ from msgspec.structs import replace
 from tests.support.queue.queue_project import CHECK_SCRIPT, TEST, QueueProject
 from tests.support.race.workspace import CommandOutcome
 
+from waggle.agents.records.remarks import Remark
+from waggle.agents.reviews.reviewer import load_task_text
 from waggle.base.shared_types import PullState
 from waggle.core.log.format.entry import Agent, Body
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskEdit
+from waggle.core.state.tasks import find_task
 from waggle.workqueue.integration import loader
 from waggle.workqueue.integration.forge_state import explain_failed_revision
 from waggle.workqueue.integration.model import QueueState
@@ -30,7 +33,7 @@ from waggle.workqueue.records.forge_entries import (
     ForgeTask,
 )
 from waggle.workqueue.scheduling import retries
-from waggle.workqueue.workers import worker
+from waggle.workqueue.workers import reviewers, worker
 from waggle.workqueue.workers.companion import CompanionRunner
 from waggle.workqueue.workers.worker_setup import WorkerOptions
 
@@ -177,9 +180,34 @@ def test_revision_that_conflicts_is_made_again_on_the_teammates_commit(
     assert project.read_queue().attempts[-1].shared_commit == theirs
 
 
+@pytest.mark.parametrize("is_owed", [False, True])
+def test_rebase_and_reviewers_get_what_people_added_to_the_pull_request(
+    project: ForgeProject, monkeypatch: pytest.MonkeyPatch, *, is_owed: bool
+) -> None:
+    if is_owed:
+        monkeypatch.setattr(reviewers.Reviewers, "select_available", lambda *_: None)
+    script = "import sys; print('APPROVE' if 'seconds' in sys.stdin.read() else 'REJECT')"
+    reviewer = ("--reviewer", project.write_agent("reviewer", script))
+    task = project.add_issue(1, "write('a.txt', 'first'); write('why', prompt)")
+    project.work()
+    project.request_changes(task, "write('b.txt', 'b')  # return seconds")
+    assert project.work(*reviewer).result["started"] == 1
+    revision, base = project.find_candidate(task), project.git("rev-parse", "HEAD")
+    theirs = project.commit({"a.txt": "theirs", "notes.txt": "theirs"})
+    project.git("reset", "-q", "--hard", base)
+    project.record(
+        ForgePull(task=task, number=7, branch="b", candidate=revision, base=base, commit=theirs)
+    )
+    project.commit({"a.txt": "main"})
+    assert project.work(*reviewer).result["started"] == 1
+    assert project.content("waggle/next", "notes.txt") == "theirs"
+    assert "commits that people have pushed" in project.content("waggle/next", "why")
+    assert project.read_queue().attempts[-1].shared_commit == theirs
+
+
 @pytest.mark.parametrize(
     ("code", "runs", "reason"),
-    [("pass", 1, "changed nothing"), ("write('broken', 'x')", 2, "2 revisions failed")],
+    [("pass", 1, "changed nothing"), ("write('broken', 'x')", 2, "tried 2 times")],
 )
 def test_unsuccessful_revision_ends_and_keeps_the_candidate(
     project: ForgeProject, code: str, runs: int, reason: str
@@ -193,6 +221,17 @@ def test_unsuccessful_revision_ends_and_keeps_the_candidate(
     assert not queue.revisions
     assert reason in explain_failed_revision([item for item in queue.attempts if item.revises])
     assert project.find_candidate(task) == candidate
+
+
+def test_reviewer_knows_why_the_user_sent_a_change_back(project: ForgeProject) -> None:
+    task = project.add_issue(1, "write('a.txt', 'first')")
+    project.work()
+    candidate = project.find_candidate(task)
+    project.record(Remark(task=task, candidate=candidate, text="Round up", path="a.txt", slot=9))
+    project.json("reject", candidate, "--reason", "Return seconds")
+    with project.space() as space:
+        text = load_task_text(space, find_task(space.refresh_view(), task))
+    assert text.index("precedence") < text.index("Return seconds") < text.index("a.txt: Round up")
 
 
 def test_merge_with_a_persons_edits_lands_although_the_issue_closes(project: ForgeProject) -> None:

@@ -22,10 +22,13 @@ from tests.support.forge.pull_scenarios import (
 from tests.support.forge.world import OUTSIDER, REVIEWER
 
 from waggle.agents.records.runs import RunEnd
+from waggle.core.winners.chosen_answers import hash_task_text
 from waggle.forge.model import ReviewComment
 from waggle.forge.pull_offers import WAITING_STATUS
+from waggle.workqueue.integration.forge_state import REVISION_FAILURES_MAX
 from waggle.workqueue.integration.model import GATE_VERSION
 from waggle.workqueue.records.branch import ResultBreaks
+from waggle.workqueue.records.forge_entries import ForgeRevision
 
 
 @pytest.fixture
@@ -115,6 +118,53 @@ def test_conflict_with_the_target_is_resolved_by_a_merge(
     assert is_on_branch(forge, main)
     assert read_branch_file(device, pull.branch, "theirs") == "theirs"
     assert read_branch_file(device, pull.branch, "greeting.txt") == "good day, hi"
+
+
+@pytest.mark.parametrize("case", ["alone", "runner-up", "rebased by an earlier version"])
+def test_pull_request_never_returns_to_a_candidate_without_a_teammates_commit(
+    device: Device, forge: MemoryForge, case: str
+) -> None:
+    issue, pull = offer_one_change(device)
+    first = read_record(device, issue).candidate
+    if case == "runner-up":
+        device.publish(issue, {"greeting.txt": "the same idea\n"})
+    forge.push_commit(pull.branch, "notes", "theirs\n")
+    settle(device)
+    forge.push_commit("main", "notes", "main\n")  # only the teammate's commit conflicts
+    settle(device)
+    assert device.get_scheduled(issue).candidate_to_rebase == first
+    run, start = device.plan_run(issue), read_record(device, issue).commit
+    marker = ForgeRevision(task=run.task, slot=run.slot, candidate=first, feedback=(), start=start)
+    is_start_recorded = case != "rebased by an earlier version"
+    if is_start_recorded:
+        device.append(marker)
+    files = {"greeting.txt": "hi\n", "notes": "both\n"}
+    resolved = device.publish(issue, files, rebases=first)
+    settle(device)
+    if not is_start_recorded:
+        resolved = revise(device, issue, {**files, "greeting.txt": "hi!\n"})
+        settle(device)
+    assert read_record(device, issue).candidate == resolved
+    assert read_branch_file(device, pull.branch, "notes") == "both"
+
+
+def test_fresh_candidate_keeps_a_commit_that_a_revision_had_absorbed(
+    device: Device, forge: MemoryForge
+) -> None:
+    issue, pull = offer_one_change(device)
+    forge.push_commit(pull.branch, "notes", "theirs\n")
+    forge.submit_review(pull.number, "changes_requested", "Say hello")
+    settle(device)
+    start_revision(device, issue)
+    text_hash = hash_task_text(device.space, device.get_task(issue))
+    device.publish(issue, {"greeting.txt": "hello\n", "notes": "theirs\n"}, text_hash=text_hash)
+    settle(device)
+    forge.edit_issue(issue, body="Say goodbye instead")
+    settle(device)
+    device.publish(issue, {"farewell.txt": "bye\n"})
+    settle(device)
+    changed = run_git(device, "diff", "--name-only", f"origin/main...{get_only_pull(forge).head}")
+    assert changed.split() == ["farewell.txt", "notes"]
 
 
 def test_closing_reason_replaces_the_runner_up_and_keeps_their_commits(
@@ -230,6 +280,25 @@ def test_command_that_needs_no_change_gets_the_agents_answer(
     change_nothing(device, issue, "It already does.")
     assert ["already does" in text for text in list_comments(forge, pull.number)] == [True]
     assert get_only_pull(forge).labels == ()
+
+
+def test_command_whose_revisions_fail_needs_a_person(device: Device, forge: MemoryForge) -> None:
+    issue, pull = offer_one_change(device)
+    forge.comment_on_pull_request(pull.number, "/waggle return seconds")
+    settle(device)
+    for _ in range(REVISION_FAILURES_MAX):
+        start_revision(device, issue)
+        run = device.plan_run(issue)
+        device.append(run, RunEnd(task=run.task, slot=run.slot, status="crashed", note="Oh no."))
+    settle(device)
+    assert get_only_pull(forge).labels == ("needs-human",)
+    assert read_record(device, issue).needs_human.endswith("Oh no")
+    assert "Oh no. The agent" in list_comments(forge, pull.number)[-1]
+    forge.comment_on_pull_request(pull.number, "/waggle divide by 1000")
+    settle(device)
+    revise(device, issue, {"greeting.txt": "seconds\n"})
+    settle(device)
+    assert (get_only_pull(forge).labels, read_record(device, issue).needs_human) == ((), "")
 
 
 def test_reworded_commit_is_not_overwritten(device: Device, forge: MemoryForge) -> None:

@@ -151,9 +151,16 @@ class Device:
             )
             self.append(run, end)
 
-    def publish(self, number: int | str, files: Mapping[str, str], **fields: object) -> str:
+    def publish(
+        self,
+        number: int | str,
+        files: Mapping[str, str],
+        rebases: str | None = None,
+        **fields: object,
+    ) -> str:
         """Record a run with an accepted candidate that writes `files`, and return its id."""
-        run, work_tree = self.plan_run(number), self.space.repository.work_tree
+        run = replace(self.plan_run(number), refits=rebases)
+        work_tree = self.space.repository.work_tree
         assert work_tree
         assert run.base
         git(work_tree, "read-tree", run.base)

@@ -14,7 +14,12 @@ from waggle.agents import command_lines
 from waggle.agents.races import resume
 from waggle.agents.races.run_planning import build_next_run_plan
 from waggle.agents.records import remarks
-from waggle.agents.records.remarks import StoredRemark, format_location
+from waggle.agents.records.remarks import (
+    OUTDATED_COMMENT,
+    StoredRemark,
+    format_comment,
+    format_location,
+)
 from waggle.agents.records.runs import Run, list_runs
 from waggle.agents.runs import author_reports, task_text
 from waggle.agents.runs.instructions import build_commit_hook_prompt_hint, build_instructions
@@ -47,10 +52,6 @@ A person reviewed WHOSE change and left these comments:
 {comments}
 
 The files already contain that change. Make the requested edits and leave the rest as it is."""
-_OUTDATED_COMMENT = (
-    "The task was edited or got a message after this change was made. Revise the change to fit, "
-    "or leave it as it is if it fits already."
-)
 
 
 def find_authoring_run(space: LocalSpace, task: str, candidate: str) -> Run | None:
@@ -74,7 +75,7 @@ def plan_outdated_revisions(space: LocalSpace, task: Task) -> list[int]:
         if run.status == "done" and run.base is None and run.candidate in outdated:
             plan = build_next_run_plan(space, task.id, command_lines.expand_home(run.command))
             comment = remarks.Remark(
-                task=task.id, candidate=run.candidate, text=_OUTDATED_COMMENT, slot=plan.slot
+                task=task.id, candidate=run.candidate, text=OUTDATED_COMMENT, slot=plan.slot
             )
             space.append_all([Draft(body=comment), Draft(body=plan)], Agent(name="waggle"))
             slots.append(plan.slot)
@@ -152,14 +153,6 @@ def _format_comments(repository: Repository, commit: str, comments: Sequence[Sto
         line = quote_file_line(repository, commit, comment.path, comment.line)
         rows.append(format_comment(comment.text, location + line))
     return "\n".join(rows)
-
-
-def format_comment(text: str, location: str) -> str:
-    """Return a review comment as an item of a list. Its `location` may be empty."""
-    indented = text.strip().replace("\n", "\n  ")
-    if not location:
-        return f"- {indented}"
-    return f"- {location}: {indented}"
 
 
 def quote_file_line(repository: Repository, commit: str, path: str | None, line: int | None) -> str:

@@ -13,6 +13,11 @@ from waggle.core.log.view.view import Tables
 
 TEXT_CHARS_MAX = 16 * 1024
 LINE_MAX = 2**31
+OUTDATED_COMMENT = (
+    "The task was edited or got a message after this change was made. Revise the change to fit, "
+    "or leave it as it is if it fits already."
+)
+"""The one comment that waggle writes itself."""
 
 
 class Remark(Body, frozen=True, kw_only=True, omit_defaults=True):
@@ -83,6 +88,14 @@ class StoredRemark(Struct, frozen=True):
 def format_location(path: str | None, line: int | None) -> str:
     """Return a comment's location as `path:line`, or an empty string if it has none."""
     return f"{path}:{line}" if path and line else path or ""
+
+
+def format_comment(text: str, location: str) -> str:
+    """Return a review comment as an item of a list. Its `location` may be empty."""
+    indented = text.strip().replace("\n", "\n  ")
+    if not location:
+        return f"- {indented}"
+    return f"- {location}: {indented}"
 
 
 def list_review_comments(db: sqlite3.Connection, task: str) -> list[StoredRemark]:

@@ -97,6 +97,8 @@ class PairReviewer(Struct, frozen=True, kw_only=True):
     warn: Callable[[str], object]
     is_adviser: bool = False
     """Whether its preferences only order the candidates, and settle nothing."""
+    requests: str = ""
+    """What the candidates' authors got from the task's pull request. It follows the task."""
 
     def get_log_name(self, *candidates: str) -> str:
         """Return the name of its log for `candidates`."""
@@ -201,7 +203,7 @@ async def _ask_for_choice(
     log_path = space.get_run_path(task.id, reviewer.get_log_name(pair[0].id, pair[1].id))
     for directory in (reviewer.directory, os.path.dirname(log_path)):
         os.makedirs(directory, exist_ok=True)
-    task_text = single_review.load_task_text(space, task)
+    task_text = single_review.load_task_text(space, task) + reviewer.requests
     prompt = format_pair_prompt(task_text, pair, diffs, access)
     ask = partial(
         query_agent,

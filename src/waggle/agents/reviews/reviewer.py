@@ -12,6 +12,12 @@ from msgspec import Struct
 
 from waggle.agents import command_lines
 from waggle.agents.records.agent_questions import list_questions
+from waggle.agents.records.remarks import (
+    OUTDATED_COMMENT,
+    format_comment,
+    format_location,
+    list_review_comments,
+)
 from waggle.agents.records.steering import list_task_messages
 from waggle.agents.reviews.final_decision import ask_for_final_decision
 from waggle.agents.reviews.instruction_files import list_changed_instructions
@@ -25,10 +31,13 @@ from waggle.agents.runs.task_text import load_prompt_with_answers
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.secretscan.scanner import scan_text
+from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import end_sentence, format_truncated_list, sanitize_line
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.tasks import Task
+from waggle.core.votes import rulings
 from waggle.core.votes.briefings import Risk, parse_risk
 from waggle.core.votes.candidate_entries import (
     FOLLOW_UP_CHARS_MAX,
@@ -94,6 +103,17 @@ _ACCESS = """\
 Your working directory holds the changed files.{restored}
 You may run commands there to probe the change; the whole test suite need not run again."""
 _MESSAGE = "\n\nThe user's later message to {to}, which takes precedence over the task:\n\n{text}"
+_REJECTED = """
+
+The user rejected earlier work on this task for this reason, which takes precedence over the task:
+
+{text}"""
+_COMMENTS = """
+
+The user sent a change back to its agent with the comments below. For that change they take
+precedence over the task. The authors of other changes have not seen them.
+
+{comments}"""
 _REBASE = """
 
 A reviewer approved an earlier version, which then clashed with other work. Judge the whole change
@@ -221,7 +241,7 @@ def get_log_name(reviewer: str, subject: str) -> str:
 
 
 def load_task_text(space: LocalSpace, task: Task, chars_max: int = ANSWERS_CHARS_MAX) -> str:
-    """Return `task` as a reviewer gets it: with its note, and the user's answers and messages.
+    """Return `task` as a reviewer gets it: with its note, and all that the user has said since.
 
     `chars_max` is the budget for the answers of its dependencies.
     """
@@ -231,7 +251,25 @@ def load_task_text(space: LocalSpace, task: Task, chars_max: int = ANSWERS_CHARS
         _MESSAGE.format(to="one agent only" if item.agent else "the agents", text=item.text)
         for item in list_task_messages(view, task.id)
     )
-    return f"{load_prompt_with_answers(space, task, chars_max)}{answers}{messages}"
+    requests = _describe_requested_changes(view, task.id)
+    return f"{load_prompt_with_answers(space, task, chars_max)}{answers}{messages}{requests}"
+
+
+def _describe_requested_changes(view: ViewSnapshot, task: str) -> str:
+    """Return the user's reasons for rejecting candidates of `task`, and their review comments."""
+    decisions = [*rulings.get_rejections(view.db, task).values()]
+    decisions += [ruling for ruling in rulings.list_for_task(view.db, task) if not ruling.candidate]
+    decisions.sort(key=lambda ruling: ruling.made)
+    reasons = dict.fromkeys(ruling.reason for ruling in decisions if ruling.reason)
+    text = "".join(_REJECTED.format(text=reason) for reason in reasons)
+    comments = [
+        format_comment(comment.text, format_location(comment.path, comment.line))
+        for comment in list_review_comments(view.db, task)
+        if view.trusts(get_writer_replica(comment.by)) and comment.text != OUTDATED_COMMENT
+    ]
+    if comments:
+        text += _COMMENTS.format(comments="\n".join(comments))
+    return text
 
 
 async def review_candidate(  # noqa: PLR0913 - the arguments are independent

@@ -3,7 +3,8 @@
 A merged pull request approves its candidate, and a closed one rejects it. Feedback asks for a
 revision, which replaces the candidate once it is accepted. Until then the candidate stays on the
 branch, so its dependents keep building on it. What others push to the pull request becomes part
-of its candidate, so that the queue tests what would really be merged.
+of its candidate, so that the queue tests what would really be merged. From then on, no candidate
+that was made without it takes that one's place.
 """
 
 from __future__ import annotations
@@ -16,7 +17,6 @@ from msgspec.structs import replace
 
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_pairs
-from waggle.base.utils.text import format_count
 from waggle.workqueue.integration.model import Attempt, QueuedCandidate, QueuedTask
 from waggle.workqueue.records.forge import StoredPull, TaskIssueLink
 from waggle.workqueue.records.forge_entries import (
@@ -157,6 +157,34 @@ def _include_shared_change(candidate: QueuedCandidate, pull: StoredPull) -> Queu
     )
 
 
+def protect_shared_changes(
+    candidates: Mapping[str, QueuedCandidate],
+    pulls: Sequence[StoredPull],
+    attempts: Sequence[Attempt],
+) -> dict[str, QueuedCandidate]:
+    """Return the `candidates` that are affected by what others pushed to open pull requests."""
+    changed = {}
+    for pull in pulls:
+        current = candidates.get(pull.body.candidate)
+        if current is None or pull.body.state != "open" or not pull.shared_changes:
+            continue
+        is_wanted = not (current.rejected or current.is_outdated)
+        for other in candidates.values():
+            if other.task != current.task or other.id == current.id:
+                continue
+            # Such a candidate may well merge where the others' commits conflict or break a test.
+            lacks_changes = other.at < pull.changed_at and current.id not in list_versions(
+                other.id, attempts
+            )
+            gives_way = is_wanted and lacks_changes and not other.approved
+            changed[other.id] = replace(
+                other,
+                is_superseded=other.is_superseded or gives_way,
+                former_shared_change=pull.shared_changes.get(other.id),
+            )
+    return changed
+
+
 def _follow_chain(start: str, steps: Mapping[str, str]) -> str:
     """Return the end of the chain of `steps` from `start`. Forged entries may form a cycle."""
     seen = set()
@@ -172,6 +200,12 @@ def iter_lineage(candidate: str, attempts: Sequence[Attempt]) -> Iterator[Attemp
     while attempt := by_candidate.pop(candidate, None):
         yield attempt
         candidate = attempt.revises or attempt.rebases or ""
+
+
+def list_versions(candidate: str, attempts: Sequence[Attempt]) -> list[str]:
+    """Return `candidate` and those from which it was made by revisions and rebases."""
+    origins = (attempt.revises or attempt.rebases for attempt in iter_lineage(candidate, attempts))
+    return [candidate, *filter(None, origins)]
 
 
 def compute_revisions(
@@ -227,18 +261,18 @@ def group_attempts_by_feedback(attempts: Sequence[Attempt]) -> dict[tuple[str, s
 
 
 def explain_failed_revision(attempts: Sequence[Attempt]) -> str:
-    """Return why no further revision follows `attempts` at the same feedback; "" if one does.
-
-    Every sync with the forge stores and compares this clause, so its wording cannot change.
-    """
+    """Return why no further revision follows `attempts` at the same feedback; "" if one does."""
     spent = sorted(
         (attempt for attempt in attempts if attempt.outcome == "spent"), key=lambda item: item.at
     )
     if any(attempt.changed_nothing for attempt in spent):
         return "the agent changed nothing"
     if len(spent) >= REVISION_FAILURES_MAX:
-        note = spent[-1].note.partition("\n")[0].removesuffix(":")
-        return f"{format_count(len(spent), 'revision')} failed" + (note and f", last: {note}")
+        note = spent[-1].note.partition("\n")[0].rstrip(".:")
+        reason = f"the agent tried {len(spent)} times to revise the change, and failed each time"
+        if note:
+            reason += f". What went wrong the last time: {note}"
+        return reason
     if sum(attempt.outcome == "running" for attempt in attempts) >= REVISION_STARTS_MAX:
         return "its revisions were killed again and again"
     return ""

@@ -170,6 +170,8 @@ class StoredPull(Struct, frozen=True):
     """When others last changed its contents, or undid their changes."""
     stopped_at: int = 0
     """When it was last left to a person, if it is now."""
+    shared_changes: Mapping[str, tuple[str, str]] = {}
+    """The last `base` and `commit` of each candidate that others changed while it held that."""
 
 
 def format_review_label(review: ReviewState, *, is_answered: bool) -> str:
@@ -186,6 +188,10 @@ def list_pulls(view: ViewSnapshot, task: str | None = None) -> list[StoredPull]:
         body = decode_json(text, ForgePull)
         key = body.number, body.task
         previous = pulls.get(key) or StoredPull(replace(body, commit=None, needs_human=""), at)
+        shared = dict(previous.shared_changes)
+        shared.pop(body.candidate, None)
+        if body.base and body.commit:
+            shared[body.candidate] = body.base, body.commit
         if previous.body.state != "merged" or body.state == "merged":
             pulls[key] = StoredPull(
                 body,
@@ -193,6 +199,7 @@ def list_pulls(view: ViewSnapshot, task: str | None = None) -> list[StoredPull]:
                 is_enrolled(view.db, replica),
                 previous.changed_at if previous.body.commit == body.commit else at,
                 previous.stopped_at if previous.body.needs_human else at,
+                shared,
             )
     return [pulls[key] for key in sorted(pulls)]
 

@@ -170,7 +170,10 @@ class ForgeFeedback(Body, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class ForgeRevision(Body, frozen=True, kw_only=True, omit_defaults=True):
-    """A run on this device revises a candidate in response to feedback."""
+    """A run on this device revises a candidate in response to feedback.
+
+    A rebase has one too, without feedback, if its candidate includes what others have pushed.
+    """
 
     KIND: ClassVar[str] = "forge.revision"
     REFS: ClassVar[tuple[str, ...]] = ("task", "candidate")

@@ -71,6 +71,7 @@ from waggle.workqueue.scheduling import joining
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.workers.reviewers import Reviewers
+from waggle.workqueue.workers.revision_prompts import describe_requests_for_reviewer
 
 HoldTestSlot = Callable[[Callable[[], None]], contextlib.AbstractAsyncContextManager[object]]
 """Waits until a change may be tested, and first calls its argument if it has to wait."""
@@ -92,7 +93,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     publishing: set[tuple[str, int]] = field(default_factory=set)
     """The task and slot of each run whose candidate is being tested, reviewed or published."""
 
-    async def request_review(
+    async def request_review(  # noqa: PLR0913 - the arguments are independent
         self,
         reviewer: str,
         task: Task,
@@ -103,10 +104,12 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
         flags: Sequence[str] = (),
         approved: tuple[str, str] | None = None,
         begun_at: int = sys.maxsize,
+        requests: str = "",
     ) -> ReviewerVote | None:
         """Emit `started`, and return the vote of `reviewer` on `change`, or log its failure.
 
         `begun_at` is the timestamp at which the author began, if others may have worked beside it.
+        `requests` is what the author got from the task's pull request.
         """
         self.listen(started)
         space, runner = self.space, self.tests.runner
@@ -119,7 +122,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
                 await runner.environments.prepare(commit),
                 change,
                 reviewer,
-                load_task_text(space, task),
+                load_task_text(space, task) + requests,
                 tempfile.mkdtemp(prefix="review-", dir=runner.directory),
                 space.get_run_path(task.id, get_log_name(reviewer, label)),
                 lambda answer: answer.record_cost(space, self.by, "reviewer", task.id),
@@ -147,12 +150,14 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
         self, spec: str, task: Task, runner: SuiteRunner, rank: Callable[[], Outcome]
     ) -> bool:
         """Have the agent `spec` compare the candidates in `rank`, or log its failure."""
+        compared = [place.candidate.id for place in rank().places]
         reviewer = PairReviewer(
             spec=spec,
             by=self.by,
             environments=runner.environments,
             directory=runner.directory,
             rank=rank,
+            requests=describe_requests_for_reviewer(self.space, task.id, compared),
             warn=lambda message: self.listen(Event(event="warning", task=task.id, message=message)),
         )
         try:
@@ -384,6 +389,7 @@ class Delivery:
         reviewer = reviewers.select_available([plan.agent])
         if reviewer is None or plan.is_race:
             return owed, None
+        origins = filter(None, (plan.revises, plan.rebases))
         vote = await self.context.request_review(
             reviewer,
             self.task,
@@ -392,6 +398,7 @@ class Delivery:
             Event(event="reviewing", task=self.task.id, slot=self.run.slot, agent=self.run.name),
             flags=submission.flags,
             approved=plan.rebased_change if plan.was_approved else None,
+            requests=describe_requests_for_reviewer(self.space, self.task.id, origins, plan),
         )
         if vote is None:
             return owed, None
@@ -494,7 +501,12 @@ class Delivery:
 
 def describe_rejection(vote: ReviewerVote) -> str:
     """Return why a candidate that `vote` rejects has failed. Later agents' prompts quote this."""
-    return f"the reviewer {vote.by.name} rejected it: {vote.reason}"
+    reason = vote.reason
+    if (
+        vote.check and vote.check != reason
+    ):  # lists show one line, and a review may open with praise
+        reason = f"{vote.check}\n{reason}"
+    return f"the reviewer {vote.by.name} rejected it: {reason}"
 
 
 def _replace_message(submission: Submission, message: str) -> Submission:

@@ -565,10 +565,11 @@ def _apply_plan(attempt: AttemptRunner, plan: AttemptPlan, start_commit: str | N
 
 
 def _describe_revision(plan: AttemptPlan, slot: int) -> ForgeRevision | None:
-    """Return the entry that marks the run `slot` as a revision, or None if `plan` is not one."""
-    if plan.revises is None:
+    """Return the entry that says what the run `slot` has from a pull request, if anything."""
+    candidate = plan.revises or plan.rebases
+    if candidate is None or not (plan.revises or plan.shared_commit):
         return None
     keys = tuple(feedback.feedback_key for feedback in plan.feedback)
     return ForgeRevision(
-        task=plan.task, slot=slot, candidate=plan.revises, feedback=keys, start=plan.shared_commit
+        task=plan.task, slot=slot, candidate=candidate, feedback=keys, start=plan.shared_commit
     )

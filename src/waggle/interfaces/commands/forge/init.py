@@ -71,7 +71,7 @@ def _format_initialized(result: ForgeInitialized) -> Iterator[str]:
         f"once they are there. If {result.onto} is protected, run"
     )
     yield "  git switch -c set-up-waggle"
-    yield f"  git add :/{POLICY_FILE} && git commit -m 'Set up waggle' :/{POLICY_FILE}"
+    yield f"  git add :/{POLICY_FILE} && git commit -m 'chore: set up waggle' :/{POLICY_FILE}"
     yield f"  git push -u {result.remote} set-up-waggle"
     yield f"and merge that branch in a pull request. Then {use}."
     yield "Until then, `waggle forge sync --dry-run` previews what waggle would do."

@@ -46,6 +46,7 @@ class ForgePoller:
         self._is_round_unfinished = False
         self._check_attention = check_attention
         self._waits: list[ForgeWait] = []
+        self._warnings: set[str] = set()
         self._may_have_waits = True
         """Whether the store may have any. An earlier worker may have left them."""
         self._reported: dict[tuple[str, str], bool] = {}
@@ -69,6 +70,7 @@ class ForgePoller:
             name=self._name,
             build_test_env=lambda: self._factory.test_env,
             wait_s=LEASE_WAIT_S,
+            warnings=self._warnings,
         )
         self._is_round_unfinished = True
         self._result = self._reconcile(round_options)
