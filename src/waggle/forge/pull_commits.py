@@ -242,7 +242,7 @@ class PullCommits:
         if start:
             others_changes = [(start, head.commit)]
         else:
-            others_changes = self._list_others_changes(offer, head, fork)
+            others_changes = self._list_others_changes(offer, tree, head, fork)
         for before, after in others_changes:
             if isinstance(result := tree.merge_strictly(before, after), MergeConflict):
                 return result
@@ -259,9 +259,9 @@ class PullCommits:
         )
 
     def _list_others_changes(
-        self, offer: Offer, head: BranchHead, fork: str
+        self, offer: Offer, tree: MemoryTree, head: BranchHead, fork: str
     ) -> list[tuple[str, str]]:
-        """Return the commits before and after each change by others that `offer` may lack."""
+        """Return the changes by others, as pairs of commits, that `offer` in `tree` may lack."""
         named = [change.candidate for change in head.changes]
         changes = []
         for offered in offer.changes:
@@ -271,10 +271,19 @@ class PullCommits:
             for former in sorted(self._candidates.values(), key=lambda item: item.at):
                 if former.task == offered.task and former.former_shared_change:
                     base, commit = former.former_shared_change
-                    changes.append((self._replay(base, [former.id], ()).commit, commit))
+                    change = self._replay(base, [former.id], ()).commit, commit
+                    if not self._has_change(tree, *change):
+                        changes.append(change)
         if head.shared:
             changes.append((self._replay(fork, named, head.reverted).commit, head.commit))
         return changes
+
+    def _has_change(self, tree: MemoryTree, before: str, after: str) -> bool:
+        """Return whether `tree` has the change, perhaps with insertions right next to it."""
+        undone = tree.copy().revert(before, after)
+        if isinstance(undone, MergeConflict):
+            return False
+        return {item.path for item in undone} >= self.list_differing_paths(before, after)
 
     def _find_fork_point(self, commit: str) -> str:
         """Return the newest commit of the target in `commit`, or "" if they are unrelated."""

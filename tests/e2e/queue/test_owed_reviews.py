@@ -101,7 +101,7 @@ def test_one_review_decides_identical_changes_of_an_expectation(project):
     ran = race(project, *agents, write_reviewer(project, "Too odd.\nREJECT", "APPROVE"))
     assert (ran["started"], ran["branch"]["counts"]) == (4, {"done": 1})
     assert list_calls(project) == ["review"] * 2
-    assert "rejected it: Too odd." in (project.marks / "a").read_text()
+    assert "```\nToo odd.\n```" in (project.marks / "a").read_text()
 
 
 def test_interrupted_review_is_repeated_and_a_rejection_promotes_the_runner_up(
