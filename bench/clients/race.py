@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+import time
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,8 @@ from bench.clients.script import OTHER_TEST, PASSED, PROMPT, SOURCE, TEST, TEST_
 from bench.clients.settings import configure_clients
 from waggle.agents.command_lines import resolve_agent_spec
 
+SESSION_WRITE_S = 1.0
+"""How long a client gets to save its conversation, which it may do after sending a request."""
 POLL_INTERVAL_S = 0.5
 RACE_TIMEOUT_S = 1500
 """The time limit for a race. Clients retry for minutes before they give up."""
@@ -121,6 +124,7 @@ def measure_resume(client: str, sample: SampleProject, model: ScriptedModel) -> 
     )
     while race.poll() is None and not model.paused.wait(POLL_INTERVAL_S):
         pass
+    time.sleep(SESSION_WRITE_S)
     race.kill()
     race.wait()
     model.resume()

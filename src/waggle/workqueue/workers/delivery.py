@@ -502,9 +502,8 @@ class Delivery:
 def describe_rejection(vote: ReviewerVote) -> str:
     """Return why a candidate that `vote` rejects has failed. Later agents' prompts quote this."""
     reason = vote.reason
-    if (
-        vote.check and vote.check != reason
-    ):  # lists show one line, and a review may open with praise
+    # Lists show one line, and a review may open with praise.
+    if vote.check and vote.check != reason:
         reason = f"{vote.check}\n{reason}"
     return f"the reviewer {vote.by.name} rejected it: {reason}"
 
