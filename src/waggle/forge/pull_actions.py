@@ -179,6 +179,8 @@ class UpdateDescription(Action, frozen=True, kw_only=True):
 
     number: int
     offer: Offer
+    shared: tuple[str, ...] = ()
+    """The candidates that others have added to. The text says so, once that is recorded."""
 
     def describe(self) -> str:
         return "update the description"

@@ -420,7 +420,10 @@ def _plan_text(lane: Lane, observed: ObservedPull, offer: Offer | None) -> Itera
     if offer is None and lane.status == OUTDATED_STATUS:
         offer = OutdatedOffer(changes=head.changes, reverted=head.reverted, is_draft=pull.is_draft)
     if offer is not None and (observed.has_old_evidence or is_text_outdated(pull.body, offer)):
-        yield UpdateDescription(subject=_format_subject(pull), number=pull.number, offer=offer)
+        shared = tuple(item.candidate for item in lane.list_records(pull.number) if item.commit)
+        yield UpdateDescription(
+            subject=_format_subject(pull), number=pull.number, offer=offer, shared=shared
+        )
 
 
 def _plan_notices(observed: ObservedPull, notices: Sequence[Notice]) -> Iterator[Action]:

@@ -190,7 +190,7 @@ def test_rebase_and_reviewers_get_what_people_added_to_the_pull_request(
     reviewer = ("--reviewer", project.write_agent("reviewer", script))
     task = project.add_issue(1, "write('a.txt', 'first'); write('why', prompt)")
     project.work()
-    project.request_changes(task, "write('b.txt', 'b')  # return seconds")
+    project.request_changes(task, "write('a.txt', 'second'); write('why', prompt)  # seconds")
     assert project.work(*reviewer).result["started"] == 1
     revision, base = project.find_candidate(task), project.git("rev-parse", "HEAD")
     theirs = project.commit({"a.txt": "theirs", "notes.txt": "theirs"})
@@ -201,7 +201,9 @@ def test_rebase_and_reviewers_get_what_people_added_to_the_pull_request(
     project.commit({"a.txt": "main"})
     assert project.work(*reviewer).result["started"] == 1
     assert project.content("waggle/next", "notes.txt") == "theirs"
-    assert "commits that people have pushed" in project.content("waggle/next", "why")
+    prompt = project.content("waggle/next", "why")
+    assert "-second" in prompt.partition("commits that people have pushed")[2]
+    assert "Maintainers later wrote" in prompt
     assert project.read_queue().attempts[-1].shared_commit == theirs
 
 

@@ -49,6 +49,16 @@ def test_retry_and_its_reviewer_get_the_whole_rejection(project):
     assert ["same change as a" in request for request in requests] == [False, True, True]
 
 
+def test_retry_that_writes_no_message_keeps_the_earlier_one(project):
+    first = "open('notes.md', 'w').write('bad'); reply = 'COMMIT MESSAGE: Add notes'"
+    second = "open('notes.md', 'w').write('old and new')"
+    action = f"exec({second!r} if 'failed' in prompt else {first!r})"
+
+    project.work(action, "--no-reviewer", "--test=grep old notes.md")
+
+    assert project.git("log", "-1", "--format=%s", "waggle/next").strip() == "Add notes"
+
+
 @pytest.mark.parametrize(("declared", "installed"), [("new", "new"), ("broken", "old")])
 def test_retry_gets_the_setup_of_its_files_or_is_told(project, declared, installed):
     setup = "--setup=! grep broken requirements.txt && cp requirements.txt installed"

@@ -130,6 +130,7 @@ def test_pull_request_never_returns_to_a_candidate_without_a_teammates_commit(
         device.publish(issue, {"greeting.txt": "the same idea\n"})
     forge.push_commit(pull.branch, "notes", "theirs\n")
     settle(device)
+    assert "People have pushed commits since" in get_only_pull(forge).body
     forge.push_commit("main", "notes", "main\n")  # only the teammate's commit conflicts
     settle(device)
     assert device.get_scheduled(issue).candidate_to_rebase == first

@@ -59,7 +59,7 @@ def read_branch_file(device: Device, branch: str, path: str) -> str:
 def settle(device: Device) -> list[str]:
     """Run a round, check that the next one is idle, and return what the first did."""
     done = device.reconcile_cleanly()
-    assert device.reconcile_cleanly() == []
+    assert (later := device.reconcile_cleanly()) == [], (done, later)
     return done
 
 

@@ -251,11 +251,11 @@ def load_task_text(space: LocalSpace, task: Task, chars_max: int = ANSWERS_CHARS
         _MESSAGE.format(to="one agent only" if item.agent else "the agents", text=item.text)
         for item in list_task_messages(view, task.id)
     )
-    requests = _describe_requested_changes(view, task.id)
+    requests = describe_requested_changes(view, task.id)
     return f"{load_prompt_with_answers(space, task, chars_max)}{answers}{messages}{requests}"
 
 
-def _describe_requested_changes(view: ViewSnapshot, task: str) -> str:
+def describe_requested_changes(view: ViewSnapshot, task: str) -> str:
     """Return the user's reasons for rejecting candidates of `task`, and their review comments."""
     decisions = [*rulings.get_rejections(view.db, task).values()]
     decisions += [ruling for ruling in rulings.list_for_task(view.db, task) if not ruling.candidate]

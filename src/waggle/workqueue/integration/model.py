@@ -352,7 +352,7 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     broken_tests: frozenset[str] = frozenset()
     """The tests whose earlier version was seen to fail with a candidate that the base contains."""
     message: str = ""
-    """The earlier commit message. A rebase keeps it, and a revision does if it has no new one."""
+    """The earlier commit message. A rebase keeps it, and other runs do if they write none."""
     promised_tests: int | None = None
     """How many tests that candidate adds."""
     answered: AgentQuestion | None = None

@@ -223,6 +223,11 @@ def _list_approvals(change: DescribedChange) -> Iterator[str]:
         yield f"A model ({verdict.approved_by}) approved it."
     elif change.candidate.is_review_owed:
         yield "The reviewing agent has not seen it."
+    if change.candidate.published_change:
+        yield (
+            "People have pushed commits since, which the description, the size and the review do "
+            "not cover."
+        )
     if change.candidate.approved:
         yield "The person who runs waggle has approved it."
     else:

@@ -37,11 +37,7 @@ FRESH_START_FAILURES = 2
 REPORTED_FAILURES_MAX = 3
 """The number of earlier failed attempts that are described in the prompt."""
 
-_SHARED_REBASE_PROMPT = """\
 
-
-That change includes commits that people have pushed to its pull request. Keep their work, even
-where the task does not ask for it."""
 _OUTDATED_PROMPT = """\
 
 
@@ -201,8 +197,7 @@ class AttemptPlanner:
         reason = snapshot.review_branch.exclusion_clauses.get(old.id, "")
         clash = describe_clash(self._test_env.repository, old, plan.base, reason)
         shared_commit = old.commit if old.published_change else None
-        if shared_commit:
-            clash += _SHARED_REBASE_PROMPT
+
         begun = [
             item
             for item in earlier_attempts

@@ -71,7 +71,7 @@ from waggle.workqueue.scheduling import joining
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.workers.reviewers import Reviewers
-from waggle.workqueue.workers.revision_prompts import describe_requests_for_reviewer
+from waggle.workqueue.workers.revision_prompts import describe_forge_requests
 
 HoldTestSlot = Callable[[Callable[[], None]], contextlib.AbstractAsyncContextManager[object]]
 """Waits until a change may be tested, and first calls its argument if it has to wait."""
@@ -157,7 +157,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
             environments=runner.environments,
             directory=runner.directory,
             rank=rank,
-            requests=describe_requests_for_reviewer(self.space, task.id, compared),
+            requests=describe_forge_requests(self.space, task.id, compared),
             warn=lambda message: self.listen(Event(event="warning", task=task.id, message=message)),
         )
         try:
@@ -287,6 +287,8 @@ class Delivery:
     def _list_messages(self, submission: Submission) -> list[str]:
         """Return the candidate's commit message, and then any to try if a hook refuses it."""
         own, earlier = submission.claims.message, self.plan.message
+        if earlier and not own and self.plan.continues:
+            return [earlier, ""]  # the task's title, since the hook may be why that attempt failed
         if not self.plan.rebases:
             return [own or earlier]
         # The agent of a rebase tends to describe the conflict, and not the change.
@@ -398,7 +400,7 @@ class Delivery:
             Event(event="reviewing", task=self.task.id, slot=self.run.slot, agent=self.run.name),
             flags=submission.flags,
             approved=plan.rebased_change if plan.was_approved else None,
-            requests=describe_requests_for_reviewer(self.space, self.task.id, origins, plan),
+            requests=describe_forge_requests(self.space, self.task.id, origins, plan),
         )
         if vote is None:
             return owed, None

@@ -22,7 +22,7 @@ from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 from waggle.workqueue.scheduling.review_turns import ReviewTurn
 from waggle.workqueue.workers.delivery import DeliveryContext, describe_rejection
 from waggle.workqueue.workers.reviewers import list_authors
-from waggle.workqueue.workers.revision_prompts import describe_requests_for_reviewer
+from waggle.workqueue.workers.revision_prompts import describe_forge_requests
 
 _WITHOUT_REVIEWER = ReviewTurn(agent="", due_ms=0)
 
@@ -92,7 +92,7 @@ async def run_owed_review(context: DeliveryContext, queue: QueueState, candidate
         started,
         flags=read_flags(space.read_snapshot(), candidate_id),
         begun_at=next((item.at for item in queue.attempts if item.candidate == candidate_id), 0),
-        requests=describe_requests_for_reviewer(space, candidate.task, [candidate_id]),
+        requests=describe_forge_requests(space, candidate.task, [candidate_id]),
     )
     if vote is None:
         return False

@@ -22,6 +22,7 @@ from waggle.agents.records.remarks import list_comments_for_run
 from waggle.agents.records.runs import Run, RunEnd, list_runs, list_worker_runs
 from waggle.agents.reviews.answer_jury import AnswerJury, Judges, announce_named_judge
 from waggle.agents.reviews.comparison import compare_candidates, release_comparisons
+from waggle.agents.reviews.reviewer import describe_requested_changes
 from waggle.agents.runs.attempt import AttemptRunner
 from waggle.agents.runs.author_reports import quote_commit_message
 from waggle.agents.runs.endpoint_attempt import EndpointAttempt, get_attempt_class
@@ -41,6 +42,7 @@ from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
 from waggle.core.state.task_lists import add_dependencies_and_parents, is_forge_task
 from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes.candidates import get_origin
 from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
@@ -63,7 +65,10 @@ from waggle.workqueue.workers.delivery import Delivery, DeliveryContext, HoldTes
 from waggle.workqueue.workers.no_change import build_no_change_check
 from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, run_owed_review
 from waggle.workqueue.workers.pull_request_prompt import describe_pull_request
-from waggle.workqueue.workers.revision_prompts import build_revision_prompt_and_work
+from waggle.workqueue.workers.revision_prompts import (
+    build_revision_prompt_and_work,
+    describe_forge_requests,
+)
 from waggle.workqueue.workers.start_files import prepare_start_commit
 
 TASK_DIR_CHARS = 16
@@ -193,8 +198,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         start_commit, plan = await asyncio.to_thread(
             prepare_start_commit, self.space.repository, base, plan
         )
-        # Threads cannot share the view, which this reads.
-        prompt, earlier = self._build_prompt(task, run, plan, has_earlier_work=bool(start_commit))
+        continued = plan.rebases or (plan.continues if start_commit else None)
+        plan = self._add_history(plan, continued)  # threads cannot share the view
+        prompt, earlier = self._build_prompt(task, run, plan)
         delivery = Delivery(self.delivery, task, run, plan, progress.hold_test_slot)
         submitted: list[Submission] = []
 
@@ -298,17 +304,27 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         )
         self.space.append(build_charged_draft(self.space, end), attempt.by)
 
+    def _add_history(self, plan: AttemptPlan, continued: str | None) -> AttemptPlan:
+        """Return `plan` with what people have asked for, and the message of what is `continued`."""
+        if plan.revises:  # its own prompt has the latest request, which must come last
+            return plan
+        view = self.space.read_snapshot()
+        text = describe_forge_requests(self.space, plan.task, filter(None, [continued]))
+        if plan.rebases:  # a retry finds the user's reasons among the failed attempts
+            text += describe_requested_changes(view, plan.task)
+        if continued:
+            text += quote_commit_message(self.space, continued)
+            plan = replace(plan, message=get_origin(view.db, continued).commit_message or "")
+        return replace(plan, extra_prompt=plan.extra_prompt + text)
+
     def _build_prompt(
-        self, task: Task, run: Run, plan: AttemptPlan, *, has_earlier_work: bool
+        self, task: Task, run: Run, plan: AttemptPlan
     ) -> tuple[str, EarlierWork | None]:
         """Return the agent's prompt, and the conversation that it resumes, if any."""
         instructions = ""
-        if plan.rebases:
-            instructions += quote_commit_message(self.space, plan.rebases)
-        elif plan.continues and has_earlier_work:
-            instructions += quote_commit_message(self.space, plan.continues)
+
         if not plan.rebases and task.id in read_issue_links(self.space.read_snapshot()):
-            instructions += describe_pull_request(self.space, plan.agent, plan.base)
+            instructions = describe_pull_request(self.space, plan.agent, plan.base)
         if not task.body.wants_answer:
             instructions += build_instructions(
                 plan.agent,
