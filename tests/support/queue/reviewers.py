@@ -35,7 +35,8 @@ if faults := read(kind + ".fault").splitlines():
     with open(marks + "faults", "a") as calls:
         calls.write("call\\n")
     exec(faults[turn % len(faults)])
-flawed = [read("flaw") in section for section in sections or [prompt]]
+added = "".join(re.findall("(?m)^[+].*", prompt))  # the prompt may quote an earlier rejection
+flawed = [read("flaw") in section for section in sections or [added]]
 if kind == "review" and read("flaw") and flawed[0]:
     reply = "It is flawed.\\nREJECT"
 elif kind == "compare":
