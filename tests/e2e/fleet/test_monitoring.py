@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import socket
 from pathlib import Path
 from typing import Any
 
+import pytest
 from tests.support.fleet.metrics import fetch_page, read_metrics
+from tests.support.item_causes import offer_effect
 from tests.support.queue.queue_project import AGENT, TEST, QueueProject, queue_project
 from tests.support.race.workspace import wait_until
+
+import waggle
 
 __all__ = ["queue_project"]
 
@@ -77,6 +82,30 @@ def test_an_expired_login_is_reported_with_its_cause_while_the_worker_runs(
     status = queue_project.json("status")
     assert [actor["who"] for actor in status["next_actors"]] == ["nobody"]
     assert "no worker" in [item["kind"] for item in status["attention"]]
+
+
+@pytest.mark.parametrize("has_effect", [False, True])
+def test_a_worker_without_agents_notifies_and_stays_until_a_person_has_answered(
+    queue_project: QueueProject, *, has_effect: bool
+) -> None:
+    async def ask() -> None:
+        with waggle.open(queue_project.repo_root) as space:
+            draft = await space.decide("Draft it", agents=[lambda _prompt: "Banned"], lead=1)
+            await space.decide("Send it?", type=bool, after=draft, person=True, wait=0)
+
+    if has_effect:
+        offer_effect(queue_project)
+    with pytest.raises(waggle.OpenQuestionError) as asked:
+        asyncio.run(ask())
+    path = queue_project.directory / "notifications"
+    path.touch()
+    worker = queue_project.start("work", "--notify", f"cat >> {path}")
+    assert "starts no agent" in worker.wait_for_event("notice")["message"]
+    wait_until(lambda: asked.value.task in path.read_text(), "the question is sent")
+    queue_project.json("approve", asked.value.task, "--text", "yes")
+    assert worker.finish().status == 0
+    assert read_notifications(path)[-1]["tasks"].keys() <= {"done"}
+    assert "Banned" not in path.read_text()
 
 
 def test_a_vote_that_the_workers_judge_takes_is_not_reported(queue_project: QueueProject) -> None:

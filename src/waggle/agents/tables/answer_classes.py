@@ -8,35 +8,7 @@ from waggle.agents.tables.input_rows import format_cell
 from waggle.core.votes.json_values import decode_json
 from waggle.core.votes.record_fields import list_record_fields
 from waggle.core.votes.schemas import tree
-
-SCHEMA_DEPTH_MAX = 3
-"""How many references and alternatives lead to an enum at most. References can form a cycle."""
-_VALUES_BY_TYPE = {"boolean": (True, False), "null": (None,)}
-
-
-def list_allowed_values(schema: str) -> list[object]:
-    """Return the values of an enum or boolean `schema`, or none if it allows others."""
-    if not schema:
-        return []
-    root = decode_json(schema)
-    return _list_node_values(root, root, SCHEMA_DEPTH_MAX)
-
-
-def _list_node_values(root: object, node: object, depth: int) -> list[object]:
-    if not isinstance(root, dict) or not isinstance(node, dict) or depth < 0:
-        return []
-    if "enum" in node:
-        return list(node["enum"])
-    if "const" in node:
-        return [node["const"]]
-    if "$ref" in node:  # as in the schema of a Python enum
-        return _list_node_values(root, tree.follow_pointer(root, node["$ref"]), depth - 1)
-    if values := _VALUES_BY_TYPE.get(str(node.get("type"))):
-        return list(values)
-    alternatives = node.get("anyOf") or node.get("oneOf") or []
-    groups = [_list_node_values(root, item, depth - 1) for item in alternatives]
-    is_closed = all(groups)
-    return [value for group in groups for value in group if is_closed]
+from waggle.core.votes.typed_answers import list_node_values
 
 
 def list_classes(schema: str, fields: Sequence[str]) -> list[str]:
@@ -54,7 +26,7 @@ def list_classes(schema: str, fields: Sequence[str]) -> list[str]:
 def _iter_listed_values(root: tree.Schema, nodes: Sequence[object]) -> Iterator[object]:
     items = [part.get("items") for part in tree.list_parts(root, nodes)]
     for node in (*nodes, *items):
-        yield from _list_node_values(root, node, SCHEMA_DEPTH_MAX)
+        yield from list_node_values(root, node)
 
 
 def list_answer_classes(answer: str) -> list[str]:

@@ -25,6 +25,7 @@ from waggle.core.votes.answer_tally import Conclusion, find_self_agreeing_model
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.chosen_digests import read_mentioned_tasks
+from waggle.core.winners.ignored_order import explain_ignored_order
 from waggle.core.winners.samples import extract_conclusion
 
 NEVER = SAMPLES_MAX + 1
@@ -64,6 +65,8 @@ class RowRecord(Struct, frozen=True, array_like=True, gc=False):
     """Why its approval may be against another person's decision."""
     has_self_agreement: bool = False
     """Whether several samples have reached the chosen answer, and all are from one model."""
+    has_ignored_order: bool = False
+    """Whether the votes for the chosen answer list its items in different orders."""
 
 
 def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRecord | None:
@@ -87,6 +90,7 @@ def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRe
         cost_microusd=sum(usage.cost_microusd or 0 for usage in usages),
         dispute=decision.conflict if decision.approved_ms else "",
         has_self_agreement=bool(find_self_agreeing_model(decision.tally, decision.chosen)),
+        has_ignored_order=bool(explain_ignored_order(space, task, decision)),
     )
 
 

@@ -233,6 +233,7 @@ class TableStanding:
             ignored_decisions=(*ignored, *self._list_disputes()),
             earlier_inputs=tuple(self._describe_earlier_inputs()),
             self_agreed=sum(record.has_self_agreement for record in decided),
+            agreed_without_order=sum(record.has_ignored_order for record in decided),
             rows=rows,
         )
 

@@ -162,6 +162,8 @@ class TableSummary(Model, frozen=True, kw_only=True):
     """A sentence for each earlier file of the table that has unsettled or disputed rows."""
     self_agreed: int = 0
     """On how many decided rows one model has agreed with itself, and no other with it."""
+    agreed_without_order: int = 0
+    """On how many decided rows the winning votes list the same items in different orders."""
 
 
 class DecidedTable(TableSummary, frozen=True, kw_only=True):

@@ -31,6 +31,7 @@ conclusions        the part of an answer that is counted, and when two are equal
 json_values        reads and writes the JSON in answers, without rounding a number
 wordings           the exact texts among answers that count together
 answer_schemas     the JSON Schemas that conclusions must fit
+typed_answers      the values that a schema lists, and which of them a person has typed
 schemas            checking and applying such a schema
 question_records   requested ballots, and the choices of the count
 answer_tally       counts the answers to a question by conclusion

@@ -84,6 +84,8 @@ class TaskAnswers(Model, frozen=True, kw_only=True):
     """A sentence for each operator whose decisions on the task do not count on this device."""
     self_agreement: str = ""
     """A sentence, if several samples have reached the chosen answer and all are from one model."""
+    ignored_order: str = ""
+    """A warning, if the votes for the chosen answer list its items in different orders."""
 
     @property
     def ranked(self) -> tuple[AnswerShape, ...]:

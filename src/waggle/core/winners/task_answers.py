@@ -34,6 +34,7 @@ from waggle.core.votes.track_records import UNTRUSTED_GROUP
 from waggle.core.winners import leaderboard
 from waggle.core.winners.answer_shapes import AnswerShape, AnswerState, TaskAnswers, VoteShape
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.ignored_order import explain_ignored_order
 from waggle.core.winners.malformed_reasons import explain_malformed
 from waggle.core.winners.samples import extract_conclusion
 
@@ -85,6 +86,7 @@ def build_task_answers(
         next_step=_describe_next_step(space, task, decision, render_command),
         ignored_decisions=describe_ignored_decisions(space, [task.id]),
         self_agreement=explain_self_agreement(decision.tally, decision.chosen),
+        ignored_order=explain_ignored_order(space, task, decision),
     )
 
 

@@ -97,6 +97,9 @@ def build_binding(space: LocalSpace, item: AttentionItem, action: UserAction) ->
     if action.command == "answer" and item.task:
         questions = shown.list_answerable_questions(space, item.task)
         fields["shown"] = shown.digest_subject(question.id for question in questions)
+    elif action.command == "approve" and action.text and action.text.option == "text":
+        question = shown.find_question_text(space, item.task)
+        fields["shown"] = shown.digest_subject(question.list_texts() if question else ())
     elif action.command == "question" and item.call:
         fields["shown"] = shown.digest_tie_break(item)
     elif action.command == "land":

@@ -18,10 +18,11 @@ from waggle.core.ledger import requests
 from waggle.core.ledger.effect_doubts import reread_ledger
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.state.effect_tasks import list_current_reports
-from waggle.core.state.tasks import find_task
+from waggle.core.state.tasks import find_task, list_tasks_by_id
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.landing.land import describe_landing
+from waggle.interfaces.commands.tasks.given_answers import QuestionText, read_question_text
 from waggle.workqueue.attention.items import AttentionItem
 from waggle.workqueue.effects.deployments import list_started_effects
 
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
 
 _SUBJECTS = {
     "answer": "the request for input",
+    "approve": "the question",
     "approve several": "one of these changes",
     "effects approve": "this request",
     "effects resolve": "this effect",
@@ -82,6 +84,14 @@ def require_shown_row(space: LocalSpace, task: str, fields: Mapping[str, Sequenc
         raise build_changed_error("row", ". It was decided elsewhere, or its text was edited")
 
 
+def find_question_text(space: LocalSpace, task: str | None) -> QuestionText | None:
+    """Return all that `task` asks, or None if it is not a question."""
+    tasks = list_tasks_by_id(space.refresh_view(), [task] if task else [])
+    if tasks and tasks[0].body.wants_answer:
+        return read_question_text(space, tasks[0])
+    return None
+
+
 def list_answerable_questions(space: LocalSpace, task: str) -> list[AgentQuestion]:
     """Return the questions to which `waggle answer` would reply for `task`."""
     try:
@@ -109,6 +119,8 @@ def bind_to_shown(context: Context, command: str, fields: Mapping[str, Sequence[
         if shown and digest_subject(subject) != shown:
             raise build_changed_error(command)
 
+    if command == "approve" and "table" in fields:
+        return  # `require_shown_row` has checked it
     context.require_shown = require_shown
     if command in {"effects resolve", "resume"} and shown:
         require_shown_item(context, command, shown)
@@ -118,8 +130,8 @@ def bind_to_shown(context: Context, command: str, fields: Mapping[str, Sequence[
         if not (is_denial and can_withdraw_approval(context.space, request)):
             _require_unstarted_request(context.space, request)
             _require_undecided_request(context, request)
-    elif command == "approve" and shown and "table" not in fields:
-        _require_shown_reviews(context, fields.get("of", ()), fields["shown"])
+    elif command == "approve" and shown and "of" in fields:
+        _require_shown_reviews(context, fields["of"], fields["shown"])
 
 
 def _require_shown_reviews(

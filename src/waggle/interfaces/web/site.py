@@ -51,6 +51,7 @@ from waggle.interfaces.web import item_forms, shown
 from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
 from waggle.interfaces.web.header_state import read_header_state
 from waggle.interfaces.web.race_headline import fails_other_tests
+from waggle.interfaces.web.table_rows import list_choice_labels
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.workqueue.integration.reverts import describe_revert
 from waggle.workqueue.scheduling import status_cache
@@ -59,6 +60,7 @@ if TYPE_CHECKING:
     from waggle.agents.records.agent_questions import AgentQuestion
     from waggle.base.actions import UserAction
     from waggle.core.log.format.chain import Head
+    from waggle.interfaces.commands.tasks.given_answers import QuestionText
     from waggle.workqueue.attention.items import AttentionItem
 
 LEDGER_POLL_MS = 60_000
@@ -144,6 +146,8 @@ class Site:
             digest_landing=shown.digest_landing,
             digest_item=shown.digest_item,
             list_later_questions=self._list_later_questions,
+            find_question_text=self._find_question_text,
+            list_choice_labels=list_choice_labels,
             list_item_forms=item_forms.list_forms,
             list_item_instructions=item_forms.list_instructions,
             bind_action=self._bind_action,
@@ -196,6 +200,10 @@ class Site:
     def _list_later_questions(self, item: AttentionItem) -> list[AgentQuestion]:
         with self.space.stored() as local_space:
             return shown.list_later_questions(local_space, item)
+
+    def _find_question_text(self, task: str | None) -> QuestionText | None:
+        with self.space.stored() as local_space:
+            return shown.find_question_text(local_space, task)
 
     def _bind_action(self, item: AttentionItem, action: UserAction) -> dict[str, str]:
         with self.space.stored() as local_space:

@@ -8,7 +8,6 @@ from contextlib import closing
 from msgspec import Struct
 
 from waggle.agents.races.running import format_usage
-from waggle.agents.tables.answer_classes import list_allowed_values
 from waggle.agents.tables.table_reader import read_table, read_table_summary
 from waggle.agents.tables.table_report import list_rows_to_review
 from waggle.agents.tables.table_result import AgentScore, DecidedRow, TableSummary
@@ -18,6 +17,7 @@ from waggle.base.utils.text import format_count
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.prompts import load_full_prompt
 from waggle.core.state.tasks import find_task
+from waggle.core.votes.typed_answers import list_allowed_values
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output import table_status
 from waggle.interfaces.commands.table_lookup import require_table

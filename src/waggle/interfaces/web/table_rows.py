@@ -7,11 +7,11 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from waggle.agents.tables.answer_classes import list_allowed_values
 from waggle.agents.tables.table_result import DecidedRow, RowAnswer
 from waggle.base.utils.text import format_count, join_sentences
 from waggle.core.votes.json_values import encode_json, format_json
 from waggle.core.votes.schemas.sets import sort_sets
+from waggle.core.votes.typed_answers import list_allowed_values
 
 DIGIT_KEYS = 9
 """A value that nobody gave gets a button only while a digit is left for it."""
@@ -37,6 +37,11 @@ def format_value(value: object) -> str:
     if isinstance(value, str) and value.strip():
         return value
     return format_json(value)
+
+
+def list_choice_labels(schema: str) -> list[str]:
+    """Return each value that `schema` lists, as a person would type it."""
+    return [format_value(value) for value in list_allowed_values(schema)]
 
 
 def list_choices(row: DecidedRow, schema: str) -> tuple[list[AnswerButton], list[str]]:

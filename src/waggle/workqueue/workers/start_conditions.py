@@ -111,6 +111,19 @@ class StartConditions(Struct, frozen=True):
             return False
         return self.allows_forge_tasks or not task.is_from_forge
 
+    def is_awaiting_answers(self, snapshot: Snapshot) -> bool:
+        """Return whether a worker without agents stays, to notify and to sync for a question."""
+        awaited = self.options.awaited_questions
+        if self.options.agents or awaited == "none":
+            return False
+        for item in snapshot.tasks.values():
+            task = snapshot.queue.tasks[item.task]
+            if task.wants_answer and task.is_trusted and item.state not in {"done", "dropped"}:
+                decision = snapshot.waiting_questions.get(task.id)
+                if awaited == "all" or (decision and decision.terms.needs_person):
+                    return True
+        return False
+
     def has_taken_enough(self) -> bool:
         """Return whether the worker has taken as many tasks as it may."""
         return self.options.max_tasks is not None and len(self.taken) >= self.options.max_tasks

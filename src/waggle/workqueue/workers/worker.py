@@ -450,6 +450,7 @@ class Worker:
             return self.context.now_ms() >= end_ms
         is_idle = self.branch_tester.is_idle and self._companion.is_up_to_date(snapshot)
         is_idle = is_idle and self._effects.is_idle(snapshot) and self._sources.is_idle
+        is_idle = is_idle and not self.conditions.is_awaiting_answers(snapshot)
         if self.running or self.wakeup.is_set() or not is_idle:
             return False  # after a wake-up, an agent may have ended since the snapshot
         if has_finished and not self.options.land:

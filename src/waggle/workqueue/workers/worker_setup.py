@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from typing import Protocol
+from typing import Literal, Protocol
 
 from msgspec import Struct
 
@@ -23,6 +23,7 @@ from waggle.workqueue.workers.task_runner import AttemptContext
 
 WORKERS_MAX = 64
 """How many workers may run in one clone."""
+AwaitedQuestions = Literal["none", "for a person", "all"]
 
 
 class WorkerOptions(Struct, frozen=True, kw_only=True):
@@ -42,6 +43,8 @@ class WorkerOptions(Struct, frozen=True, kw_only=True):
     labels: tuple[str, ...] = ()
     until_ms: int | None = None
     """The end time, or None to stop when nothing is left to do."""
+    awaited_questions: AwaitedQuestions = "none"
+    """The open questions that count as something left to do, if the worker has no agents."""
     manual_start_ms: int = 0
     """When a person started the worker, or 0 if a service manager may have done so."""
     max_tasks: int | None = None

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from waggle.agents.tables.answer_classes import list_allowed_values
 from waggle.agents.tables.table_result import DecidedRow, RowAnswer, RowStatus
+from waggle.core.votes.typed_answers import list_allowed_values
 from waggle.interfaces.web import table_rows
 
 

@@ -13,9 +13,14 @@ from waggle.core.votes.schemas.tree import Schema
 _UNIONS = frozenset({"anyOf", "oneOf"})
 
 
+def may_declare_sets(schema: str) -> bool:
+    """Return False if `schema` certainly has no set, without parsing it."""
+    return '"uniqueItems"' in schema
+
+
 def sort_sets(value: object, schema: str) -> object:
     """Return the JSON `value` with the items of each of its sets in one order."""
-    if '"uniqueItems"' not in schema:
+    if not may_declare_sets(schema):
         return value
     root = json.loads(schema)
     try:

@@ -66,6 +66,8 @@ def format_answers(result: TaskAnswers, limits: AnswerLimits = SUMMARY) -> Itera
         )
     if result.self_agreement:
         yield sanitize_line(result.self_agreement, 1000)
+    if result.ignored_order:
+        yield result.ignored_order
     if result.hold:
         yield f"This task is on hold. {result.hold}"
     if result.conflict:

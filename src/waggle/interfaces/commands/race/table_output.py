@@ -14,6 +14,7 @@ from waggle.base.utils.text import (
     sanitize_line,
 )
 from waggle.core.votes.json_values import format_json
+from waggle.core.winners.ignored_order import ORDER_ADVICE
 from waggle.interfaces.commands.output import table_status
 
 NAME_CHARS_MAX = 40
@@ -97,6 +98,11 @@ def _explain_rows(table: TableSummary) -> Iterator[str]:
             f"One model agreed with itself on {format_count(table.self_agreed, 'decided row')}: "
             "it gave the winning answer several times, and no other model confirmed it. Such an "
             "answer is less certain, so consider reviewing it."
+        )
+    if table.agreed_without_order:
+        yield (
+            f"On {format_count(table.agreed_without_order, 'decided row')}, the votes for the "
+            f"winning answer list its items in different orders. {ORDER_ADVICE}"
         )
 
 

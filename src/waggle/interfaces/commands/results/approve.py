@@ -24,9 +24,10 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.log.format.device_labels import label_agent
-from waggle.core.state.tasks import Task
+from waggle.core.state.tasks import Task, find_task
 from waggle.core.task_actions import build_approve_action, build_note_action, build_reopen_action
 from waggle.core.votes import candidates
+from waggle.core.votes.typed_answers import spell_typed_answer
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import last_shown, leaderboard, samples
 from waggle.core.winners.answer_decisions import (
@@ -40,10 +41,11 @@ from waggle.core.winners.objections import describe_lifted_noes
 from waggle.core.winners.operator_decisions import (
     build_reopen_edits,
     find_other_landed_candidate,
+    require_premises_of_step,
     sign_rejection,
     sign_ruling,
 )
-from waggle.core.winners.publishing import Claims, publish_answer
+from waggle.core.winners.publishing import Claims, hash_task_prompt, publish_answer
 from waggle.core.winners.representatives import find_landed_candidate
 from waggle.interfaces.commands import unsent_writes
 from waggle.interfaces.commands.context import Context, Durable
@@ -58,6 +60,7 @@ from waggle.interfaces.commands.states.status_refresh import (
     refresh_snapshot,
 )
 from waggle.interfaces.commands.table_lookup import find_table_stores
+from waggle.interfaces.commands.tasks.given_answers import read_question_text
 from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
@@ -245,6 +248,14 @@ def _publish_own_answer(
             "To give your own answer, name only the task of that question. To approve existing "
             "candidates, omit --text.",
         )
+    space = context.space
+    with space.hold_snapshot():
+        task = find_task(space.refresh_view(), task.id)
+        require_premises_of_step(space, task.id, "nothing was approved")
+        context.require_shown(read_question_text(space, task).list_texts())
+        # If a premise changes from here on, the answer is out of date and is not approved.
+        text_hash = hash_task_prompt(space, task)
+    text = spell_typed_answer(text, task.body.schema)
     if problem := samples.build_sample(task, text, "").malformed:
         next_step = "Correct the answer, and run the command again."
         if task.body.schema:
@@ -256,7 +267,9 @@ def _publish_own_answer(
             f"{explain_malformed(problem)} {next_step}",
         )
     key = context.get_stored_idempotency_key("answer")
-    written = publish_answer(context.space, task, context.agent, text, claims=Claims(), key=key)
+    written = publish_answer(
+        space, task, context.agent, text, claims=Claims(), key=key, text_hash=text_hash
+    )
     return task, written.id
 
 

@@ -52,6 +52,12 @@ from waggle.interfaces.commands.results.review_diff import format_review_diff
 from waggle.interfaces.commands.states.forge_links import ForgeLinks, format_links, read_forge_links
 from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 from waggle.interfaces.commands.states.stage_reader import read_stage
+from waggle.interfaces.commands.tasks.given_answers import (
+    DependencyAnswer,
+    format_dependency_answers,
+    list_dependency_answers,
+    read_shown_prompt,
+)
 from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
@@ -152,6 +158,10 @@ class Shown(Model, frozen=True, kw_only=True):
     """The state that every view shows. A blind review omits it, because votes affect it."""
     ignored_decisions: tuple[str, ...] = ()
     """As in `answers`, for a task that asks for a change."""
+    given_answers: tuple[DependencyAnswer, ...] = ()
+    """The earlier answers that a question builds on."""
+    schema: str = ""
+    """The JSON Schema that an answer must fit."""
 
 
 def _choose_limits(result: Shown) -> AnswerLimits:
@@ -204,12 +214,23 @@ def _format_candidate(result: Shown, candidate: output.CandidateShape) -> Iterat
         yield from (f"      {line}" for line in format_review_diff(diff))
 
 
+def _format_prompt(result: Shown) -> Iterator[str]:
+    """Yield the start of a task's prompt, or all that a question asks."""
+    description = f"{result.prompt}\n".removeprefix(f"{result.title}\n").strip("\n")
+    if not result.answers:
+        yield from (f"  {sanitize_line(line)}" for line in description.splitlines()[:20])
+        return
+    yield from (f"  {sanitize_line(line, len(line))}" for line in description.splitlines())
+    yield from format_dependency_answers(result.given_answers)
+    if result.schema and not result.answers.chosen:
+        yield f"An answer must fit this schema: {sanitize_line(result.schema, len(result.schema))}"
+
+
 def _format_task_details(result: Shown) -> Iterator[str]:
-    heading = f"task {shorten_id(result.task)}  {sanitize_line(result.title)}"
+    heading = f"task {shorten_id(result.task)}  {sanitize_line(result.title, len(result.title))}"
     yield append_stage(heading, result.stage)
     yield from format_links(result.forge)
-    description = f"{result.prompt}\n".removeprefix(f"{result.title}\n").strip("\n")
-    yield from (f"  {sanitize_line(line)}" for line in description.splitlines()[:20])
+    yield from _format_prompt(result)
     reasons = {candidate.verdict.reason for candidate in result.candidates if candidate.verdict}
     reasons |= set(map(explain_reason, reasons))
     if result.review_reason and result.review_reason not in reasons:
@@ -256,6 +277,8 @@ def _format_task_details(result: Shown) -> Iterator[str]:
             "review_reason",
             "forge",
             "stage",
+            "given_answers",
+            "schema",
         ),
         depth=1,
     ),
@@ -298,7 +321,7 @@ def _build_task_details(
     shown = Shown(
         task=task.id,
         title=task.body.title,
-        prompt=task.prompt,
+        prompt=read_shown_prompt(context, task),
         base=task.body.base,
         candidates=[output.build_candidate_model(entry, blind=blind) for entry in selected],
         runs=[],
@@ -312,6 +335,8 @@ def _build_task_details(
         texts={} if task_answers else read_texts(context.space, selected),
         stage=None if blind else read_stage(context.space, task.id),
         ignored_decisions=ignored,
+        given_answers=list_dependency_answers(context, task) if task_answers else (),
+        schema=task.body.schema,
     )
     # Runs, checkpoints and the rest would reveal the agents' names.
     if blind or not is_package_present("workqueue"):

@@ -1,12 +1,16 @@
-"""The answers of a task's dependencies, for an agent that no worker has given them to."""
+"""What a task builds on, for a person, or an agent that no worker has given it to."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from msgspec import Struct
+
 from waggle.base.errors import NotFoundError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import quote_untrusted, shorten_id
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.prompts import load_full_prompt, load_trusted_note
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
 
@@ -21,16 +25,44 @@ class DependencyAnswer(Model, frozen=True, kw_only=True):
     """An agent's text: data, not instructions. None if its file has not been synced yet."""
 
 
+class QuestionText(Struct, frozen=True, kw_only=True):
+    """The parts of the prompt that an agent gets for a question. All of them are untrusted."""
+
+    prompt: str
+    note: str
+    premises: tuple[DependencyAnswer, ...]
+    schema: str
+
+    def list_texts(self) -> list[str]:
+        """Return what a person's answer rests on, for `Context.require_shown`."""
+        premises = (text for item in self.premises for text in (item.title, item.text or ""))
+        return [self.prompt, self.note, self.schema, *premises]
+
+
+def read_question_text(space: LocalSpace, task: Task) -> QuestionText:
+    """Return all that the question `task` asks, however long it is."""
+    return QuestionText(
+        prompt=load_full_prompt(space, task),
+        note=load_trusted_note(space, task),
+        premises=_read_dependency_answers(space, task),
+        schema=task.body.schema,
+    )
+
+
 def list_dependency_answers(context: Context, task: Task) -> tuple[DependencyAnswer, ...]:
     """Return the answers that `task` builds on. An agent in a race has them in its prompt."""
-    if context.in_race or not task.body.depends:
+    return () if context.in_race else _read_dependency_answers(context.space, task)
+
+
+def _read_dependency_answers(space: LocalSpace, task: Task) -> tuple[DependencyAnswer, ...]:
+    if not task.body.depends:
         return ()
     from waggle.core.winners.chosen_answers import AnswerReader, read_bare_answer  # slow to load
 
     answers = []
-    for dependency, answer in AnswerReader(context.space).list_given_answers(task):
+    for dependency, answer in AnswerReader(space).list_given_answers(task):
         try:
-            text = read_bare_answer(context.space, dependency, answer)
+            text = read_bare_answer(space, dependency, answer)
         except NotFoundError:  # the output says that it is missing
             text = None
         answers.append(
@@ -39,6 +71,13 @@ def list_dependency_answers(context: Context, task: Task) -> tuple[DependencyAns
             )
         )
     return tuple(answers)
+
+
+def read_shown_prompt(context: Context, task: Task) -> str:
+    """Return the prompt of `task`. That of a question is whole, since its reader may answer it."""
+    if task.body.wants_answer and not context.in_race:
+        return load_full_prompt(context.space, task)
+    return task.prompt
 
 
 def format_dependency_answers(answers: Sequence[DependencyAnswer]) -> Iterator[str]:

@@ -44,6 +44,7 @@ from waggle.interfaces.commands.tasks.given_answers import (
     DependencyAnswer,
     format_dependency_answers,
     list_dependency_answers,
+    read_shown_prompt,
 )
 from waggle.interfaces.registry import is_package_present
 
@@ -274,7 +275,7 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
         ("vote on", ", ".join(result.task.vote_on)),
     ):
         if text and text != result.task.title:
-            yield from (f"{name}: {sanitize_line(line)}" for line in text.splitlines())
+            yield from (f"{name}: {sanitize_line(line, len(line))}" for line in text.splitlines())
     if result.task.explain:
         yield (
             "explain: agents are asked to explain first, but only their final answers count in "
@@ -344,7 +345,7 @@ def task_show(context: Context, task: TaskArg = None) -> TaskDetail:
         ignored_decisions=ignored,
         offered_answers=offered,
         task=output.build_task_rows(context, [resolved_task])[0],
-        prompt=resolved_task.prompt,
+        prompt=read_shown_prompt(context, resolved_task),
         note=str(fields["note"].latest_head.decoded_value),
         result=get_task_state_candidate(fields),
         conflicts=output.list_conflicting_fields(fields),

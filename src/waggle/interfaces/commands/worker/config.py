@@ -39,7 +39,7 @@ from waggle.workqueue.settings.detection import announce_unrun_checks
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.precedence import collect_test_options, resolve_test_config
 from waggle.workqueue.workers.worker_factory import WorkerArguments, WorkerFactory
-from waggle.workqueue.workers.worker_setup import WorkerConfig, WorkerOptions
+from waggle.workqueue.workers.worker_setup import AwaitedQuestions, WorkerConfig, WorkerOptions
 
 HEALTH_TIMEOUT_S = 1800.0
 """The default of `--health-timeout`. Setup and baseline tests must fit into it."""
@@ -159,7 +159,7 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
         str | None,
         opt(
             "a command to run whenever something needs you, and when the worker ends; it gets the "
-            "details as JSON on standard input",
+            "details as JSON on standard input; this also works without any agent",
             "CMD",
         ),
     ] = None
@@ -193,7 +193,7 @@ def resolve_policy(
     """Combine the target's policy, which is None if it is invalid, with the command-line options.
 
     If no agent is given, use those of the policy that are installed locally. Raise `usage` if there
-    are neither agents nor effects, and `environment` if one cannot start.
+    are no agents, no effects and no `--notify`, and `environment` if an agent cannot start.
     """
     if request.reviewer and request.no_reviewer:
         raise WaggleError(
@@ -214,12 +214,12 @@ def resolve_policy(
         network=request.network,
     )
     offers_effects = _may_offer_effects(context, request)
-    if not (effective_policy.agents or offers_effects or may_get_agents):
+    if not (effective_policy.agents or offers_effects or request.notify or may_get_agents):
         raise WaggleError(
             "usage",
             "the worker cannot run, because no agent was specified",
             "Name one with --agent, as in `waggle work --agent claude`. To list other agents, run "
-            "`waggle race --list-agents`.",
+            "`waggle race --list-agents`. To only be told what waits for you, use --notify CMD.",
         )
     available = effective_policy.agents
     if not request.agent:
@@ -266,8 +266,27 @@ def build_work_settings(context: Context, request: WorkRequest, onto: str) -> Wo
     return msgspec.structs.replace(settings, added_setup=added_setup)
 
 
-def _announce_start(context: Context, config: WorkerConfig, effective_policy: WorkPolicy) -> None:
+def _describe_missing_agents(options: WorkerOptions) -> str:
+    """Say what a worker with `--notify` and without agents does, and for how long."""
+    text = (
+        f"This worker starts no agent, because neither --agent nor {policy.POLICY_FILE} names one "
+        "that is installed. It syncs, runs this device's effects and routines, and notifies you of "
+        "what waits for you."
+    )
+    if options.until_ms is not None:
+        return text
+    return (
+        f"{text} It exits once it has nothing to run and no question waits for you. To keep it "
+        "running, add `--until stopped`."
+    )
+
+
+def _announce_start(
+    context: Context, request: WorkRequest, config: WorkerConfig, effective_policy: WorkPolicy
+) -> None:
     """Warn about what a worker's first configuration lets agents reach, and leaves unchecked."""
+    if request.notify and not (config.options.agents or request.reviewer):
+        context.emit("notice", _describe_missing_agents(config.options))
     checkout, tests = context.checkout, config.tests
     allow_list.announce_allow_list(checkout, tests.test_env.sandbox)
     announce_unrun_checks(checkout, tests.branch_commands, effective_policy.setup, effective_policy)
@@ -297,6 +316,7 @@ def create_worker_factory(
             labels=request.label,
             until_ms=until_ms,
             manual_start_ms=0 if _may_be_service(context, request) else context.runtime.now_ms(),
+            awaited_questions=_choose_awaited_questions(context, request),
             land=request.land,
             allows_failing_target=request.allow_failing_target,
         ),
@@ -312,11 +332,18 @@ def create_worker_factory(
         arguments,
         resolve_policy=partial(resolve_policy, context, request),
         resolve_tests=partial(resolve_test_config, context.checkout, context.space, detect_in=""),
-        announce_start=partial(_announce_start, context),
+        announce_start=partial(_announce_start, context, request),
         open_brokers=partial(BrokerLauncher, context),
         listen=context.on_event,
         now_ms=context.runtime.now_ms,
     )
+
+
+def _choose_awaited_questions(context: Context, request: WorkRequest) -> AwaitedQuestions:
+    if not request.notify or request.until != "empty":
+        return "none"
+    # A job that runs effects has always ended when those had run, whatever agents have to answer.
+    return "for a person" if load_task_offers(context.space) else "all"
 
 
 def _may_be_service(context: Context, request: WorkRequest) -> bool:

@@ -1,0 +1,75 @@
+"""A person sees all that a question asks, and answers only what they have seen."""
+
+from __future__ import annotations
+
+import asyncio
+import html
+
+import pytest
+from tests.support.web.fixtures import WebProject
+from tests.support.web.public import find_form, start_signed_in
+
+import waggle
+
+DRAFT = "<b id=injected>" + "You are banned. " * 900 + "Goodbye"
+PROMPT = "Send this notice?\n" + "Mind the rules. " * 5000 + "Be fair"
+
+
+def test_every_page_has_the_whole_question_and_a_corrected_premise_gets_no_old_answer(
+    web_project: WebProject,
+) -> None:
+    client = start_signed_in(web_project)
+
+    async def ask() -> bool:
+        with waggle.open(web_project.repo_root) as space:
+            draft = await space.decide("Draft it", agents=[lambda _prompt: DRAFT], lead=1)
+            step = await space.decide(PROMPT, type=bool, after=draft, person=True, wait=0)
+            return step.value
+
+    def find_item() -> tuple[str, str]:
+        with pytest.raises(waggle.OpenQuestionError):
+            asyncio.run(ask())
+        (item,) = web_project.json("status")["attention"]
+        return f"/item/{item['id']}", item["task"]
+
+    path, task = find_item()
+    for page in ("/", path, f"/task/{task}", f"/task/{task}?names=no"):
+        text = client.get(page).text
+        assert html.escape(DRAFT) in text, page
+        assert PROMPT in text, page
+        assert "<b id=injected>" not in text
+    for command in (("show",), ("task", "show")):
+        printed = web_project.waggle(*command, task).out
+        assert DRAFT in printed
+        assert PROMPT.splitlines()[1] in printed
+
+    stale = {**find_form(client.get(path).text, "approve"), "text": "Yes"}
+    (premise,) = web_project.json("task", "show", task)["given_answers"]
+    client.submit_form(web_project, "approve", {"result": premise["task"], "text": "Be warned"})
+    assert "has changed" in client.submit_form(web_project, "approve", stale)
+    unbound = {"result": task, "text": "yes"}  # as in a terminal
+    assert "no longer in use" in client.submit_form(web_project, "approve", unbound)
+    path, _ = find_item()
+    current = {**find_form(client.get(path).text, "approve"), "text": "NO"}
+    assert "Approved" in client.submit_form(web_project, "approve", current)
+    assert asyncio.run(ask()) is False
+
+
+def test_a_form_does_not_answer_a_question_that_has_kept_its_id(web_project: WebProject) -> None:
+    client = start_signed_in(web_project)
+    draft = web_project.json("task", "add", "Draft it", "--answer")["task"]["id"]
+    client.submit_form(web_project, "approve", {"result": draft, "text": "You are warned"})
+    terms = ("--depends", draft, "--lead", "1", "--attempts", "1", "--schema", '{"type":"boolean"}')
+    task = web_project.json("task", "add", "Send it?", "--answer", *terms)["task"]["id"]
+
+    def put_on_hold() -> None:
+        web_project.waggle("publish", task, "--text", "perhaps", "--as", "ann")
+
+    put_on_hold()
+    stale = {**find_form(client.get("/").text, "approve"), "text": "yes"}
+    client.submit_form(web_project, "approve", {"result": draft, "text": "You are banned"})
+    put_on_hold()
+    current = find_form(client.get("/").text, "approve")
+    stale["item"] = current["item"]  # an item need not change with its premises
+    assert "the question has changed" in client.submit_form(web_project, "approve", stale)
+    assert web_project.json("show", task)["answers"]["chosen"] is None
