@@ -1,4 +1,4 @@
-"""A platform in 100 lines: it accepts requests, races agents on them and streams the progress.
+"""A platform in 100 lines: it races agents on requests, streams the progress and asks to apply.
 
     python examples/platform/service.py
 
@@ -29,7 +29,7 @@ PROJECT = {
     ),
 }
 TEST = f"{sys.executable} -m unittest"
-REVIEWER = waggle.Agent(name="reviewer", model="house-rules")
+
 FORWARDED_EVENTS = {"started", "ended", "check", "warning"}
 
 
@@ -57,19 +57,17 @@ async def handle_request(request: str, project: Path) -> AsyncIterator[dict[str,
     if result.winner is None:
         yield {"event": "nothing", "why": result.why}
         return
-    changed = await asyncio.to_thread(accept_winner, project, result)
-    yield {"event": "accepted", "author": result.winner.author, "changed": changed}
-
-
-def accept_winner(project: Path, result: waggle.RaceResult) -> list[str]:
-    """Vote for the winner, apply it to the customer's files, and return the changed paths."""
     with waggle.open(project) as space:
-        if result.winner:
-            space.vote(result.winner, up=True, by=REVIEWER, reason="passes the tests and is short")
+        question = f"Apply change {result.winner.id} by {result.winner.author}?"
         try:
-            return space.apply(result).paths
-        except waggle.WouldLoseError:  # the customer has changed the same lines in the meantime
-            return []
+            await space.decide(question, type=bool, person=True, wait=0)
+        except waggle.OpenQuestionError as waiting:
+            yield {"event": "question", "text": question}
+            space.approve(waiting.task, text="yes")  # your page does this when a person clicks
+        approval = await space.decide(question, type=bool, person=True)
+        if approval.value:
+            applied = await asyncio.to_thread(space.apply, result)
+            yield {"event": "accepted", "author": result.winner.author, "changed": applied.paths}
 
 
 def create_project(directory: Path) -> Path:
@@ -81,6 +79,7 @@ def create_project(directory: Path) -> Path:
     init = ["init", "-q", "--object-format=sha1"]
     for args in (init, ["add", "."], ["commit", "-q", "-m", "a shop"]):
         subprocess.run(["git", *identity, *args], cwd=directory, check=True)
+    waggle.open(directory, init=True).close()  # this makes you the person who may answer
     return directory
 
 

@@ -166,6 +166,21 @@ def build_own_answer_action(question: str) -> UserAction:
     return replace(action, text=answer)
 
 
+def list_own_answer_actions(question: str) -> tuple[UserAction, ...]:
+    """Return the actions for a `question` that is left to a person, who may first read it."""
+    return build_own_answer_action(question), build_task_show_action(question, "read the question")
+
+
+def build_task_show_action(task: str, outcome: str) -> UserAction:
+    return UserAction(
+        label="See the task",
+        command="task show",
+        operands=(shorten_id(task),),
+        outcome=outcome,
+        is_reading=True,
+    )
+
+
 def list_dispute_actions(question: str) -> tuple[UserAction, ...]:
     """Return the actions with which a person picks any answer to the disputed `question`."""
     decide = UserAction(

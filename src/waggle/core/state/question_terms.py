@@ -52,6 +52,17 @@ def apply_terms(
     return _apply_counting_terms(body, lead, attempts, schema, check)
 
 
+def reserve_for_person(body: TaskAdd) -> TaskAdd:
+    """Return the new question `body` as one that only an operator's approval decides.
+
+    Versions before 0.35.0 ignore `needs_person`. They see a question whose attempts are used up,
+    and whose answer needs a review.
+    """
+    return replace(
+        body, needs_person=True, review=True, lead=1, attempts=0, electorate=COUNTER_ELECTORATE
+    )
+
+
 def _apply_margin(body: TaskAdd) -> TaskAdd:
     """Return `body` with a margin in place of the rule `ahead(K)`, if it is such a question.
 
@@ -243,6 +254,7 @@ def read_terms(body: TaskAdd) -> Terms:
         attempts=min(body.attempts, SAMPLES_MAX),
         has_check=has_check,
         margin=body.margin,
+        needs_person=body.needs_person,
     )
 
 

@@ -28,7 +28,8 @@ def get_task_rule(body: TaskAdd) -> str:
         return body.rule
     if not body.wants_answer:
         return DEFAULT_RULE
-    if lead := read_terms(body).lead:
+    lead = read_terms(body).lead
+    if lead and not body.needs_person:
         return format_lead_rule(lead)
     if body.margin:
         return f"{format_lead_rule(body.margin)} > {ANSWER_RULE}"

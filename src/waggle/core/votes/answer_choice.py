@@ -3,6 +3,7 @@
 1. The operator's choice applies, and then that of the task's named voters.
 2. Otherwise it is the earliest choice that a device has recorded, so later votes change nothing.
 3. But a choice on which a landed change or an effect relied stands against an earlier one.
+4. A question that needs a person is completed by the operator's choice alone.
 
 Until one is chosen, answer_rule.py says what the question needs.
 """
@@ -23,6 +24,7 @@ from waggle.core.task_actions import (
     build_note_action,
     build_own_answer_action,
     build_reject_action,
+    list_own_answer_actions,
 )
 from waggle.core.votes.answer_rule import QuestionAction, RuleProposal, Terms, propose_next_step
 from waggle.core.votes.answer_tally import Tally
@@ -44,6 +46,8 @@ class AnswerEvidence(Struct, frozen=True, kw_only=True):
     approved: str | None = None
     """The one that a person has chosen."""
     approved_ms: int = 0
+    is_signed: bool = False
+    """Whether an operator has signed that choice."""
     elected: frozenset[str] = frozenset()
     """Those that enough of the named voters have approved."""
     chosen_at: Mapping[str, int] = {}
@@ -84,6 +88,8 @@ class AnswerDecision(Struct, frozen=True):
     """The timestamp at which a device first chose it."""
     approved_ms: int = 0
     """When a person chose it, or 0."""
+    is_signed: bool = False
+    """Whether an operator has signed that choice."""
     correction: str = ""
     """Identifies `chosen` if that person has changed only fields that its digest leaves out."""
     is_disputed: bool = False
@@ -175,10 +181,14 @@ def decide_answer(evidence: AnswerEvidence) -> AnswerDecision:
     for answer in evidence.answers:
         if answer.id == evidence.approved:
             return replace(
-                undecided, chosen=answer, has_choice=True, approved_ms=evidence.approved_ms
+                undecided,
+                chosen=answer,
+                has_choice=True,
+                approved_ms=evidence.approved_ms,
+                is_signed=evidence.is_signed,
             )
     choices = _list_choices(evidence)
-    if not choices:
+    if evidence.terms.needs_person or not choices:
         return _add_hold(undecided)
     if hold := _explain_held_choice(evidence, choices):
         held = replace(undecided, hold_reason=hold, has_choice=True)
@@ -231,6 +241,8 @@ def _add_hold(decision: AnswerDecision) -> AnswerDecision:
 
 def _list_hold_actions(decision: AnswerDecision, needed: QuestionAction) -> tuple[UserAction, ...]:
     """Return how a person can decide a question that needs a judge or a person."""
+    if decision.terms.needs_person:
+        return list_own_answer_actions(decision.task)
     tally = decision.tally
     actions = []
     for option in (tally.viable or tally.conclusions)[:VOTE_CHOICES_MAX]:

@@ -29,6 +29,8 @@ class Terms(Struct, frozen=True, kw_only=True):
     has_check: bool = False
     margin: int = 0
     """Without a lead, by how many samples and approvals together a conclusion must be ahead."""
+    needs_person: bool = False
+    """Whether only an operator's approval decides it, so that no agent or judge is asked."""
 
 
 class QuestionAction(Enum):
@@ -62,6 +64,11 @@ def propose_next_step(
 
     `is_sampling_over` says that the attempts which a question without a lead lacks will not come.
     """
+    if terms.needs_person:
+        return RuleProposal(
+            QuestionAction.ASK_PERSON,
+            "A program has asked this question, and only a person can answer it.",
+        )
     if owing := tally.owing_judges:
         names = format_truncated_list([*map(get_writer_name, owing)], NAMES_SHOWN_MAX)
         return RuleProposal(

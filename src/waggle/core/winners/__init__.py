@@ -2,6 +2,7 @@
 
 leaderboard         reads a task's ballot and ranks its candidates
 chosen_answers      reads the answers to a question, and which one is chosen
+answer_approvals    which answer a person has chosen, with or without a signature
 chosen_digests      one reader's use of the digests that the view keeps for earlier questions
 finished_questions  the questions whose answers need not be read again
 text_versions       which version of its task's text a candidate was made for
@@ -18,6 +19,7 @@ step_result         what a step returns or raises
 reopened            the decisions that a change of trust has undone
 samples             builds the entry of an answer, with the conclusion that counts
 malformed_reasons   why an answer is malformed, as stored and as people read it
+ignored_order       whether votes agree only because the order of a list is ignored
 publishing          publishes an answer, a text or files as a candidate
 operator_decisions  checks and signs the operator's rulings and rejections
 answer_decisions    what those mean for an answer and its dependents

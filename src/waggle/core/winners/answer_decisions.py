@@ -52,8 +52,15 @@ def _find_answer_to_approve(space: LocalSpace, task: Task) -> str:
     if len(distinct) == 1:
         return decision.answers[0].id
     name = shorten_id(task.id)
+    if not distinct:
+        raise WaggleError(
+            "not_found",
+            f"nothing was approved, because task {name} has no answer that can be chosen",
+            f"To read the question, run `waggle show {name}`. Then give your own answer with "
+            f"`waggle approve {name} --text ANSWER`.",
+        )
     raise WaggleError(
-        "ambiguous" if distinct else "not_found",
+        "ambiguous",
         f"nothing was approved, because task {name} has {format_count(len(distinct), 'answer')} "
         "that can be chosen, rather than exactly one",
         f"To list its answers, run `waggle show {name}`. Then approve one of them by its own id, "

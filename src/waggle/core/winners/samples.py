@@ -99,6 +99,8 @@ def _read_conclusion(
     task: Task, text: str, read_value: ReadValue | None, *, is_marked: bool
 ) -> tuple[conclusions.Span, str]:
     """Return where the conclusion of `text` is and its normal form, or raise ValueError."""
+    if is_exact_text(task, text):
+        return (0, len(text)), conclusions.normalize_value(text)
     part, is_marked = locate_answer(text, is_marked=is_marked)
     span = conclusions.locate_conclusion(text, part, is_marked=is_marked)
     conclusion = text[slice(*span)]
@@ -118,6 +120,23 @@ def _read_conclusion(
     if is_marked:
         _refuse_unclear_correction(text[slice(*part)], conclusion)
     return span, key
+
+
+def is_exact_text(task: Task, text: str) -> bool:
+    """Return whether the answer `text` counts as it is written, with its case and its stop.
+
+    A person's words need none of the tidying that lets the replies of models agree.
+    """
+    if not task.body.needs_person:
+        return False
+    if not task.body.schema:
+        return True
+    if json_values.is_json(text):
+        return False
+    try:
+        return answer_schemas.read_value(json_values.encode_json(text), task.body.schema) == text
+    except ValueError:  # the schema wants something other than this string
+        return False
 
 
 def _require_bare_answer(text: str) -> None:

@@ -31,6 +31,8 @@ class DecidedStep(Struct, Generic[T_co], frozen=True, kw_only=True):
     """How another device has decided the same step differently, if one has."""
     self_agreement: str = ""
     """A sentence, if several samples have reached the answer and all are from one model."""
+    by_person: bool = False
+    """Whether an operator has given or approved the answer."""
 
 
 class OpenQuestionError(FailedError):

@@ -46,6 +46,8 @@ class QueueNotice(Model, frozen=True, kw_only=True):
     """The tasks that wait for each other, starting with this one, if that is the reason."""
     answer: str | None = None
     """For a question on hold, the answer that awaits approval or else its first one."""
+    needs_person: bool = False
+    """Whether it is a question that only a person can answer."""
     cause: str = ""
     """`why` without the commands."""
     actions: tuple[UserAction, ...] = ()
@@ -89,6 +91,8 @@ def _build_notice(task: Task, notice: TaskNotice) -> QueueNotice:
 def _add_answer(notice: QueueNotice, decision: AnswerDecision) -> QueueNotice:
     if decision.chosen or decision.conflict:
         return replace(notice, done=True)
+    if decision.terms.needs_person:
+        return replace(notice, needs_person=True)
     if decision.answers:
         return replace(notice, answer=(decision.in_review or decision.answers[0]).id)
     return notice

@@ -10,10 +10,14 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from waggle.base.actions import Reason, TextInput, UserAction
+from waggle.base.actions import Reason, UserAction
 from waggle.base.utils.text import format_count, join_sentences, quote_title, shorten_id
 from waggle.core.state.effect_shapes import EffectTask
-from waggle.core.task_actions import build_drop_action
+from waggle.core.task_actions import (
+    build_drop_action,
+    build_task_show_action,
+    list_own_answer_actions,
+)
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.workqueue.attention.decision_items import (
     add_blocked_yeses,
@@ -77,30 +81,12 @@ def _add_task_facts(
 
 def _build_step_item(task: str, facts: AttentionFacts) -> AttentionItem:
     """Return the item for a shared step that no worker takes, so that it is left to a person."""
-    name = shorten_id(task)
     cause = (
         "A program is waiting for the answer to this question, and no worker on this device will "
         "answer it."
     )
-    answer = UserAction(
-        label="Answer",
-        command="approve",
-        operands=(name,),
-        text=TextInput(caption="Your answer", option="text", placeholder="ANSWER"),
-        outcome="answer it yourself",
-    )
-    reason = Reason(cause, (answer, _build_task_show_action(task, "read the question")))
+    reason = Reason(cause, list_own_answer_actions(task))
     return replace(build_item("answer", task, facts.shared_steps[task], reason), task=task)
-
-
-def _build_task_show_action(task: str, outcome: str) -> UserAction:
-    return UserAction(
-        label="See the task",
-        command="task show",
-        operands=(shorten_id(task),),
-        outcome=outcome,
-        is_reading=True,
-    )
 
 
 def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
@@ -250,7 +236,7 @@ def _build_skipped_routine_item(
     )
     actions: tuple[UserAction, ...] = (
         replace(build_drop_action(task), outcome=f"give up that run's task {shorten_id(task)}"),
-        _build_task_show_action(task, "see what that run is waiting for"),
+        build_task_show_action(task, "see what that run is waiting for"),
     )
     if causes:
         # A problem with an agent, a worker or a landing need not concern this run.

@@ -236,7 +236,7 @@ def _build_notice_item(notice: QueueNotice, facts: AttentionFacts) -> AttentionI
     kind: AttentionKind = "on hold"
     if notice.done:
         kind = "answer conflict"
-    elif notice.answer:
+    elif notice.answer or notice.needs_person:
         kind = "answer"
     reason = Reason(notice.cause, notice.actions)
     if not notice.actions:

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from waggle.base.errors import WaggleError
 from waggle.core.state.question_terms import apply_terms, replace_terms
 from waggle.core.state.task_entries import TaskAdd
+from waggle.core.votes.answer_choice import AnswerEvidence, decide_answer
 from waggle.core.votes.answer_rule import Terms, propose_next_step
 from waggle.core.votes.answer_tally import count_answers
 from waggle.core.votes.ballot import BallotCandidate
@@ -104,6 +105,27 @@ def test_sampling_in_rounds_stops_where_sampling_one_by_one_does(stream, lead, a
 )
 def test_a_check_outranks_the_count(samples, checks, lead, expected):
     assert propose(samples, checks=checks, lead=lead, attempts=4) == expected
+
+
+def test_nothing_but_an_approval_decides_a_question_for_a_person():
+    answers = (build_answer(0, "a", "here/model0"), build_answer(1, "a", "here/model1"))
+    tally = count_answers(
+        answers, authors=frozenset("ab"), votes=[], outcomes=None, requests=(), announced_judges=()
+    )
+    values = {
+        "approved": (None, "a1"),
+        "elected": (frozenset(), frozenset({"a0"})),
+        "chosen_at": ({}, {"a0": 1}),
+        "relied_on_by": ({}, {"a0": "effect"}),
+        "needs_approval": (False, True),
+        "electorate": ((), (JUDGE,)),
+        "terms": [Terms(lead=lead, attempts=4, needs_person=True) for lead in (0, 1, 3)],
+    }
+    for combination in product(*values.values()):
+        fields = dict(zip(values, combination, strict=True))
+        decision = decide_answer(AnswerEvidence(answers=answers, tally=tally, **fields))
+        assert (decision.chosen and decision.chosen.id) == fields["approved"], fields
+        assert decision.propose().action.value == "ask a person"
 
 
 def test_no_vote_rescues_a_conclusion_that_failed_the_check():

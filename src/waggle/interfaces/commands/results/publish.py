@@ -16,6 +16,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_truncated_list, sanitize_line, shorten_id
 from waggle.core.log.format.line import make_key_reused_error
 from waggle.core.log.journal.journal import Written
+from waggle.core.state.reserved_questions import refuse_if_reserved
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_schemas import SCHEMA_BYTES_MAX
 from waggle.core.votes.candidates import Candidate, count_all, get_task_id
@@ -138,6 +139,7 @@ def publish(
             "Nothing was published. Repeat the command with only one of them.",
         )
     resolved_task = _resolve_current_task(context, task)
+    refuse_if_reserved(resolved_task, "nothing was published")
     claims = Claims(confidence=confidence, summary=summary)
     if resolved_task.body.wants_answer:
         return _publish_answer(context, resolved_task, text, file, claims)

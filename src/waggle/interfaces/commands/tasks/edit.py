@@ -21,6 +21,7 @@ from waggle.core.log.journal.identity import is_race_agent
 from waggle.core.state import cycles
 from waggle.core.state.edit_rules import require_task_text, select_superseded_writes
 from waggle.core.state.fences import update_fences
+from waggle.core.state.reserved_questions import require_allowed_edit
 from waggle.core.state.task_entries import (
     FIELDS,
     Field,
@@ -224,6 +225,7 @@ def _write_task_edit(
     """Append an edit and any accompanying entries, and return the ids of the edit and its task."""
     context.space.refuse_if_invited("edit, finish or remove tasks by hand")
     if isinstance(body, TaskEdit):
+        require_allowed_edit(context.resolve_task(body.task), body)
         is_order = bool(body.assignee) and not context.in_race
         body = replace(body, orders_effect=is_order, sandboxed=context.in_race)
         extra_bodies += goal_endings.build_goal_closing(context, body)

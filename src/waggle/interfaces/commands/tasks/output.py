@@ -89,6 +89,8 @@ class TaskShape(Model, frozen=True, kw_only=True):
     """How many independent attempts it asks for, or with a `lead` allows."""
     lead: int = 0
     """By how many samples an answer must be ahead, or 0."""
+    needs_person: bool = False
+    """Whether a program has reserved this question for a person."""
     check: str | None = None
     """The command that the conclusion of an answer must pass."""
     schema: str = ""
@@ -115,6 +117,7 @@ def build_task_model(task: Task, candidate_count: int, stage: TaskStage | None =
         answer=task.body.wants_answer,
         attempts=task.body.attempts,
         lead=task.body.lead,
+        needs_person=task.body.needs_person,
         check=task.body.check,
         schema=task.body.schema,
         explain=task.body.wants_reasoning,
@@ -475,6 +478,8 @@ def _describe_holder(holder: str, until: str | None) -> str:
 
 
 def _list_terms(task: TaskRow) -> list[str]:
+    if task.needs_person:
+        return ["(only a person can answer)"]
     terms = []
     if task.answer:
         terms.append("(answer)")
@@ -507,11 +512,11 @@ def list_annotations(task: TaskRow) -> list[str]:
     if task.waits:
         blockers = [shorten_id(dependency.id) for dependency in task.waits]
         annotations.append(f"waits for {format_truncated_list(blockers, MAX_BLOCKERS_SHOWN)}")
-    if task.assignee:
+    if task.assignee and not task.needs_person:
         annotations.append(f"assigned to {sanitize_line(task.assignee, 40)}")
     if task.onto:
         annotations.append(f"onto {sanitize_line(task.onto, 40)}")
-    if task.review and task.stage not in FINISHED_STAGES:
+    if task.review and not task.needs_person and task.stage not in FINISHED_STAGES:
         annotations.append("needs approval")
     if task.mine == "held" and task.answer and task.attempts > 1:
         annotations.append("you have claimed an attempt")  # The holder may have another one.

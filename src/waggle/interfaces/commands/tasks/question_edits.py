@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec import UNSET
+
 from waggle.core.log.format.entry import Body
 from waggle.core.state.task_entries import TaskEdit, TaskRemove
 from waggle.core.state.tasks import Task
@@ -24,7 +26,7 @@ def warn_about_question_edit(context: Context, body: Body) -> None:
                 "question again and acts on the new answer. To prevent that, give that question "
                 "the answer that you want with `waggle approve`.",
             )
-    elif task.body.step and (body.title or body.prompt is not None):
+    elif task.body.step and (body.title or body.prompt is not UNSET):
         context.emit(
             "warning",
             "The program that asked this question does not see your edit. It will treat the "

@@ -1,0 +1,118 @@
+"""A step with `person=True` waits for a person, and returns what they wrote."""
+
+import asyncio
+from typing import Literal
+
+import pytest
+
+import waggle
+from waggle.core.log.format.entry import Agent
+from waggle.core.log.space import Draft
+from waggle.core.state.task_entries import TaskEdit
+
+
+def ask(space, prompt="Which company?", **options):
+    return asyncio.run(space.decide(prompt, person=True, **{"wait": 0, **options}))
+
+
+def open_question(space, **options):
+    with pytest.raises(waggle.OpenQuestionError, match="waiting for a person") as waiting:
+        ask(space, **options)
+    return waiting.value.task
+
+
+def test_a_wait_that_ends_leaves_one_question_in_the_inbox(space):
+    [task] = {open_question(space, wait=wait) for wait in (0, 0.01)}
+    assert [(item.kind, item.task) for item in space.status().attention] == [("answer", task)]
+    space.approve(task, text="Acme")
+    assert (ask(space).value, ask(space).by_person) == ("Acme", True)
+    assert not space.status().attention
+
+
+def test_identical_calls_each_keep_their_own_limit(space):
+    async def ask_twice():
+        patient = asyncio.create_task(space.decide("Which company?", person=True))
+        with pytest.raises(waggle.OpenQuestionError) as waiting:
+            await space.decide("Which company?", person=True, wait=0)
+        space.approve(waiting.value.task, text="Acme")
+        return await patient
+
+    assert asyncio.run(ask_twice()).value == "Acme"
+
+
+def test_an_agents_answer_to_the_same_prompt_belongs_to_another_step(space):
+    guess = asyncio.run(space.decide("Which company?", agents=[lambda _: "Acme"], lead=1))
+    assert open_question(space) != guess.task
+    space.task.done(guess.task, result=guess.candidate)  # any agent can do that
+    assert not asyncio.run(space.decide("Which company?", shared=True, lead=1)).by_person
+
+
+@pytest.mark.parametrize(
+    ("kind", "text", "value"),
+    [
+        (None, "Acme Inc.", "Acme Inc."),
+        (None, "**Dear Ann**\n\nANSWER: no.\n\nBye", "**Dear Ann**\n\nANSWER: no.\n\nBye"),
+        (str, "Acme Inc.", "Acme Inc."),
+        (Literal["Acme Inc.", "other"], "Acme Inc.", "Acme Inc."),
+        (int, "12", 12),
+        (bool, "No", False),
+    ],
+)
+def test_the_value_is_what_the_person_wrote(space, kind, text, value):
+    space.approve(open_question(space, type=kind), text=text)
+    assert ask(space, type=kind).value == value
+
+
+@pytest.mark.parametrize("correction", ["Acme Inc.", "ACME INC"])
+def test_a_correction_of_a_stop_or_of_case_reaches_later_steps_and_effects(space, correction):
+    space.approve(open_question(space), text="Acme Inc")
+    name = ask(space)
+    space.approve(open_question(space, prompt="Pay them?", after=name), text="yes")
+    space.approve(name.task, text=correction)
+    with pytest.raises(waggle.NotRunError):
+        space.after(name).once("pay", pytest.fail)
+    open_question(space, prompt="Pay them?", after=ask(space))
+
+
+def test_a_question_leaves_the_inbox_while_its_premise_has_no_answer(space):
+    draft = asyncio.run(space.decide("Draft?", agents=[lambda _: "Banned"], lead=1))
+    task = open_question(space, after=draft)
+    space.reject(draft.candidate, reason="too harsh")
+    assert task not in {item.task for item in space.status().attention}
+
+
+def test_no_command_answers_hides_or_rewords_the_question(space):
+    task = open_question(space)
+    for command in (
+        lambda: space.publish(task, text="Acme"),
+        lambda: space.task.done(task),
+        lambda: space.task.edit(task, title="Which company is not it?"),
+        lambda: space.task.edit(task, no_review=True),
+    ):
+        with pytest.raises(waggle.NotAllowedError, match="reserved question"):
+            command()
+    with space.stored() as stored:  # as an older version would
+        stored.append(Draft(body=TaskEdit(task=task, over=(task,), prompt="?")), Agent(name="x"))
+    space.approve(task, text="Acme")
+    with pytest.raises(waggle.NotAllowedError, match="edited its text"):
+        ask(space)
+    space.task.edit(task, state="dropped")
+    assert open_question(space) != task
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"agents": ["claude"]},
+        {"judge": "claude"},
+        {"shared": True},
+        {"check": bool},
+        {"timeout": 5},
+        {"wait": "5"},
+        {"person": False, "shared": True},
+    ],
+)
+def test_an_argument_that_would_have_no_effect_is_refused(space, options):
+    with pytest.raises(waggle.UsageError, match="nothing was asked"):
+        asyncio.run(space.decide("Which company?", **{"person": True, "wait": 0, **options}))
+    assert not space.task.list().tasks
