@@ -9,7 +9,7 @@ import socket
 import subprocess
 import time
 from collections.abc import AsyncIterator, Iterator
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, ExitStack
 from pathlib import Path
 
 import pytest
@@ -21,12 +21,14 @@ from tests.support.gossip.daemons import (
     clones,
     list_titles,
     run_daemon,
+    run_failing,
 )
 from tests.support.race.workspace import run_json_in_process
 
 import waggle
 from waggle.base.errors import WaggleError
 from waggle.core.log.format.entry import Entry
+from waggle.core.log.journal.wakeup import hold_daemon_lock, is_up_running
 from waggle.shapes import TaskAdd
 
 __all__ = ["clones"]
@@ -197,6 +199,35 @@ def test_api_uses_a_running_daemon_and_takes_over_when_that_stops(clones: list[P
                 return titles + await asyncio.wait_for(collect_titles(entries, 1), TIMEOUT_S)
 
     assert asyncio.run(work()) == ["through the first daemon", "through its own"]
+
+
+def test_up_works_beside_a_program_and_takes_over_its_syncing(clones: list[Path]) -> None:
+    clone = clones[0]
+    (clone / "RULES.md").write_text("- No advertising.\n")
+
+    async def start_up_beside_a_program(stack: ExitStack) -> None:
+        async with waggle.open(clone):
+            assert run_json_in_process(clone, "status")["node"]
+            assert not run_json_in_process(clone, "share", "RULES.md")["node"]
+            assert not run_json_in_process(clone, "files")["node"]
+            assert not is_up_running(str(clone / ".git/waggle"))
+            first = stack.enter_context(run_daemon(clone))
+            assert run_json_in_process(clone, "files")["node"]
+            assert f"process {first.pid} " in run_failing(clone, "up", status=9)
+
+    with ExitStack() as stack:
+        asyncio.run(start_up_beside_a_program(stack))
+        stack.enter_context(run_daemon(clones[1]))
+        token = run_json_in_process(clone, "task", "add", "after the program")["token"]
+        assert list_titles(clones[1], token) == ["after the program"]
+
+
+def test_up_of_an_earlier_version_counts_and_is_not_doubled(clones: list[Path]) -> None:
+    store_dir = str(clones[0] / ".git/waggle")
+    with hold_daemon_lock(store_dir, is_up=True):  # the only lock that it holds
+        assert is_up_running(store_dir)
+        assert not run_json_in_process(clones[0], "files")["node"]  # this one watches nothing
+        assert f"process {os.getpid()} " in run_failing(clones[0], "up", status=9)
 
 
 def test_api_raises_busy_if_the_running_daemon_lacks_its_space(clones: list[Path]) -> None:

@@ -130,6 +130,7 @@ HEARTBEATS = LocalFile("beats/{}.db", "heartbeats", Loss.NEWS)
 DAEMON_PID = LocalFile("node.pid", "the daemon", Loss.COORDINATION)
 DAEMON_SCOPE = LocalFile("node.json", "its scope", Loss.COORDINATION)
 DAEMON_PORT = LocalFile("bell", "its port", Loss.COORDINATION)
+UP_PID = LocalFile("up.pid", "`waggle up`", Loss.COORDINATION)
 WATCHER_PORT = LocalFile("bells/{}", "workers' ports", Loss.COORDINATION)
 
 # --- the ledger and effects ----------------------------------------------------------------------

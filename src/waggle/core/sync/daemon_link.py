@@ -95,9 +95,9 @@ def require_served_space(store_dir: str, space: str) -> None:
     if scope is not None and space not in scope.spaces:
         raise WaggleError(
             "busy",
-            f"process {scope.pid} already runs this clone's sync daemon (`waggle up`), but does "
+            f"process {scope.pid} already runs this clone's sync daemon, but does "
             f"not sync the space {space}",
-            f"Stop that process and try again, or restart it with `waggle up --space {space}`.",
+            f"Stop that process and try again, or replace it with `waggle up --space {space}`.",
         )
 
 

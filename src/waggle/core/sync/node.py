@@ -27,6 +27,7 @@ from waggle.core.log.journal.config import (
 from waggle.core.log.journal.wakeup import (
     WakeupListener,
     hold_daemon_lock,
+    is_daemon_in_program,
     is_daemon_running,
 )
 from waggle.core.log.space import LocalSpace
@@ -100,8 +101,13 @@ class SyncDaemon:
         report: Callable[[DaemonEvent], None] = lambda _: None,
         *,
         make_detector: Callable[[], FailureDetector[AgentKey]],
+        is_up: bool = False,
     ) -> None:
-        """Set up the daemon. `make_detector` creates the failure detector of each space."""
+        """Set up the daemon, for `waggle up` if `is_up` and otherwise for a program.
+
+        `make_detector` creates the failure detector of each space.
+        """
+        self._is_up = is_up
         self.config = config
         self.report = report
         self.sessions: dict[str, SpaceSession] = {}
@@ -118,7 +124,7 @@ class SyncDaemon:
         async with AsyncExitStack() as stack:
             spaces = [stack.enter_context(self._open_space(name)) for name in self.config.spaces]
             first_space = spaces[0]
-            stack.enter_context(hold_daemon_lock(first_space.store_dir))
+            stack.enter_context(hold_daemon_lock(first_space.store_dir, is_up=self._is_up))
             replica = first_space.replica
             wakeup = WakeupListener(first_space.store_dir)
             stack.callback(wakeup.close)
@@ -170,7 +176,8 @@ class SyncDaemon:
     async def serve_or_stand_by(self, store_dir: str) -> AsyncIterator[None]:
         """Run within this context, or leave that to the replica's daemon for as long as it runs.
 
-        Raise `busy` if that daemon does not serve the first of the spaces.
+        A program raises `busy` if that daemon does not serve the first of the spaces, and `up` does
+        if that daemon may be another `up`.
         """
         async with AsyncExitStack() as stack:
             try:
@@ -178,10 +185,33 @@ class SyncDaemon:
             except BusyError:
                 if not is_daemon_running(store_dir):
                     raise
-                daemon_link.require_served_space(store_dir, self.config.spaces[0])
+                if not self._is_up:
+                    daemon_link.require_served_space(store_dir, self.config.spaces[0])
+                elif is_daemon_in_program(store_dir):
+                    self._report_standby(store_dir)
+                else:
+                    raise
                 executors = await stack.enter_async_context(Executors(self._open_space).run())
                 executors.start_task(self._take_over_when_free(store_dir))
             yield
+
+    def _report_standby(self, store_dir: str) -> None:
+        """Say that a program syncs in place of `up`, and whether it leaves anything out."""
+        self._emit_event(
+            "open",
+            "A program is already running the sync daemon, with its own settings. `waggle up` does "
+            "everything else now, and takes over the syncing when that program ends.",
+        )
+        scope = daemon_link.read_daemon_scope(store_dir)
+        if scope is None:  # the program is still starting
+            return
+        for space in self.config.spaces:
+            if not scope.covers(space, self.config.remotes):
+                self._emit_event(
+                    "warning",
+                    f"That program leaves out the space {space} or one of the remotes. To sync "
+                    "them now, restart the program while `waggle up` is running.",
+                )
 
     async def _take_over_when_free(self, store_dir: str) -> None:
         while True:
@@ -297,7 +327,7 @@ def get_discovery_dir(environ: Mapping[str, str]) -> str:
     return local_files.FALLBACK_ADDRESSES.get_path(get_cache_dir(environ))
 
 
-def create_daemon(
+def create_daemon(  # noqa: PLR0913 - the arguments are independent
     open_space: Callable[[str], LocalSpace],
     spaces: Sequence[str],
     cwd: str,
@@ -307,6 +337,7 @@ def create_daemon(
     offline: bool = False,
     timeout_s: float = 120.0,
     report: Callable[[DaemonEvent], None] = lambda _: None,
+    is_up: bool = False,
 ) -> SyncDaemon:
     """Return a sync daemon for `spaces` that is not running yet.
 
@@ -333,7 +364,7 @@ def create_daemon(
                     text=f"config.toml, [live]: {format_unknown_settings(unknown_keys)}",
                 )
             )
-    return SyncDaemon(open_space, daemon_config, report, make_detector=FailureDetector)
+    return SyncDaemon(open_space, daemon_config, report, make_detector=FailureDetector, is_up=is_up)
 
 
 def _resolve_remotes(space: LocalSpace, remote_names: Sequence[str], cwd: str) -> list[Remote]:

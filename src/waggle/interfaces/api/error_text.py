@@ -23,7 +23,7 @@ from waggle.interfaces.commands.parameters import (
 
 NON_METHOD_COMMANDS = {
     "race": "`await waggle.race()`",
-    "up": "`async with waggle.open()`",
+    "up": "the command line, or `async with waggle.open()` if you only need to sync",
     "demo": "the command line",
     "mcp": "the command line, because it takes over stdin and stdout",
     "completion": "the command line",

@@ -165,7 +165,8 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     """The last claim of each worker on another device that holds or has left an unfinished task."""
     synced_ms: int = 0
     """When this device last received everything that a remote or a connected device had."""
-    has_daemon: bool = False
+    has_up: bool = False
+    """Whether `waggle up` is running in this clone."""
     is_landing: bool = False
     """Whether a landing was under way in this clone while the queues were read."""
 

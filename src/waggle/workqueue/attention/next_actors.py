@@ -150,7 +150,7 @@ class _ActorRules:
 
     def _find_effect_runner(self) -> Actor:
         """Return who runs the effects that this device offers."""
-        return _WORKER if self._facts.has_worker or self._facts.has_daemon else _NO_WORKER
+        return _WORKER if self._facts.has_worker or self._facts.has_up else _NO_WORKER
 
     def _find_effect_actor(self, task: str) -> Actor:
         effect, facts = self._effects[task], self._facts

@@ -74,7 +74,7 @@ def iter_lost_worker_items(
     for device, worker in lost.items():
         if tasks:
             waiting = format_count(len(tasks), "task")
-        elif routines and device == facts.replica and not facts.has_daemon:
+        elif routines and device == facts.replica and not facts.has_up:
             waiting = format_count(len(routines), "routine")
         else:
             continue

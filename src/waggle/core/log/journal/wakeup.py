@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from waggle.base.errors import BusyError, WaggleError
@@ -30,6 +30,7 @@ DRAIN_MAX = 1024
 DAEMON_LOCK_WAIT_MS = 500
 """How long a listener waits for its lock, which `is_lock_held` holds briefly."""
 LOOPBACK = "127.0.0.1"
+_PROGRAM_LOCK = "node-program"
 
 
 def wake_daemon(store_dir: str) -> None:
@@ -148,18 +149,37 @@ def _get_watcher_lock(name: str) -> str:
 
 
 @contextmanager
-def hold_daemon_lock(store_dir: str) -> Iterator[None]:
+def hold_daemon_lock(store_dir: str, *, is_up: bool = False) -> Iterator[None]:
     """Hold the lock that makes this process the store's only sync daemon.
 
-    The lock is released if the process dies. Raise `busy` after DAEMON_LOCK_WAIT_MS if another
-    process holds it, and `environment` if the store is not writable.
+    `is_up` says whether the process is `waggle up`, rather than a program that only syncs. The lock
+    is released if the process dies. Raise `busy` after DAEMON_LOCK_WAIT_MS if another process holds
+    it, and `environment` if the store is not writable.
     """
-    path = local_files.DAEMON_PID.get_path(store_dir)
+    role = f"the sync daemon, which syncs {store_dir} in the background"
+    with ExitStack() as stack:
+        stack.enter_context(_hold_role(store_dir, "node", local_files.DAEMON_PID, role))
+        if not is_up:
+            stack.enter_context(hold_lock(store_dir, _PROGRAM_LOCK))
+        yield
+
+
+def hold_up_lock(store_dir: str) -> AbstractContextManager[None]:
+    """Hold the lock that makes this process the store's only `up`; raise as `hold_daemon_lock`."""
+    return _hold_role(store_dir, "up", local_files.UP_PID, f"`waggle up` for {store_dir}")
+
+
+@contextmanager
+def _hold_role(
+    store_dir: str, lock: str, pid_file: local_files.LocalFile, role: str
+) -> Iterator[None]:
+    """Hold `lock` and write `pid_file`, or raise `busy` with the process that runs `role`."""
+    path = pid_file.get_path(store_dir)
     with ExitStack() as stack:
         try:
-            stack.enter_context(hold_lock(store_dir, "node", DAEMON_LOCK_WAIT_MS))
+            stack.enter_context(hold_lock(store_dir, lock, DAEMON_LOCK_WAIT_MS))
         except BusyError as error:
-            raise _make_daemon_running_error(store_dir, path) from error
+            raise _make_already_running_error(path, role) from error
         write_private_file(path, str(os.getpid()))
         try:
             yield
@@ -168,23 +188,34 @@ def hold_daemon_lock(store_dir: str) -> Iterator[None]:
                 os.remove(path)
 
 
-def _make_daemon_running_error(store_dir: str, path: str) -> WaggleError:
+def _make_already_running_error(pid_path: str, role: str) -> WaggleError:
     try:
-        holder = f"process {int(read_file(path))}"
+        holder = f"process {int(read_file(pid_path))}"
     except (OSError, ValueError):
         holder = "another process"  # it has just started and has not written its pid yet
     return WaggleError(
         "busy",
-        f"nothing was started, because {holder} is already running the sync daemon, which syncs "
-        f"{store_dir} in the background",
-        "All commands work while it is running. To run the daemon here instead, stop that "
-        "process first.",
+        f"nothing was started, because {holder} is already running {role}",
+        "All commands work while it is running. To run it here instead, stop that process first.",
     )
 
 
 def is_daemon_running(store_dir: str) -> bool:
-    """Return whether the store's sync daemon is running."""
+    """Return whether the store's sync daemon is running, in `waggle up` or in a program."""
     return is_lock_held(store_dir, "node")
+
+
+def is_daemon_in_program(store_dir: str) -> bool:
+    """Return whether the store's sync daemon is known to run in a program, which only syncs."""
+    return is_lock_held(store_dir, _PROGRAM_LOCK)
+
+
+def is_up_running(store_dir: str) -> bool:
+    """Return whether `waggle up` is running, which also serves requests and starts routines."""
+    if is_lock_held(store_dir, "up"):
+        return True
+    # Up to version 0.29, `up` holds only the daemon's lock.
+    return is_daemon_running(store_dir) and not is_daemon_in_program(store_dir)
 
 
 def is_lock_held(store_dir: str, name: str) -> bool:

@@ -19,7 +19,7 @@ from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.core.ledger.effect_doubts import list_doubts
 from waggle.core.log.journal.identity import get_user_name
-from waggle.core.log.journal.wakeup import is_daemon_running
+from waggle.core.log.journal.wakeup import is_up_running
 from waggle.core.log.space import LocalSpace
 from waggle.core.membership.agent_status import list_agents
 from waggle.core.state import claims, steps, task_lists
@@ -140,7 +140,7 @@ def _read_device_facts(context: Context) -> AttentionFacts:
         workers=read_worker_notes(space.store_dir),
         worker_records=read_worker_records(space.store_dir),
         synced_ms=read_last_sync_ms(space),
-        has_daemon=is_daemon_running(space.store_dir),
+        has_up=is_up_running(space.store_dir),
         block=find_start_block(space),
         fact_conflicts=FACTS.list_conflicts(space.refresh_view()),
         task_conflicts=list(_iter_task_conflicts(space)),

@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from waggle.base.utils.signals import get_termination_signals, schedule_on_signal
 from waggle.base.utils.text import format_count, join_sentences, sanitize_line
+from waggle.core.log.journal.wakeup import hold_up_lock
 from waggle.core.log.space import LocalSpace
 from waggle.core.sync.node import create_daemon
 from waggle.core.sync.space_session import DaemonEvent
@@ -77,7 +78,8 @@ def up(
     agent or a task asks for one. It also adds the tasks of the routines in .waggle.toml when they
     are due. It does not do those tasks itself: that needs `waggle work`.
     """
-    return asyncio.run(_run_daemon(context, remotes, offline=offline, timeout_s=timeout))
+    with hold_up_lock(context.repository.store_dir):
+        return asyncio.run(_run_daemon(context, remotes, offline=offline, timeout_s=timeout))
 
 
 async def _run_daemon(
@@ -98,6 +100,7 @@ async def _run_daemon(
         offline=offline,
         timeout_s=timeout_s,
         report=report_event,
+        is_up=True,
     )
 
     def report_effect(message: str) -> None:
@@ -111,13 +114,17 @@ async def _run_daemon(
         ]
         if is_package_present("workqueue"):
             stop_functions.append(start_routines(context, remotes, offline=offline))
-        async with daemon.serve():
+        async with daemon.serve_or_stand_by(context.repository.store_dir):
             await stop.wait()
             for stop_function in stop_functions:
                 await asyncio.to_thread(stop_function)
-            views = [session.space.view for session in daemon.sessions.values()]
-            entries = sum(head.seq for view in views for head in view.get_accepted_heads().values())
-    return DaemonStopped(entries=entries)
+    return DaemonStopped(entries=sum(_count_accepted_entries(context, name) for name in spaces))
+
+
+def _count_accepted_entries(context: Context, space_name: str) -> int:
+    with context.open_space(space_name) as space:
+        space.refresh_view()
+        return sum(head.seq for head in space.view.get_accepted_heads().values())
 
 
 @contextmanager

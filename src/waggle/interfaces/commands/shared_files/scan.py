@@ -1,4 +1,4 @@
-"""Scans shared files from a command, so that they stay in sync without the sync daemon."""
+"""Scans shared files from a command, so that they stay in sync without `waggle up`."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils import local_files
+from waggle.core.log.journal.wakeup import is_lock_held, is_up_running
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
 
 if TYPE_CHECKING:
@@ -25,10 +26,25 @@ def may_share_files(context: Context) -> bool:
     return local_files.FILE_VERSIONS.exists(context.repository.store_dir)
 
 
+def wait_until_watched(context: Context) -> bool:
+    """Return whether `waggle up` watches the shared files. Give it time to begin."""
+    from waggle.core.files.watcher import LOCK_NAME
+
+    store_dir = context.repository.store_dir
+    for _ in range(int(SETTLE_TIMEOUT_S / _POLL_INTERVAL_S)):
+        if not is_up_running(store_dir):
+            break
+        if is_lock_held(store_dir, LOCK_NAME):
+            return True
+        with context.space.snapshots.suspend():
+            time.sleep(_POLL_INTERVAL_S)
+    return False  # it may be running and unable to watch them, as in a linked worktree
+
+
 def sync_shared_files(context: Context, *, wait_until_stable: bool = False) -> None:
     """Save local edits to shared files and write incoming ones, if any files are shared.
 
-    If the sync daemon is running, it does this instead. `wait_until_stable` waits for files that
+    If `waggle up` is running, it does this instead. `wait_until_stable` waits for files that
     were just written. Errors become warnings and do not fail the command.
     """
     if not may_share_files(context):

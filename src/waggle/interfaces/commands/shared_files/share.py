@@ -47,7 +47,6 @@ from waggle.core.files.textmerge.merge import Text
 from waggle.core.files.wanted_text import load_wanted_text
 from waggle.core.files.watcher import require_main_worktree
 from waggle.core.log.format.device_labels import format_device
-from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.state.file_modes import ReplayableSave, list_replayable_saves, load_stamp_history
 from waggle.core.state.file_saves import FileSave, list_file_saves, list_saved_paths
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context, Durable
@@ -59,7 +58,7 @@ from waggle.interfaces.commands.shared_files.doubt_reader import (
     find_doubts_or_warn,
     format_path_argument,
 )
-from waggle.interfaces.commands.shared_files.scan import sync_shared_files
+from waggle.interfaces.commands.shared_files.scan import sync_shared_files, wait_until_watched
 from waggle.interfaces.registry import is_package_present
 
 FileArg = Annotated[str, arg("FILE", "a shared file")]
@@ -77,7 +76,7 @@ class SharedItems(Model, frozen=True, kw_only=True):
 
     items: tuple[str, ...]
     node: bool
-    """Whether a sync daemon is watching them."""
+    """Whether `waggle up` is watching them."""
     empty: tuple[str, ...] = ()
     """The paths that were just shared but hold no file to share yet."""
     stamped: tuple[str, ...] = ()
@@ -242,7 +241,7 @@ def _describe_shared_items(
     db = context.space.refresh_view()
     return SharedItems(
         items=tuple(items),
-        node=is_daemon_running(context.space.store_dir),
+        node=wait_until_watched(context),
         empty=tuple(path for path in added if not disk.list_files([path])),
         stamped=tuple(path for path in items if load_stamp_history(db, path).is_stamped),
         stamp_pending=tuple(pending),
@@ -352,7 +351,7 @@ def _format_files(result: SharedList) -> Iterator[str]:
         yield f"{localize_time(notice.at)}  {sanitize_line(notice.path)}: {words}"
     if not result.node:
         yield (
-            "The sync daemon is not running, so waggle reads the shared files only during "
+            "Nothing is watching the shared files, so waggle reads them only during "
             "commands such as this one. If a file is written twice in between, waggle sees only "
             "the last write. To watch the files continuously, run `waggle up`."
         )
@@ -383,7 +382,7 @@ def files(context: Context) -> SharedList:
             )
             for notice in notices
         ),
-        node=is_daemon_running(context.space.store_dir),
+        node=wait_until_watched(context),
         doubts=doubts,
         suggested=_suggest_stamps(context, doubts),
     )

@@ -8,14 +8,14 @@ from collections.abc import Sequence
 from waggle.base.utils.text import sanitize_line
 from waggle.core.files.disk import SharedFiles, UnshareableFileError, find_shared_root
 from waggle.core.files.textmerge.stamp import split_off_stamp
-from waggle.core.log.journal.wakeup import is_daemon_running
+from waggle.core.log.journal.wakeup import is_up_running
 from waggle.core.log.space import Draft
 from waggle.core.state.file_modes import FileMode, load_stamp_history
 from waggle.core.state.file_saves import list_saved_paths
 from waggle.interfaces.commands.context import Context
 
 DAEMON_WAIT_S = 6.0
-"""The longest that `share` waits for the sync daemon to add or remove stamps."""
+"""The longest that `share` waits for `waggle up` to add or remove stamps."""
 _POLL_INTERVAL_S = 0.1
 
 
@@ -33,11 +33,11 @@ def record_modes(context: Context, shared_paths: Sequence[str], *, stamp: bool) 
 
 
 def wait_for_stamps(context: Context, disk: SharedFiles, shared_paths: Sequence[str]) -> list[str]:
-    """Give the sync daemon time to add or remove stamps, and return the files that it has not."""
+    """Give `waggle up` time to add or remove stamps, and return the files that it has not."""
     lagging = sorted(disk.list_files(shared_paths))
     for _ in range(int(DAEMON_WAIT_S / _POLL_INTERVAL_S)):
         lagging = [path for path in lagging if _lags(context, disk, path)]
-        if not lagging or not is_daemon_running(context.space.store_dir):
+        if not lagging or not is_up_running(context.space.store_dir):
             break
         with context.space.snapshots.suspend():
             time.sleep(_POLL_INTERVAL_S)

@@ -29,6 +29,7 @@ from waggle.base.utils.text import (
 )
 from waggle.core.files.doubts import FileDoubts
 from waggle.core.log.format.device_labels import format_device
+from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.state.retirement import get_retired_replicas
@@ -359,7 +360,7 @@ def status(context: Context) -> StatusShape:
         entries=head,
         unsealed=head - space.journal.get_committed_seq(space.name),
         admitted=admitted,
-        node=facts.has_daemon,
+        node=is_daemon_running(space.store_dir),
         remotes=remotes,
         replicas=dict(sorted(acknowledged.items())),
         spread=compute_replication_ranges(

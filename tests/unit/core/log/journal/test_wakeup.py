@@ -158,7 +158,7 @@ def test_killed_daemon_leaves_harmless_file_and_next_daemon_works(tmp_path: Path
         wake_daemon(str(tmp_path))
         assert wait_for_wakeup(wakeup_listener)
         wakeup_listener.close()
-    assert sorted(os.listdir(tmp_path)) == ["node.lock"]
+    assert sorted(os.listdir(tmp_path)) == ["node-program.lock", "node.lock"]
 
 
 def test_closing_keeps_another_daemons_file(tmp_path: Path) -> None:
