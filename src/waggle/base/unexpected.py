@@ -7,10 +7,18 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from errno import EACCES, EDQUOT, EIO, ENOSPC, EROFS
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import InternalError, WaggleError
 
 _PACKAGE_DIR = os.path.dirname(os.path.dirname(__file__))
 _REMOVABLE_PACKAGES = ("isolation", "testrunner", "agents", "workqueue", "forge", "interfaces.web")
+
+
+class ReplacedImportError(InternalError, ImportError):
+    """An import failed after an upgrade. A program may be written to catch either base class."""
+
+    def __reduce__(self) -> tuple[type[WaggleError], tuple[str, str, str]]:
+        """Keep both base classes on the way out of a process pool."""
+        return ReplacedImportError, (self.code, self.message, self.next_step)
 
 
 def _identify_installation() -> tuple[int, int] | None:
@@ -60,6 +68,8 @@ def explain_failed_imports() -> Iterator[None]:
     """Raise a WaggleError for an import that fails because files were deleted or replaced."""
     try:
         yield
+    except ReplacedImportError:  # an inner block has explained it
+        raise
     except ImportError as error:
         if _is_own_import(error) and (_find_deleted_package(error) or _is_installation_replaced()):
             raise wrap_unexpected_error(error, "") from error
@@ -84,7 +94,8 @@ def wrap_unexpected_error(error: BaseException, report_hint: str) -> WaggleError
         )
     message = f"{type(error).__name__}: {error}"
     if _is_installation_replaced():
-        return WaggleError(
+        error_class = ReplacedImportError if isinstance(error, ImportError) else WaggleError
+        return error_class(
             "internal",
             f"waggle's files were replaced while this process was running, and then it failed with "
             f"{message}",

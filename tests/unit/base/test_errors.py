@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from waggle.base import errors
+from waggle.base import errors, unexpected
 from waggle.base.errors import ERROR_KINDS, DamagedError, WaggleError
 from waggle.base.git.subprocess_git import MissingObjectError
 from waggle.base.unexpected import wrap_unexpected_error
@@ -102,6 +102,19 @@ def test_error_code_literal_lists_every_code() -> None:
     assert codes is not None
     literal_codes = {node.value for node in ast.walk(codes) if isinstance(node, ast.Constant)}
     assert literal_codes == ERROR_KINDS.keys()
+
+
+def test_import_that_fails_after_an_upgrade_is_both_errors_and_explained_once(monkeypatch) -> None:
+    monkeypatch.setattr(unexpected, "_INSTALLATION_AT_START", (0, 0))
+    monkeypatch.setattr(unexpected, "_is_own_import", lambda _error: True)
+    explain = unexpected.explain_failed_imports
+    with pytest.raises(ImportError) as caught, explain(), explain():
+        raise ImportError("gone")
+    copy = pickle.loads(pickle.dumps(caught.value))  # noqa: S301
+    assert isinstance(copy, ImportError)
+    assert copy.code == "internal"
+    assert str(copy).count("files were replaced") == 1
+    assert not isinstance(wrap_unexpected_error(KeyError("x"), ""), ImportError)
 
 
 def test_disk_errors_are_not_reported_as_internal() -> None:

@@ -225,8 +225,9 @@ for call in (
     lambda: space.status(),
     lambda: waggle.NothingHappenedError,
 ):
-    with raises(waggle.InternalError, "files were replaced"):
-        call()
+    for error_class in (waggle.InternalError, ImportError):
+        with raises(error_class, "files were replaced"):
+            call()
 """
 
 
