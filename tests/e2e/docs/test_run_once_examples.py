@@ -12,6 +12,7 @@ import tomllib
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from examples.once.service import Service
@@ -104,6 +105,23 @@ def test_early_or_inconclusive_probe_leaves_the_effect_in_doubt(tmp_path: Path) 
         assert "probe" not in inconclusive.value.next_step
         assert effect_dir.begin(request).attempt == 2
     world.close()
+
+
+def test_saga_example_is_retried_at_first_and_rolls_back_later(top: Path) -> None:
+    (source,) = extract_code_blocks("python", "Undo earlier steps when one fails")
+    example = {}
+    exec(source, example)  # noqa: S102 - the manual's own code
+    refusal = waggle.NothingHappenedError
+    forum = Mock(**{"show.return_value": None})
+    forum.hide.side_effect = [refusal, None]
+    forum.mail.side_effect = [None, refusal]
+    with waggle.open(top) as space:
+        space.ledger.init()
+        for error in (refusal, refusal, waggle.FailedError):
+            with pytest.raises(error):
+                example["take_down"](space, forum, 7, ["ann", "bob"])
+    assert [call[0] for call in forum.mock_calls] == ["hide", "hide", "mail", "mail", "show"]
+    assert "takedown-7  undone" in run_shell(top, "waggle effects --all")
 
 
 def test_documented_settings_are_valid(tmp_path: Path) -> None:

@@ -6,8 +6,10 @@ import asyncio
 import subprocess
 import sys
 import threading
+import warnings
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -118,6 +120,39 @@ def test_completed_saga_is_not_undone_by_a_later_error(space: Space) -> None:
     with pytest.raises(TimeoutError):
         run_trip_variant(space, log, partial(raise_error, TimeoutError()))
     assert log == ["hotel", "car"]
+
+
+@pytest.mark.parametrize("is_caught", [False, True])
+def test_saga_whose_first_step_did_nothing_can_be_run_again(space, is_caught):
+    caught = [NothingHappenedError] if is_caught else []
+    with suppress(NothingHappenedError), space.saga("trip") as saga, suppress(*caught):
+        saga.step("hotel", partial(raise_error, NothingHappenedError()))
+    log: list[str] = []
+    with pytest.raises(NothingHappenedError):
+        run_trip(space, log, partial(raise_error, NothingHappenedError()))
+    assert log == ["hotel", "no hotel"], "a later step still rolls back"
+
+    space.once("word", lambda: "undone")
+    undone = [row.key for row in space.effects(all=True).effects if row.undone]
+    assert undone == ["trip", "trip/hotel"]
+
+
+def test_repeated_step_name_warns_and_undoes_only_what_ran(space: Space) -> None:
+    log: list[str] = []
+
+    def mail_both() -> None:
+        with space.saga("notice") as saga:
+            for user in ("ann", "bob"):
+                undo = partial(lambda name, _: book(log, f"no {name}"), user)
+                assert saga.step("mail", partial(book, log, user), undo=undo) == "ann"
+            raise TimeoutError
+
+    with warnings.catch_warnings(action="error"), pytest.raises(UserWarning):
+        mail_both()
+    assert log == ["ann"], "even a warning that is raised does not roll back"
+    with pytest.warns(UserWarning, match="step named 'mail'"), pytest.raises(TimeoutError):
+        mail_both()
+    assert log == ["ann", "no ann"]
 
 
 def test_killed_step_blocks_the_saga_until_it_is_resolved(

@@ -2,18 +2,20 @@
 
 The log shows each attempt that ended in doubt, and its resolution. Only the ledger shows that a
 device never reported back, or what an earlier version has resolved, so this device also keeps what
-it last read there.
+it last read there. For an attempt of this device that has no end, it also observes the lock.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils import local_files
+from waggle.core.ledger.local_attempts import observe_outcome
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import (
     list_doubted_effects,
@@ -22,6 +24,7 @@ from waggle.core.state.effects import (
 )
 
 if TYPE_CHECKING:
+    from waggle.core.ledger.base import Ledger
     from waggle.core.ledger.effects import Effect
 
 MESSAGE_CHARS_MAX = 200
@@ -36,6 +39,8 @@ class EffectDoubt(Struct, frozen=True, kw_only=True):
     at_ms: int
     message: str
     """The end of its error output."""
+    is_killed: bool = False
+    """Whether it is the last attempt in the logs, and this device sees that its process is gone."""
 
 
 class _LedgerReading(Struct, frozen=True):
@@ -66,16 +71,22 @@ def list_doubts(space: LocalSpace) -> list[EffectDoubt]:
 def _list_logged_doubts(space: LocalSpace) -> list[EffectDoubt]:
     view = space.read_snapshot()
     doubts = []
-    for key in list_doubted_effects(view.db):
+    for key in list_doubted_effects(view.db, space.replica):
         attempts = [item for item in list_logged_attempts(view.db, key) if view.trusts(item.runner)]
-        last = attempts[-1] if attempts else None
-        if last and last.outcome and last.outcome.state == "in doubt":
-            message = _shorten_message(last.outcome.said)
-            doubts.append(
-                EffectDoubt(
-                    key=key, run=last.run, runner=last.runner, at_ms=last.at_ms, message=message
-                )
+        if not attempts:
+            continue
+        last = attempts[-1]
+        outcome = last.outcome or observe_outcome(space, key, last.run, last.runner)
+        if outcome and outcome.state == "in doubt":
+            doubt = EffectDoubt(
+                key=key,
+                run=last.run,
+                runner=last.runner,
+                at_ms=last.at_ms,
+                message=_shorten_message(outcome.said),
+                is_killed=last.outcome is None,
             )
+            doubts.append(doubt)
     return doubts
 
 
@@ -83,11 +94,31 @@ def _shorten_message(text: str) -> str:
     return text.strip()[-MESSAGE_CHARS_MAX:]
 
 
-def record_ledger_reading(space: LocalSpace, stored: Mapping[str, Effect | None]) -> None:
-    """Keep the doubts among all effects that the ledger has `stored`, by their keys there."""
-    from waggle.core.ledger.effects import PREFIX, find_lost_attempt  # slow to load
+def apply_observed_outcome(space: LocalSpace, key: str, record: Effect) -> Effect:
+    """Return the ledger's `record` of `key`, with its end if only this device has seen that."""
+    from waggle.core.ledger.effects import apply_outcome  # slow to load
 
-    records = {key.removeprefix(PREFIX): record for key, record in stored.items() if record}
+    if record.state != "running":
+        return record
+    outcome = observe_outcome(space, key, record.run, record.runner)
+    return record if outcome is None else apply_outcome(record, outcome)
+
+
+def fetch_effects(space: LocalSpace, ledger: Ledger) -> dict[str, Effect]:
+    """Return all effects in `ledger` by key, as this device sees them, and keep their doubts."""
+    from waggle.core.ledger.effects import PREFIX, decode_effect  # slow to load
+
+    records = {}
+    for path, value in ledger.fetch_values(PREFIX).items():
+        key = path.removeprefix(PREFIX)
+        records[key] = apply_observed_outcome(space, key, decode_effect(value))
+    _record_reading(space, records)
+    return records
+
+
+def _record_reading(space: LocalSpace, records: Mapping[str, Effect]) -> None:
+    from waggle.core.ledger.effects import find_lost_attempt  # slow to load
+
     doubts = tuple(
         EffectDoubt(
             key=key,
@@ -116,14 +147,9 @@ def record_ledger_reading(space: LocalSpace, stored: Mapping[str, Effect | None]
 def reread_ledger(space: LocalSpace) -> None:
     """Update the reading from the ledger. If that is missing or unreachable, keep the last one."""
     from waggle.core.ledger import factory  # slow to load
-    from waggle.core.ledger.effects import PREFIX, decode_optional_effect
 
-    try:
-        values = factory.open_ledger(space).fetch_values(PREFIX)
-    except WaggleError:  # `waggle effects` reports that
-        return
-    stored = {key: decode_optional_effect(value) for key, value in values.items()}
-    record_ledger_reading(space, stored)
+    with suppress(WaggleError):  # `waggle effects` reports that
+        fetch_effects(space, factory.open_ledger(space))
 
 
 def _load_reading(space: LocalSpace) -> _LedgerReading:

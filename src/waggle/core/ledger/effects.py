@@ -13,7 +13,7 @@ The state `done` is final. An outcome applies only to its own attempt.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
@@ -27,6 +27,10 @@ EXIT_NOTHING_HAPPENED = 75
 CLOCK_SKEW_MS = 5 * 60 * 1000
 """The largest tolerated difference between the clocks of two devices."""
 PREFIX = "effect/"
+SAGA_DONE = '"done"'
+SAGA_UNDONE = '"undone"'
+"""The outcomes of a saga, which the record under its name has as its output."""
+UNDO_SUFFIX = "/undo"
 EARLIER_RUNS_MAX = 16
 UNREPORTED_WARNING = (
     "The device that started the effect has not reported that it ended, and may only be asleep. "
@@ -169,6 +173,27 @@ def apply_outcome(effect: Effect, outcome: EffectOutcome) -> Effect:
 def is_overdue(effect: Effect, now_ms: int) -> bool:
     """Return whether a running effect is past its deadline, allowing for clock skew."""
     return 0 < effect.until_ms < now_ms - CLOCK_SKEW_MS
+
+
+def select_undone_keys(records: Mapping[str, Effect]) -> set[str]:
+    """Return the sagas among `records` that have rolled back, and their steps that were undone."""
+    sagas = {key for key, record in records.items() if _is_rollback(record)}
+    undone = set(sagas)
+    for key, record in records.items():
+        if record.state != "done" or not key.endswith(UNDO_SUFFIX):
+            continue
+        step = key.removesuffix(UNDO_SUFFIX)
+        # The names of both a saga and a step may contain slashes.
+        parents = (step[:index] for index, char in enumerate(step) if char == "/")
+        if not sagas.isdisjoint(parents):
+            undone.add(step)
+    return undone
+
+
+def _is_rollback(record: Effect) -> bool:
+    # A function may return the same word. A saga's outcome has no arguments and takes no time.
+    is_outcome = not record.arguments and record.first_ms == record.ended_ms
+    return is_outcome and record.state == "done" and record.out == SAGA_UNDONE
 
 
 def merge_effects(first: Effect, second: Effect) -> Effect:

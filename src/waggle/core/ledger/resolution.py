@@ -17,6 +17,7 @@ from waggle.core.ledger.effects import (
     encode_effect,
     find_lost_attempt,
 )
+from waggle.core.ledger.local_attempts import observe_outcome
 from waggle.core.ledger.logged_attempts import list_possible_attempts
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
@@ -46,7 +47,8 @@ def resolve_effect(
         # Whoever resolved it first had not heard of its task, or could not write for it.
         _report_to_tasks(space, key, by, is_done=is_done)
         return state
-    stored = require_resolvable(key, record, is_over=is_done or is_runner_gone)
+    is_over = is_done or is_runner_gone or _has_ended_here(space, key, record)
+    stored = require_resolvable(key, record, is_over=is_over)
     outcome = EffectOutcome(state=state, ended_ms=space.runtime.now_ms(), said=note)
     try:
         ledger.put(ledger_key, encode_effect(apply_outcome(stored, outcome)), value)
@@ -75,6 +77,14 @@ def record_resolution(
         space.append(Draft(body=resolution), by)
 
 
+def _has_ended_here(space: LocalSpace, key: str, record: Effect | None) -> bool:
+    """Return whether this device sees that the attempt in `record` has ended without success."""
+    if record is None:
+        return False
+    outcome = observe_outcome(space, key, record.run, record.runner)
+    return outcome is not None and outcome.state != "done"
+
+
 def _restore_lost_attempt(space: LocalSpace, key: str, record: Effect | None) -> Effect | None:
     """Return `record`, or that of an attempt which a log shows and a restored ledger lacks."""
     if record is not None and record.state != "open":
@@ -97,7 +107,7 @@ def _restore_lost_attempt(space: LocalSpace, key: str, record: Effect | None) ->
 def require_resolvable(key: str, stored: Effect | None, *, is_over: bool) -> Effect:
     """Return `stored` if a person may resolve it; raise `not_found`, `invalid` or `not_allowed`.
 
-    A running attempt can be resolved only if it `is_over`: it has happened, or its device is gone.
+    A running attempt can be resolved only if it `is_over`: it has happened, or nothing runs it.
     """
     hint = "To list the effects and their states, run `waggle effects --all`."
     if stored is None:
@@ -114,7 +124,7 @@ def require_resolvable(key: str, stored: Effect | None, *, is_over: bool) -> Eff
             "not_allowed",
             f"nothing was changed, because according to the ledger, {key} is still running and "
             "may yet happen",
-            "To find out, repeat its `waggle once` command on the device that runs it. If that "
+            "To find out, run `waggle effects` on the device that runs it. If that "
             "device is permanently gone, repeat this command with `--gone`.",
         )
     return stored

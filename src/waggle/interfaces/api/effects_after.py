@@ -25,6 +25,7 @@ class EffectsAfter:
     def __init__(self, open_space: OpenSpace, steps: Sequence[DecidedStep[Any]]) -> None:
         """Raise `usage` unless there are `steps`, so that no effect is unguarded by mistake."""
         if not steps or not all(isinstance(step, DecidedStep) for step in steps):
+            _refuse_rows(steps)
             raise WaggleError(
                 "usage",
                 "nothing was run, because `after` accepts only the steps that `decide` has "
@@ -45,6 +46,22 @@ class EffectsAfter:
     def saga(self, name: str) -> Iterator[Saga]:
         """Do as `Space.saga`. Only its first step can be refused; then it runs to its end."""
         yield from run_saga(self._open_space, name, self._answers)
+
+
+def _refuse_rows(steps: Sequence[object]) -> None:
+    """Raise `usage` for a table's row, whose answers are in a space that the gate does not read."""
+    from waggle.agents.tables.table_result import DecidedRow  # only this error needs it
+
+    if any(isinstance(step, DecidedRow) for step in steps):
+        raise WaggleError(
+            "usage",
+            "nothing was run, because `after` cannot check whether a table's row was corrected",
+            "To act on a row, first repeat the call of `decide_rows`, which returns any "
+            "corrections and does not ask about settled rows again. Check that the row's `status` "
+            'is "approved", or "decided" if it needs no review. Then call '
+            "`space.once(key, function, row.value)` without `after`. A correction that is made "
+            "after `decide_rows` has returned does not stop the effect.",
+        )
 
 
 def run_saga(open_space: OpenSpace, name: str, answers: tuple[str, ...]) -> Iterator[Saga]:

@@ -29,7 +29,7 @@ from waggle.base.errors import WaggleError
 from waggle.core.ledger import factory
 from waggle.core.ledger.effects import Effect
 from waggle.core.ledger.once import EffectDirectory, OnceRequest, compute_command_digest
-from waggle.core.ledger.saga import NothingHappenedError, Saga
+from waggle.core.ledger.saga import Saga
 from waggle.core.state.effects import EffectOutcome
 
 
@@ -112,8 +112,8 @@ def test_effect_done_in_the_logs_stays_done_in_a_recreated_ledger(
 
 def test_saga_that_another_device_rolled_back_runs_no_step(devices: Devices) -> None:
     first, second = devices.add(), devices.add()
-    with pytest.raises(NothingHappenedError), Saga(first.space, "trip"):
-        raise NothingHappenedError
+    with pytest.raises(TimeoutError), Saga(first.space, "trip"):
+        raise TimeoutError
     booked = list[str]()
     with pytest.raises(WaggleError, match="failed earlier"), Saga(second.space, "trip") as trip:
         trip.step("hotel", lambda: booked.append("hotel"))

@@ -85,6 +85,25 @@ def test_after_takes_only_decided_steps(space, steps):
         space.after(*steps)
 
 
+def test_the_advice_for_a_row_acts_on_its_correction(clerk):
+    async def model(prompt):
+        clerk.prompts.append(prompt)
+        return "spam"
+
+    def decide_row():
+        call = clerk.space.decide_rows("Label {{post}}", [{"post": "Hi"}], agents=[model], lead=1)
+        return asyncio.run(call).rows[0]
+
+    row = decide_row()
+    with pytest.raises(waggle.UsageError) as refusal:
+        clerk.space.after(row)
+    assert "decide_rows" in refusal.value.next_step
+    clerk.space.approve(row.task, text="fine")
+    row = decide_row()
+    assert (row.status, len(clerk.prompts)) == ("approved", 1)
+    assert clerk.space.once("label-1", clerk.pay, row.value) == "fine"
+
+
 def test_a_saga_is_refused_only_before_its_first_step(clerk):
     total = clerk.decide("Total?", 100)
 

@@ -18,16 +18,8 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.ledger import factory, requests
-from waggle.core.ledger.effect_doubts import (
-    list_doubts,
-    record_ledger_reading,
-    reread_ledger,
-)
-from waggle.core.ledger.effects import (
-    PREFIX,
-    decode_optional_effect,
-    format_resolve_commands,
-)
+from waggle.core.ledger.effect_doubts import fetch_effects, list_doubts, reread_ledger
+from waggle.core.ledger.effects import format_resolve_commands, select_undone_keys
 from waggle.core.ledger.resolution import resolve_effect
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.format.entry import format_writer
@@ -69,6 +61,8 @@ class EffectRow(Model, frozen=True, kw_only=True):
     attempt: int
     exit: int | None
     said: str
+    undone: bool = False
+    """Whether it is a saga that rolled back, or a step that was undone. Its `state` is `done`."""
 
 
 class RequestRow(Model, frozen=True, kw_only=True):
@@ -141,7 +135,8 @@ def _format_effects(result: Effects) -> Iterator[str]:
     for row in result.effects:
         key = sanitize_line(row.key)
         requester = label_agent(sanitize_line(row.by))
-        yield f"{key}  {row.state}, by {requester}, attempt {row.attempt}"
+        state = "undone" if row.undone else row.state
+        yield f"{key}  {state}, by {requester}, attempt {row.attempt}"
         if row.state == "in doubt":
             yield "  waggle started this effect, but cannot tell whether it happened."
             if said := sanitize_line(row.said.strip()[-200:]):
@@ -182,26 +177,24 @@ def effects(
     ledger, open_requests = factory.open_ledger(space), [*requests.iter_open_requests(space)]
     tasks = list_effect_tasks(space)
     try:
-        stored = {
-            key: decode_optional_effect(value) for key, value in ledger.fetch_values(PREFIX).items()
-        }
+        stored = fetch_effects(space, ledger)
     except WaggleError as error:
         if error.code != "not_initialised" or not (open_requests or tasks):
             raise
         stored = {}  # Requests are log entries, so list them even before the ledger exists.
-    else:
-        record_ledger_reading(space, stored)
+    undone_keys = select_undone_keys(stored)
     rows = [
         EffectRow(
-            key=key.removeprefix(PREFIX),
+            key=key,
             state=item.state,
             by=format_writer(item.by),
             attempt=item.attempt,
             exit=item.exit,
             said=item.said,
+            undone=key in undone_keys,
         )
         for key, item in stored.items()
-        if item is not None and (all_ or item.state != "done")
+        if all_ or item.state != "done"
     ]
     pending = [
         RequestRow(
@@ -216,10 +209,10 @@ def effects(
             refusal=find_rejection_reason(space.refresh_view(), item),
         )
         for item in open_requests
-        if PREFIX + item.body.effect not in stored
+        if item.body.effect not in stored
     ]
     rows.sort(key=lambda row: (_STATE_ORDER.index(row.state), row.key))
-    done_count = sum(item is not None and item.state == "done" for item in stored.values())
+    done_count = sum(item.state == "done" for item in stored.values())
     # A task shows its own reason.
     has_asked = any(not row.offer.startswith(TASK_PREFIX) for row in pending)
     block = find_start_block(space) if has_asked else None

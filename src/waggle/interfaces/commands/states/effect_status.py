@@ -16,6 +16,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
+from waggle.core.ledger.effect_doubts import list_doubts
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import effect_tasks
@@ -52,6 +53,7 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
     for last_report in effect_tasks.read_standing_reports(space.read_snapshot()).values():
         task = find_task(db, last_report.body.task)
         report = _find_denial(space, task, last_report) or last_report
+        report = _apply_observed_kill(space, task, report)
         standing = _read_standing(space, task, report)
         row = EffectTask(
             task=task.id,
@@ -75,6 +77,21 @@ def list_effect_tasks(space: LocalSpace) -> tuple[EffectTask, ...]:
         )
         rows.append(row)
     return tuple(sorted(rows, key=lambda row: row.state == "waiting"))
+
+
+def _apply_observed_kill(space: LocalSpace, task: Task, report: RecordedReport) -> RecordedReport:
+    """Return `report`, or the doubt that a worker will report if the effect was killed here."""
+    if report.body.state != "running":
+        return report
+    key = effect_tasks.build_effect_key(task)
+    if not any(doubt.key == key and doubt.is_killed for doubt in list_doubts(space)):
+        return report
+    cause = (
+        "This effect was killed while running, so waggle cannot tell whether it happened. Check "
+        "whether it happened before you let it run again."
+    )
+    body = replace(report.body, state="in doubt", reason=cause, cause=cause, obstacle="doubt")
+    return replace(report, body=body)
 
 
 def _is_approved(space: LocalSpace, report: RecordedReport) -> bool:
