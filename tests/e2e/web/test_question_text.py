@@ -60,7 +60,9 @@ def test_a_form_does_not_answer_a_question_that_has_kept_its_id(web_project: Web
     draft = web_project.json("task", "add", "Draft it", "--answer")["task"]["id"]
     client.submit_form(web_project, "approve", {"result": draft, "text": "You are warned"})
     terms = ("--depends", draft, "--lead", "1", "--attempts", "1", "--schema", '{"type":"boolean"}')
-    task = web_project.json("task", "add", "Send it?", "--answer", *terms)["task"]["id"]
+    title = "Should we " + "really " * 20 + "send it?"
+    task = web_project.json("task", "add", title, "--answer", *terms)["task"]["id"]
+    assert title in web_project.waggle("task", "show", task).out
 
     def put_on_hold() -> None:
         web_project.waggle("publish", task, "--text", "perhaps", "--as", "ann")

@@ -391,7 +391,7 @@ class Worker:
         if self.branch_tester.has_first_baseline or _needs_baseline(snapshot, self.conditions):
             await self.branch_tester.follow_target(snapshot)
             _require_startable_tests(self.branch_tester.tests.start_error, self.options)
-        self._waits.report_skipped_tasks(self.conditions.explain_skipped_tasks(snapshot))
+        self._waits.report_skipped_tasks(self._starter.find_selection(snapshot).skip_reason)
         if not self._has_reached_end_time():
             self._sources.follow_queue(snapshot)  # what it adds wakes the loop again
         return snapshot
@@ -559,7 +559,7 @@ class Worker:
         """Say once what an idle worker is waiting for, since it would otherwise seem to hang."""
         if self.running or self._waits.block_reason:
             return
-        delays = self.conditions.explain_delays(snapshot)
+        delays = self._starter.assess_tasks(snapshot).explain_delays()
         for task, turn in self._list_later_reviews(snapshot).items():
             name = resolve_agent_spec(turn.agent).name
             due = format_local_time(turn.due_ms, self.context.now_ms())

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from waggle.base.errors import NotFoundError
+from waggle.base.utils.clock import ENTRY_BYTES_MAX
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import quote_untrusted, shorten_id
 from waggle.core.log.space import LocalSpace
@@ -86,7 +87,8 @@ def format_dependency_answers(answers: Sequence[DependencyAnswer]) -> Iterator[s
             quote_lines,  # slow to load, and rarely needed
         )
 
-        name = f"{quote_untrusted(answer.title, 80)} ({shorten_id(answer.task)})"
+        title = quote_untrusted(answer.title, ENTRY_BYTES_MAX)  # whole, as an agent gets it
+        name = f"{title} ({shorten_id(answer.task)})"
         if answer.text is None:
             yield (
                 f"This task builds on the answer to {name}, whose text has not arrived on this "

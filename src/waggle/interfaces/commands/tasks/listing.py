@@ -265,8 +265,11 @@ def _format_further_claims(claims: Sequence[ClaimShape]) -> Iterator[str]:
 
 
 def _format_task_detail(result: TaskDetail) -> Iterator[str]:
-    yield from output.format_task_row(msgspec.structs.replace(result.task, forge=None))
+    row = list(output.format_task_row(msgspec.structs.replace(result.task, forge=None)))
+    yield from row
     yield from format_links(result.task.forge)
+    # The row may have only the start of the title, and a question must be read in full.
+    is_title_enough = not result.task.answer or result.task.title in row[0]
     for name, text in (
         ("prompt", result.prompt),
         ("note", result.note),
@@ -274,7 +277,7 @@ def _format_task_detail(result: TaskDetail) -> Iterator[str]:
         ("schema", result.task.schema),
         ("vote on", ", ".join(result.task.vote_on)),
     ):
-        if text and text != result.task.title:
+        if text and not (is_title_enough and text == result.task.title):
             yield from (f"{name}: {sanitize_line(line, len(line))}" for line in text.splitlines())
     if result.task.explain:
         yield (
