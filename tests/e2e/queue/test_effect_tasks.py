@@ -366,6 +366,8 @@ def test_an_effect_that_was_killed_with_its_runner_is_in_doubt(team):
     pid = int((team.marks / "pid").read_text())
     os.kill(pid, signal.SIGKILL)
     wait_until(lambda: not is_alive(pid), "the command has ended")
+    assert [row["state"] for row in team.json("effects")["tasks"]] == ["in doubt"]
+    assert [item["kind"] for item in team.json("status")["attention"]] == ["in doubt"]
     assert "killed while running" in serve(team, status=10)[0]["why"]
     offer(team, settings='approve = false\nonce = ["--probe", "true"]')
     assert serve(team) == []

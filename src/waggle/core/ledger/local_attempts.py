@@ -11,7 +11,6 @@ import os
 from hashlib import blake2b
 
 from waggle.base.utils import local_files
-from waggle.core.ledger.base import validate_name
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.effects import EffectOutcome, find_attempt_outcome
 
@@ -22,7 +21,7 @@ MARKER_SUFFIX = ".begun"
 
 def get_effect_dir(store_dir: str, space: str, key: str) -> str:
     """Return the directory that holds this device's attempts at the effect `key`."""
-    name = blake2b(validate_name(key).encode(), digest_size=12).hexdigest()
+    name = blake2b(key.encode(), digest_size=12).hexdigest()
     return local_files.EFFECT_RUNS.get_path(store_dir, space, name)
 
 
@@ -37,9 +36,9 @@ def is_lock_free(directory: str) -> bool:
         with open(os.path.join(directory, LOCK_FILE), "rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
             fcntl.flock(file, fcntl.LOCK_UN)  # closing would leave it to a child forked meanwhile
-    except FileNotFoundError:
+    except FileNotFoundError:  # a caller would have created it
         return True
-    except OSError:
+    except OSError:  # it is held, or cannot be examined
         return False
     return True
 
