@@ -7,15 +7,13 @@ for all of them, which saves more than the shared write does.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
-from typing import TypeAlias
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
+from waggle.agents.steps.step_waits import LogWatcher, OpenSpace
 from waggle.core.log.journal.journal import PendingLine, Written
-from waggle.core.log.space import LocalSpace
 from waggle.core.votes.answer_choice import ANSWER_FILE
 
-OpenSpace: TypeAlias = Callable[[], AbstractContextManager[LocalSpace]]
 GATHER_S = 0.01
 """The longest time for which a transaction waits for the entries of other steps."""
 
@@ -37,6 +35,7 @@ class WriteGroup:
         self._open_space = open_space
         self._next = _Transaction()
         self.members = 0
+        self.watcher = LogWatcher(open_space)
 
     async def write(self, lines: Sequence[PendingLine]) -> list[Written]:
         """Do as `LocalSpace.write`."""
@@ -45,7 +44,8 @@ class WriteGroup:
         transaction = self._next
         start = len(transaction.lines)
         transaction.lines += lines
-        if self.members == 1:  # a chain's steps must not wait for others that do not exist
+        # A chain's steps must not wait for others that do not exist, or that have nothing to write.
+        if self.members - self.watcher.waiting_count == 1:
             self._commit(transaction)
         elif start == 0:
             asyncio.get_running_loop().call_later(GATHER_S, self._commit, transaction)

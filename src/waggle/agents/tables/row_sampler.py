@@ -11,9 +11,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.steps.decide import RunPrograms, StepSampler
-from waggle.agents.steps.group_writes import OpenSpace
 from waggle.agents.steps.step_agents import SampleTurn, takes_sample_number
 from waggle.agents.steps.step_outages import find_pauses
+from waggle.agents.steps.step_waits import OpenSpace
 from waggle.agents.tables.listing import TableListing
 from waggle.agents.tables.panel import find_agent_name, iter_turns
 from waggle.agents.tables.renamed_agents import find_present_names
