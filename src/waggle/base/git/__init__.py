@@ -21,6 +21,7 @@ remote          choose the remotes to sync with, and cache their refs
 small_packs     combine the small packs that fetches leave behind
 loose_objects   pack loose objects
 transport       fetch and push
+local_listings  reuse the listing of a remote on this machine
 remote_errors   classify fetch and push failures and suggest a fix
 refusals        recognize the rule by which a host refused a push
 host_messages   extract what a host has printed during a push

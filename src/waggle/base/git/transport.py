@@ -12,6 +12,7 @@ import os
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -19,6 +20,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.commit_objects import encode_commit
+from waggle.base.git.local_listings import list_unless_unchanged
 from waggle.base.git.locate import LOG_REF_PREFIX
 from waggle.base.git.remote import (
     UNKNOWN_REFS_MAX,
@@ -313,11 +315,13 @@ class Transport:
         self, job: Job, remote: Remote, ref_dirs: Sequence[str]
     ) -> dict[str, str] | RemoteProblem:
         patterns = [f"{ref_dir}*" for ref_dir in ref_dirs]
-        status, stdout, stderr = self._run_git(
-            job,
-            remote,
-            ("ls-remote", "--refs", "--quiet", "--", remote.location, *patterns),
-        )
+        args = ("ls-remote", "--refs", "--quiet", "--", remote.location, *patterns)
+        run_ls_remote = partial(self._run_git, job, remote, args)
+        if all(ref_dir.endswith("/") for ref_dir in ref_dirs):  # not the start of a name
+            result = list_unless_unchanged(self._git, remote.location, ref_dirs, run_ls_remote)
+        else:
+            result = run_ls_remote()
+        status, stdout, stderr = result
         if status != 0:
             return classify_remote_failure(stderr, status)
         # A ref name may contain any non-control byte, so split only on \n.

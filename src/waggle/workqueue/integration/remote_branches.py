@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Literal
 
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.local_listings import list_unless_unchanged
 from waggle.base.git.locate import Repository
 from waggle.base.git.remote_errors import RemoteProblem, classify_remote_failure
 from waggle.base.git.transport import Transport
@@ -70,10 +72,12 @@ def fetch_branch_if_moved(
     transport: Transport, repository: Repository, remote: str, name: str
 ) -> FetchOutcome:
     """List a branch within the time limit of `transport`, and fetch it unless it is unchanged."""
-    commit = open_common_git(repository).find_commit(f"refs/remotes/{remote}/{name}")
+    git = open_common_git(repository)
+    commit = git.find_commit(f"refs/remotes/{remote}/{name}")
     if commit:
         ref = f"refs/heads/{name}"
-        result = transport.run_command(("ls-remote", "--heads", remote, ref))
+        run_ls_remote = partial(transport.run_command, ("ls-remote", "--heads", remote, ref))
+        result = list_unless_unchanged(git, remote, [ref], run_ls_remote)
         if result.status != 0:
             return "failed"
         if f"{commit}\t{ref}" in result.stdout.decode(errors="replace").split("\n"):

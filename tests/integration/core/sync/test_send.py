@@ -76,7 +76,7 @@ def test_sync_sends_before_it_receives(world: World, hub: Path, space: LocalSpac
     report, commands = exchange(space, hub, send=False)
     assert commands == ["push", "ls-remote", "fetch"]
     assert (report.remotes[0].own, report.remotes[0].received) == (2, {other.replica: 1})
-    assert exchange(space, hub, send=False)[1] == ["ls-remote"]
+    assert exchange(space, hub, send=False)[1] == []  # the remote's files are unchanged
 
 
 def clone_machine(world: World, space: LocalSpace) -> tuple[LocalSpace, LocalSpace]:
