@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import operator
 import os
 import sys
 import tempfile
@@ -194,6 +195,35 @@ def _measure_idle(root: Path, args: Namespace) -> Rows:
     yield "Their requests to the remote in that minute", f"{requests / minutes:.0f}"
 
 
+def _measure_waiting(root: Path, args: Namespace) -> Rows:
+    script = sys.executable, str(Path(__file__).with_name("waiting.py"))
+    empty, crowded = (BenchDevices(root=root / name, count=1, is_hosted=False) for name in "ec")
+    alone = BenchDevices(root=root / "a", count=1, has_remote=False)
+    output = alone.run(alone.clones[0], *script, "beside", str(args.waiting))
+    alone_s, beside_s = map(float, output.split())
+    label = f"CPU of a step beside {args.waiting} questions for a person, against one alone"
+    yield label, f"{beside_s / alone_s:.2f} ({beside_s * 1000:.1f} ms)"
+
+    stranger = crowded.root / "stranger"
+    crowded.run(crowded.root, "git", "clone", "-q", "hub.git", stranger.name)
+    crowded.run(stranger, PROGRAM, "init")
+    crowded.run(stranger, *script, "untrusted", str(args.backlog))
+    crowded.run(stranger, PROGRAM, "sync")
+    with ExitStack() as stack:
+        arguments = (*build_work_arguments(0), *STAY)
+        workers = [
+            stack.enter_context(devices.keep_running(devices.clones[0], *arguments))
+            for devices in (empty, crowded)
+        ]
+        time.sleep(3 * SETTLE_S)
+        before_s = list(map(read_cpu_s, workers))
+        time.sleep(args.idle)
+        empty_s, crowded_s = map(operator.sub, map(read_cpu_s, workers), before_s)
+    label = f"CPU of an idle worker with {args.backlog:,} steps of an untrusted device"
+    result = f"{crowded_s / empty_s:.2f} ({crowded_s / args.idle * 60:.2f} s a minute)"
+    yield f"{label}, against an empty log", result
+
+
 MODES: dict[str, Callable[[Path, Namespace], Rows]] = {
     "reaction": _measure_reaction,
     "step": _measure_step,
@@ -201,6 +231,7 @@ MODES: dict[str, Callable[[Path, Namespace], Rows]] = {
     "history": _measure_history,
     "backlog": _measure_backlog,
     "idle": _measure_idle,
+    "waiting": _measure_waiting,
 }
 
 
@@ -209,7 +240,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench workers", description=__doc__)
     parser.add_argument("mode", nargs="?", choices=MODES, help="default: all of them")
     parser.add_argument("--kind", choices=BACKLOG_KINDS, help="for `backlog`; default: all of them")
-    sizes = {"samples": 9, "history": 1500, "backlog": 1000, "idle": 60}
+    sizes = {"samples": 9, "history": 1500, "backlog": 1000, "idle": 60, "waiting": 300}
     for name, size in sizes.items():
         parser.add_argument(f"--{name}", type=int, default=size, help=f"default: {size}")
     args = parser.parse_args()

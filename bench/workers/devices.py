@@ -48,6 +48,8 @@ class BenchDevices:
     """The waggle command."""
     count: int
     has_remote: bool = True
+    is_hosted: bool = True
+    """False leaves the remote a directory, which is polled every second."""
     clones: list[Path] = field(default_factory=list)
 
     def __post_init__(self) -> None:
@@ -86,6 +88,8 @@ class BenchDevices:
             return
         for clone in self.clones * 2:
             self.run(clone, PROGRAM, "sync")
+        if not self.is_hosted:
+            return
         ssh = self.root / "ssh"
         ssh.write_text(SSH.format(marks=self.marks, seconds=ROUND_TRIP_S))
         ssh.chmod(0o755)

@@ -30,25 +30,34 @@ class StateRecorder:
         self._waiting: Mapping[str, AnswerDecision] = {}
         """The waiting questions of the last snapshot that was recorded."""
         self._reviewed_ms = 0
+        self._recorded: Snapshot | None = None
 
     def record_states(self, space: LocalSpace, worker: Agent, snapshot: Snapshot) -> bool:
         """Mark the tasks with an answer or a candidate from this device as done, or as open again.
 
         Return whether anything was written.
         """
-        to_fence = self._select_tasks_to_fence(snapshot, space.runtime.now_ms())
+        now_ms = space.runtime.now_ms()
+        # A worker takes a new snapshot after any entry, and after any change of trust.
+        if snapshot is self._recorded and not self._is_review_due(now_ms):
+            return False
+        to_fence = self._select_tasks_to_fence(snapshot, now_ms)
         has_written_answers = record_answer_states(space, snapshot.waiting_questions, to_fence)
         self._waiting = snapshot.waiting_questions
         has_written_changes = record_change_states(space, worker, snapshot, snapshot.tasks)
         has_written_replies = accept_no_change_replies(space, snapshot)
+        self._recorded = snapshot
         return has_written_answers or has_written_changes or has_written_replies
+
+    def _is_review_due(self, now_ms: int) -> bool:
+        return not 0 <= now_ms - self._reviewed_ms < FENCE_REVIEW_MS
 
     def _select_tasks_to_fence(self, snapshot: Snapshot, now_ms: int) -> set[str] | None:
         """Return the tasks whose fences may be out of date, or None for all."""
         waiting = snapshot.waiting_questions.items()
         # A question that was loaded again has a new object.
         unchanged = {task for task, decision in waiting if self._waiting.get(task) is decision}
-        if unchanged and 0 <= now_ms - self._reviewed_ms < FENCE_REVIEW_MS:
+        if unchanged and not self._is_review_due(now_ms):
             return snapshot.queue.tasks.keys() - unchanged
         self._reviewed_ms = now_ms
         return None

@@ -6,10 +6,11 @@ and the rules that need no query come first.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cached_property
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.agents import budget
 from waggle.agents.reviews.answer_jury import Judges, may_decide
@@ -25,6 +26,7 @@ from waggle.workqueue.scheduling.start_order import iter_startable_tasks
 from waggle.workqueue.workers.awaited_files import is_prompt_overdue
 from waggle.workqueue.workers.start_conditions import StartConditions
 from waggle.workqueue.workers.task_runner import AttemptContext
+from waggle.workqueue.workers.worker_setup import WorkerOptions
 
 
 class _Jury(Struct, frozen=True):
@@ -59,10 +61,36 @@ class JuryCache:
             del self._juries[task]
 
 
+class TaskSelection(Struct, frozen=True):
+    """The tasks of `snapshot` that concern a worker with `options`, so that it scans no others."""
+
+    snapshot: Snapshot
+    options: WorkerOptions
+    tasks: Mapping[str, ScheduledTask]
+    """Those that are running, or that the worker might ever take."""
+    skip_reason: str
+    """Why it leaves ready tasks that the user may expect it to take, or ""."""
+
+
+def select_tasks(snapshot: Snapshot, conditions: StartConditions) -> TaskSelection:
+    """Return a selection that holds as long as `snapshot` and the options in `conditions` do."""
+    # These conditions can change without a new snapshot, so they must not exclude a task.
+    widest = replace(conditions, taken=(), unjudged=(), has_baseline=True, allows_forge_tasks=True)
+    tasks = {
+        task: item
+        for task, item in snapshot.tasks.items()
+        if item.state == "running" or widest.is_task_for_worker(snapshot.queue.tasks[task])
+    }
+    skip_reason = conditions.explain_skipped_tasks(snapshot)
+    return TaskSelection(snapshot, conditions.options, tasks, skip_reason)
+
+
 class TaskProspects(Struct, frozen=True, kw_only=True, dict=True):
     """What a worker can do for the tasks of `snapshot` now. Make a new one after any wait."""
 
     snapshot: Snapshot
+    tasks: Mapping[str, ScheduledTask]
+    """Those of its tasks that are in the worker's `TaskSelection`."""
     conditions: StartConditions
     attempts: AttemptContext
     juries: JuryCache
@@ -90,12 +118,15 @@ class TaskProspects(Struct, frozen=True, kw_only=True, dict=True):
 
     def iter_startable_tasks(self, now_ms: int) -> Iterator[ScheduledTask]:
         """Yield the eligible tasks that may start at `now_ms`, in the order to start them."""
-        snapshot = self.snapshot
-        return iter_startable_tasks(snapshot.queue, snapshot.tasks, now_ms, self.is_eligible)
+        return iter_startable_tasks(self.snapshot.queue, self.tasks, now_ms, self.is_eligible)
 
     def list_eligible_tasks(self) -> dict[str, ScheduledTask]:
         """Return the ready and running tasks that this worker is allowed to take."""
-        return {task: item for task, item in self.snapshot.tasks.items() if self.is_eligible(item)}
+        return {task: item for task, item in self.tasks.items() if self.is_eligible(item)}
+
+    def explain_delays(self) -> dict[str, str]:
+        """Return why each ready task that this worker may take cannot start until later."""
+        return self.conditions.explain_delays(replace(self.snapshot, tasks=self.tasks))
 
     def is_eligible(self, scheduled: ScheduledTask) -> bool:
         """Return whether `scheduled` is ready or running, and this worker is allowed to take it."""
@@ -107,7 +138,7 @@ class TaskProspects(Struct, frozen=True, kw_only=True, dict=True):
 
     def has_pending_task(self) -> bool:
         """Return whether this worker can still take some task, or must wait for its worker."""
-        pending: Iterable[str] = filter(self.is_pending, self.snapshot.tasks)
+        pending: Iterable[str] = filter(self.is_pending, self.tasks)
         if self.conditions.is_budget_spent():
             pending = filter(self._has_free_step, pending)
         return any(pending)

@@ -31,7 +31,12 @@ from waggle.workqueue.workers.claim_order import RIVAL_POLL_S, ClaimOrder
 from waggle.workqueue.workers.owed_reviews import find_turn_to_compare, find_turn_to_review
 from waggle.workqueue.workers.running_attempts import RunningAttempts
 from waggle.workqueue.workers.start_conditions import StartConditions
-from waggle.workqueue.workers.task_prospects import JuryCache, TaskProspects
+from waggle.workqueue.workers.task_prospects import (
+    JuryCache,
+    TaskProspects,
+    TaskSelection,
+    select_tasks,
+)
 from waggle.workqueue.workers.task_runner import AttemptContext
 from waggle.workqueue.workers.transfers import Transfers
 from waggle.workqueue.workers.worker_setup import (
@@ -76,6 +81,7 @@ class TaskStarter:
         space = worker.attempts.space
         self._claims = ClaimOrder(space, f"{space.replica}/{worker.attempts.by.name}", self._now_ms)
         self._juries = JuryCache()
+        self._selection: TaskSelection | None = None
         self.started = 0
         self.is_interrupted = False
         """Whether a claim has shown that the worker must look at everything again first."""
@@ -86,10 +92,19 @@ class TaskStarter:
         self._spread = 1
         """The next task is chosen at random among this many, to avoid the workers it lost to."""
 
+    def find_selection(self, snapshot: Snapshot) -> TaskSelection:
+        """Return which tasks of `snapshot` concern this worker. Idle rounds share the result."""
+        last = self._selection
+        if last and last.snapshot is snapshot and last.options is self._worker.options:
+            return last
+        self._selection = select_tasks(snapshot, self._worker.conditions)
+        return self._selection
+
     def assess_tasks(self, snapshot: Snapshot) -> TaskProspects:
         """Return what this worker can do for the tasks of `snapshot` now."""
         return TaskProspects(
             snapshot=snapshot,
+            tasks=self.find_selection(snapshot).tasks,
             conditions=self._worker.conditions,
             attempts=self._worker.attempts,
             juries=self._juries,
@@ -287,7 +302,7 @@ class TaskStarter:
             return None
         prospects = self.assess_tasks(snapshot)
         ready = prospects.endpoint_turns.iter_startable_tasks(
-            snapshot.tasks,
+            prospects.tasks,
             partial(self._list_agents_for, prospects),
             self._now_ms(),
             prospects.is_eligible,
