@@ -10,6 +10,7 @@ from pathlib import Path
 from bench.decide.accuracy import measure_accuracy
 from bench.decide.chain_length import measure_chain_length
 from bench.decide.cold_choose import measure_cold_choose
+from bench.decide.https import measure_https
 from bench.decide.peers import measure_peers
 from bench.decide.vote_cost import measure_vote_cost
 from bench.decide.workload import EARLY_STEP
@@ -19,14 +20,15 @@ from bench.speed.machine_info import format_machine_info
 
 HEADINGS = {
     "peers": "A linked step, compared with DBOS and LangGraph",
+    "https": "A linked step over https, compared with LangGraph",
     "length": "The end of a long chain",
     "choose": "`waggle choose` in a new process",
     "vote": "A vote among many questions",
     "accuracy": "Accuracy on recorded answers",
 }
 COUNTS = {
-    "--repeats": (5, "rounds of peers, choose and vote"),
-    "--steps": (300, "steps of each chain of peers"),
+    "--repeats": (5, "rounds of peers, https, choose and vote"),
+    "--steps": (300, "steps of each chain of peers and https"),
     "--length": (10_000, "steps of the long chain"),
     "--window": (100, "steps that are compared at each end of the long chain"),
     "--choose-step": (200, "the step at which choose runs"),
@@ -77,6 +79,8 @@ def measure_part(part: str, work_dir: Path, options: argparse.Namespace) -> str:
     """Run `part` in `work_dir`, and return its tables."""
     if part == "peers":
         return measure_peers(work_dir, options.install.resolve(), options.steps, options.repeats)
+    if part == "https":
+        return measure_https(work_dir, options.install.resolve(), options.steps, options.repeats)
     if part == "length":
         return measure_chain_length(work_dir, options.length, options.window)
     if part == "choose":

@@ -7,7 +7,7 @@ import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -40,13 +40,15 @@ def create_project(work_dir: Path) -> Path:
     return project
 
 
-def run_measured(argv: Sequence[str]) -> tuple[float, bytes]:
+def run_measured(
+    argv: Sequence[str], environ: Mapping[str, str] | None = None
+) -> tuple[float, bytes]:
     """Run `argv`, wait for all its descendants, and return their CPU seconds and its output."""
     if sys.platform == "linux":
         # Adopt detached processes, such as git's maintenance, whose time would otherwise be lost.
         ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     before = workload.read_children_cpu_s()
-    process = subprocess.run(argv, cwd=ROOT, stdout=subprocess.PIPE, check=True)
+    process = subprocess.run(argv, cwd=ROOT, env=environ, stdout=subprocess.PIPE, check=True)
     with suppress(ChildProcessError):
         while True:
             os.wait()

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from hashlib import blake2b
 from pathlib import Path
 
+QUESTION = "Apply step {step} to {value}."
 LEAD = 5
 RIGHT_SHARE = 0.85
 START_VALUE = 1
@@ -23,15 +24,17 @@ def compute_next_value(value: int, step: int) -> int:
     return (value * 17 + step) % MODULUS
 
 
+def count_lacking_votes(answers: Sequence[int]) -> int:
+    """Return how many more votes the leading answer needs."""
+    counts = [*sorted(Counter(answers).values(), reverse=True), 0, 0]
+    return LEAD - (counts[0] - counts[1])
+
+
 def find_winner(answers: Sequence[int]) -> int | None:
     """Return the answer that is ahead by the lead, if one is. The peers count with this."""
-    ranked = Counter(answers).most_common(2)
-    if not ranked:
+    if count_lacking_votes(answers) > 0:
         return None
-    leader, margin = ranked[0]
-    if len(ranked) > 1:
-        margin -= ranked[1][1]
-    return leader if margin >= LEAD else None
+    return Counter(answers).most_common(1)[0][0]
 
 
 class ScriptedModel:

@@ -5,10 +5,11 @@ from __future__ import annotations
 import json
 import random
 import re
+import socket
 import ssl
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
@@ -18,6 +19,9 @@ from tests.support.rate_limiters import TokenBucket
 MODELS = ("first", "second", "third")
 LATENCY_S = 0.05
 _DISPUTED_EVERY = 5
+
+Reply = Callable[[dict[str, Any]], object]
+"""Returns the model's JSON for a request."""
 
 
 def count_needed_requests(rows: int, models: int) -> int:
@@ -32,13 +36,20 @@ class LabelServer(ThreadingHTTPServer):
 
     request_queue_size = 1024
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, limit: int, reply: Reply) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
+        self.reply = reply
+        self.connections = 0
         self.served = 0
         self.refused = 0
         self.first_request_s = 0.0
         self._bucket = TokenBucket(limit, limit) if limit else None
         self._lock = threading.Lock()
+
+    def get_request(self) -> tuple[socket.socket, Any]:
+        """Accept a connection, and count it."""
+        self.connections += 1
+        return super().get_request()
 
     def admit_request(self) -> bool:
         """Count a request, and return whether it is within the limit."""
@@ -66,7 +77,7 @@ class _Handler(BaseHTTPRequestHandler):
         if self.server.admit_request():
             time.sleep(LATENCY_S * random.uniform(0.7, 1.3))
             self.send_response_only(200)
-            document = _build_completion(request)
+            document = _build_completion(request["model"], self.server.reply(request))
         else:
             self.send_response_only(429)
             self.send_header("Retry-After", "1")
@@ -77,24 +88,30 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-def _build_completion(request: dict[str, Any]) -> dict[str, object]:
+def _label_row(request: dict[str, Any]) -> object:
     row = int(re.findall(r"row #(\d+)", request["messages"][-1]["content"])[0])
     is_wrong = request["model"] == MODELS[1] and row % _DISPUTED_EVERY == 0
     reply: dict[str, object] = {"label": ("even", "odd")[(row + is_wrong) % 2]}
     if "confidence" in request["response_format"]["json_schema"]["schema"]["properties"]:
         reply = {"value": reply, "confidence": 90}
+    return reply
+
+
+def _build_completion(model: str, reply: object) -> dict[str, object]:
     content = json.dumps(reply)
     return {
-        "model": request["model"],
+        "model": model,
         "choices": [{"message": {"content": content}, "finish_reason": "stop"}],
         "usage": {"prompt_tokens": 100, "completion_tokens": 5},
     }
 
 
 @contextmanager
-def run_label_server(certificate: str | None, limit: int) -> Iterator[LabelServer]:
+def run_label_server(
+    certificate: str | None, limit: int, reply: Reply = _label_row
+) -> Iterator[LabelServer]:
     """Run a server during the block, with TLS if there is a `certificate`."""
-    with LabelServer(limit) as server:
+    with LabelServer(limit, reply) as server:
         if certificate:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(certificate)

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import gzip
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 from bench.decide.rule_replay import Outcome, follow_rule
-from bench.pages import read_results
+from bench.decide.workload import LEAD
+from bench.pages import ROOT, read_results
 from tests.support.benchmarks import run_bench
 
 
@@ -40,6 +43,16 @@ def test_accuracy_counts_open_questions_in_each_way(tmp_path: Path) -> None:
     assert "stays open | 50.0 % | 50.0 % | 100.0 % |" in results
     assert "among the decided | 100.0 % | 100.0 % | none |" in results
     assert "all 5 that it was given, of which 3 stayed open" in results
+
+
+def test_chain_over_https_asks_the_samples_of_the_loop_on_kept_connections(tmp_path: Path) -> None:
+    # The meter waits for all children of its process, so it cannot run in pytest's.
+    program = (
+        "import pathlib, sys; from bench.decide.https import run_https_chain; "
+        "print(run_https_chain('waggle', sys.executable, pathlib.Path(sys.argv[1]), 4)[1])"
+    )
+    connections = subprocess.check_output([sys.executable, "-c", program, tmp_path], cwd=ROOT)
+    assert int(connections) <= LEAD
 
 
 def test_each_timing_part_writes_its_section(tmp_path: Path) -> None:
