@@ -180,3 +180,11 @@ def test_server_that_counts_no_tokens_is_announced(space, server, caplog):
     server.script = lambda _: mock.raw(200, {"choices": [choice]})
     assert decide(space, prompt="Which other?", lead=1).text == "42"
     assert "cannot notice" in caplog.text
+
+
+def test_a_text_with_a_type_is_not_asked_to_be_short_and_arrives_whole(space, server):
+    notice = "\n\n".join(["Dear member, your post was removed."] * 100)
+    reply_in_turn(server, mock.text("Removed."), mock.text(json.dumps({"value": notice})))
+    decide(space, lead=1)
+    assert decide(space, type=str, lead=1).value == notice
+    assert ["as few words" in request.prompt for request in server.requests] == [True, False]

@@ -22,6 +22,7 @@ from waggle.isolation.clients.providers import ALL_HOSTS, HOSTS_BY_KEY_PREFIX
 from waggle.isolation.clients.strict_schemas import StrictMode
 
 _OLLAMA_PORT = 11434
+_DEFAULT_PORTS = {"http": 80, "https": 443}
 _COMPRESSION_PLUGIN = "context-compression"
 _SEEDS = 2**31
 _HEADER = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+:[^\x00-\x08\n-\x1f\x7f]*")
@@ -84,7 +85,7 @@ def _build_completions_url(base_url: str) -> str:
 def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAddress:
     """Return the server of `endpoint`. Raise `environment` if a variable for it is unusable."""
     provider = endpoint.provider
-    url = endpoint.base_url or environ.get(provider.url_variable, "").strip(" \"'")
+    url = endpoint.base_url or _read_url_variable(endpoint, environ)
     if url and provider == OLLAMA:
         url = _complete_ollama_url(url)
     url = url or provider.default_url
@@ -114,6 +115,10 @@ def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAd
         )
     headers = _read_headers(endpoint, environ)
     return ServerAddress(base_url=url, key=key, key_variable=variable, headers=headers)
+
+
+def _read_url_variable(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> str:
+    return environ.get(endpoint.provider.url_variable, "").strip(" \"'")
 
 
 def _read_headers(
@@ -169,9 +174,29 @@ def list_warnings(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> list[s
             "server belongs to another vendor, who would see your key. Use --api-key-env to name "
             "the variable with that vendor's key, or correct the address."
         )
+    provider = endpoint.provider
+    usual_url = _read_url_variable(endpoint, environ) or provider.default_url
+    if server.headers and not _is_same_server(server.base_url, usual_url):
+        # It names no model, so that several models at one server cause one warning.
+        warnings.append(
+            f"waggle sends the headers in {provider.headers_variable} to {server.label}, although "
+            f"{provider.url_variable} does not name that server. If the headers are meant for "
+            f"another server, unset {provider.headers_variable}. Otherwise nothing needs doing."
+        )
     if endpoint.seed is not None and not endpoint.provider.takes_seed:
         warnings.append(f"{agent} does not accept a seed, so its --seed option has no effect.")
     return warnings
+
+
+def _is_same_server(first_url: str, second_url: str) -> bool:
+    """Return whether two URLs have the same scheme, host and port."""
+    origins = set()
+    for url in (first_url, second_url):
+        if not is_http_url(url):
+            return False
+        parts = urlsplit(url)
+        origins.add((parts.scheme, parts.hostname, parts.port or _DEFAULT_PORTS[parts.scheme]))
+    return len(origins) == 1
 
 
 def _is_key_of_another_vendor(server: ServerAddress) -> bool:

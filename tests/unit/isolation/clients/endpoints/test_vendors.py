@@ -114,6 +114,28 @@ def test_custom_headers_are_secret():
         find_server(parse("anthropic:m"), KEYS | {variable: "X-Gateway: a\rb"})
 
 
+@pytest.mark.parametrize(
+    ("options", "named_url", "count"),
+    [
+        ("", "https://gateway.example", 0),
+        ("--base-url https://Gateway.example:443/team/v1", "https://gateway.example", 0),
+        ("--base-url https://api.anthropic.com", "", 0),
+        ("--base-url https://other.example --api-key-env=", "https://gateway.example", 0),
+        ("--base-url https://other.example", "", 1),
+        ("--base-url https://other.example", "https://[malformed", 1),
+        ("--base-url https://gateway.example:8443", "https://gateway.example", 1),
+        ("--base-url https://api.anthropic.com", "https://gateway.example", 1),
+    ],
+)
+def test_custom_headers_for_an_unnamed_server_get_one_warning(options, named_url, count):
+    variables = {"ANTHROPIC_CUSTOM_HEADERS": "X-Gateway: gw-5f1c", "ANTHROPIC_BASE_URL": named_url}
+    warnings = set()
+    for model in ("first", "second"):
+        warnings.update(list_warnings(parse(f"anthropic:{model} {options}"), KEYS | variables))
+    assert len(warnings) == count
+    assert "gw-5f1c" not in str(warnings)
+
+
 def test_second_key_variable_is_used_only_by_default():
     environ = {"GOOGLE_API_KEY": "second"}
     assert find_server(parse("google:m"), environ).key == "second"
