@@ -55,8 +55,15 @@ def list_attention_items(facts: AttentionFacts) -> tuple[AttentionItem, ...]:
         items = _add_routine(items, routine)
     items = add_blocked_yeses([add_ignored_decisions(item, facts) for item in items], facts)
     items += [build_late_item(late_no, facts.replica) for late_no in facts.late_noes]
-    items.sort(key=lambda item: -item.blocks)
+    items.sort(key=lambda item: (-item.blocks, _get_asked_ms(item)))
     return tuple(map(add_onset_to_id, sort_riskiest_first(items)))
+
+
+def _get_asked_ms(item: AttentionItem) -> int:
+    """Return when a question became an item, or else 0. A service's many questions form a queue."""
+    if item.kind != "answer":
+        return 0
+    return item.since_ms or 0
 
 
 def _list_one_per_task(facts: AttentionFacts) -> list[AttentionItem]:

@@ -285,7 +285,8 @@ def _format_counts_and_sync(result: StatusShape) -> Iterator[str]:
     yield from format_other_targets(result.other_targets)
     yield from _format_latest_answers(result)
     yield from format_tables(result.tables)
-    yield from format_chains(result.chains)
+    listed = {item.task for item in result.attention}
+    yield from format_chains([chain for chain in result.chains if chain.task not in listed])
     yield from _format_pending_work(result)
     if not is_brief:
         yield from _format_logs(result)
