@@ -63,6 +63,6 @@ def _spell_choice(choice: str) -> str:
 def _fits(text: str, schema: str) -> bool:
     try:
         answer_schemas.read_value(text, schema)
-    except ValueError:
+    except ValueError:  # the caller explains why, if no spelling fits
         return False
     return True
