@@ -171,6 +171,11 @@ def leave_command_in_doubt(workspace):
     workspace.waggle("once", "mail", "--", "false")
 
 
+def fail_undo_of_saga(workspace):
+    workspace.waggle("once", "takedown/hide", "--", "true")
+    workspace.waggle("once", "takedown/hide/undo", "--", "sh", "-c", "exit 75")
+
+
 def drop_dependency_of_effect(workspace):
     offer_effect(workspace)
     needed = add_task(workspace)

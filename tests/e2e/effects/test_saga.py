@@ -137,6 +137,33 @@ def test_saga_whose_first_step_did_nothing_can_be_run_again(space, is_caught):
     assert undone == ["trip", "trip/hotel"]
 
 
+def test_first_step_in_doubt_is_tried_again_once_it_is_resolved(space):
+    with pytest.raises(TimeoutError), space.saga("trip") as saga:
+        saga.step("hotel", partial(raise_error, TimeoutError()))
+    space.effects.resolve("trip/hotel", not_done=True)
+    log: list[str] = []
+    run_trip(space, log, partial(book, log, "car"))
+    assert log == ["hotel", "car"]
+
+
+def test_rollback_that_an_outage_stops_is_an_item_until_it_is_finished(space):
+    def take_down(undo):
+        with space.saga("takedown") as saga:
+            saga.step("hide", lambda: None, undo=undo)
+            saga.step("mail", partial(raise_error, NothingHappenedError()))
+
+    def read_states():
+        [saga] = (row for row in space.effects(all=True).effects if row.key == "takedown")
+        return saga.rolling_back, saga.undone, [item.kind for item in space.status().attention]
+
+    with pytest.raises(NothingHappenedError, match="stopped its rollback"):
+        take_down(lambda _: raise_error(NothingHappenedError()))
+    assert read_states() == (True, False, ["not undone"])
+    with pytest.raises(WaggleError, match="undone"):
+        take_down(lambda _: None)
+    assert read_states() == (False, True, [])
+
+
 def test_repeated_step_name_warns_and_undoes_only_what_ran(space: Space) -> None:
     log: list[str] = []
 

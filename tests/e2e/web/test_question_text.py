@@ -54,6 +54,11 @@ def test_every_page_has_the_whole_question_and_a_corrected_premise_gets_no_old_a
     assert "Approved" in client.submit_form(web_project, "approve", current)
     assert asyncio.run(ask()) is False
 
+    page = client.get(f"/task/{web_project.json('task', 'show')['task']['id']}").text
+    correction = find_form(page.partition("Correct the answer")[2], "approve")
+    assert "overrides" in client.submit_form(web_project, "approve", {**correction, "text": "yes"})
+    assert asyncio.run(ask()) is True
+
 
 def test_a_form_does_not_answer_a_question_that_has_kept_its_id(web_project: WebProject) -> None:
     client = start_signed_in(web_project)

@@ -19,7 +19,7 @@ import msgspec
 
 from waggle.base.actions import format_command_line
 from waggle.base.utils.parsing import prepare_type
-from waggle.core.state.effects import EffectOutcome, LoggedAttempt, State
+from waggle.core.state.effects import UNDO_SUFFIX, EffectOutcome, LoggedAttempt, State
 from waggle.core.task_actions import list_doubt_actions
 
 EXIT_NOTHING_HAPPENED = 75
@@ -30,7 +30,6 @@ PREFIX = "effect/"
 SAGA_DONE = '"done"'
 SAGA_UNDONE = '"undone"'
 """The outcomes of a saga, which the record under its name has as its output."""
-UNDO_SUFFIX = "/undo"
 EARLIER_RUNS_MAX = 16
 UNREPORTED_WARNING = (
     "The device that started the effect has not reported that it ended, and may only be asleep. "
@@ -177,20 +176,24 @@ def is_overdue(effect: Effect, now_ms: int) -> bool:
 
 def select_undone_keys(records: Mapping[str, Effect]) -> set[str]:
     """Return the sagas among `records` that have rolled back, and their steps that were undone."""
-    sagas = {key for key, record in records.items() if _is_rollback(record)}
+    sagas = {key for key, record in records.items() if is_rollback(record)}
     undone = set(sagas)
     for key, record in records.items():
-        if record.state != "done" or not key.endswith(UNDO_SUFFIX):
+        if not key.endswith(UNDO_SUFFIX):
             continue
         step = key.removesuffix(UNDO_SUFFIX)
         # The names of both a saga and a step may contain slashes.
         parents = (step[:index] for index, char in enumerate(step) if char == "/")
-        if not sagas.isdisjoint(parents):
+        owners = sagas.intersection(parents)
+        if record.state != "done":  # the rollback is not finished
+            undone -= owners
+        elif owners:
             undone.add(step)
     return undone
 
 
-def _is_rollback(record: Effect) -> bool:
+def is_rollback(record: Effect) -> bool:
+    """Return whether `record` is the outcome of a saga that has begun to roll back."""
     # A function may return the same word. A saga's outcome has no arguments and takes no time.
     is_outcome = not record.arguments and record.first_ms == record.ended_ms
     return is_outcome and record.state == "done" and record.out == SAGA_UNDONE

@@ -60,10 +60,15 @@ def summarize_ignored_decisions(space: LocalSpace, subject: str) -> str:
     return " ".join(operator.reason.cause for operator in operators)
 
 
-def list_passed_on_operators(space: LocalSpace) -> list[IgnoredOperator]:
-    """Return the passed-on operators with ignored decisions. They are probably the user."""
+def list_missed_operators(space: LocalSpace, questions: Collection[str]) -> list[IgnoredOperator]:
+    """Return the operators whose ignored decisions the user probably expects to count.
+
+    They were passed on, or have answered one of the `questions` that wait for a person.
+    """
     delegations = read_delegations(space.refresh_view(), frozenset(space.config.operators))
     keys = {grant.key for grant in delegations.passed_on.values() if grant.is_active}
+    if questions:
+        keys.update(item.operator for item in _list_ignored_decisions(space, questions))
     if not keys:
         return []
     decisions = _list_ignored_decisions(space, None)

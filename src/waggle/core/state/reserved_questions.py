@@ -26,7 +26,8 @@ def refuse_if_reserved(task: Task, refusal: str) -> None:
         "not_allowed",
         f"{refusal}, because a program has reserved question {name} for a person",
         "If you are an agent, leave the question as it is, and tell your user that it is waiting. "
-        f"The person answers it with `waggle approve {name} --text ANSWER`.",
+        "If you are the person, `waggle status` shows how to answer it. Do that under your own "
+        "name, without --as or WAGGLE_AGENT.",
     )
 
 

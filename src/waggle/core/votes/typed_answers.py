@@ -39,6 +39,19 @@ def list_node_values(root: object, node: object, depth: int = SCHEMA_DEPTH_MAX) 
     return [value for group in groups for value in group if is_closed]
 
 
+def list_typed_choices(schema: str) -> list[str]:
+    """Return what a person can type for each value that `schema` lists."""
+    return [_spell_value(value) for value in list_allowed_values(schema)]
+
+
+def _spell_value(value: object) -> str:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if isinstance(value, str):
+        return _spell_choice(value)
+    return encode_json(value)
+
+
 def spell_typed_answer(text: str, schema: str) -> str:
     """Return a person's `text` as `schema` spells it, or unchanged unless one value is meant.
 

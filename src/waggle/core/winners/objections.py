@@ -24,6 +24,7 @@ from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import removals
 from waggle.core.state.decision_text import add_reason, describe_lifted, withdraws_task
 from waggle.core.state.task_lists import add_twins
+from waggle.core.state.tasks import find_task
 from waggle.core.votes import candidates, rulings
 from waggle.core.votes.changes import ProposedChange, list_changes
 from waggle.core.votes.rulings import DatedDecision, PastDecision
@@ -101,16 +102,23 @@ def describe_lifted_noes(space: LocalSpace, candidate: str) -> tuple[str, ...]:
     digests: dict[str, str] = {}
     for twin in twins:
         digests |= candidates.read_stated_digests(db, twin)
-    noes, yeses = [], []
+    # Several people may answer a program's questions on one device, and not see each other.
+    is_reserved = find_task(db, task).body.needs_person
+    noes, yeses, others = [], [], []
     for item in rulings.list_past_decisions(db, twins):
         is_same = digests.get(item.candidate or "") == digests[candidate]
         if item.candidate is None or (item.rejects and is_same):
             noes.append(item.record)
         elif is_same:
             yeses.append(item.record)
-        elif not item.rejects and get_writer_replica(item.record.writer) != space.replica:
+        elif item.rejects:
+            continue
+        elif is_reserved:
+            others.append(replace(item.record, no_verb="given"))
+        elif get_writer_replica(item.record.writer) != space.replica:
             noes.append(replace(item.record, no_verb="passed over for another answer"))
-    return describe_lifted(Decisions(noes, yeses), "this answer", space.replica)
+    lifted = describe_lifted(Decisions(noes, yeses), "this answer", space.replica)
+    return lifted + describe_lifted(Decisions(others, yeses), "a different answer", space.replica)
 
 
 def read_change_decisions(

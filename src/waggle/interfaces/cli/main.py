@@ -49,6 +49,7 @@ def _create_local_context(**options: Any) -> Context:  # noqa: ANN401 - passed o
         cwd=system.get_cwd(), environ=os.environ, runtime=system.create_runtime(), **options
     )
     context.stdin_fd = 0
+    context.is_command_line = True
     return context
 
 

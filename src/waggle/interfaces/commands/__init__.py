@@ -6,6 +6,7 @@
   file_arguments   reads an `@FILE` argument
   registry         the module that defines each command
   context          one invocation: the caller, the directory and the space
+  callers          whether a command acts for the user or for an agent
   table_lookup     finds the table in which a command with a row's id runs
   cancellable      long-running work in its own thread
   edit_upkeep      applies accepted edits to shared files after every command

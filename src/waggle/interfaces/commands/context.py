@@ -141,6 +141,7 @@ class Context:
         """Prompts for a secret without echoing it. If None, the terminal is used."""
         self.interactive = False
         """Whether a user is at a terminal and can answer `confirm` and `prompt_choice`."""
+        self.is_command_line = False
         self.explicit_agent = acting
         """The agent name passed explicitly with this invocation."""
         self.has_shared_name = False

@@ -147,6 +147,7 @@ class Site:
             digest_item=shown.digest_item,
             list_later_questions=self._list_later_questions,
             find_question_text=self._find_question_text,
+            digest_subject=shown.digest_subject,
             list_choice_labels=list_choice_labels,
             list_item_forms=item_forms.list_forms,
             list_item_instructions=item_forms.list_instructions,

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from waggle.agents.races.running import RunningAgent
     from waggle.base.actions import UserAction
     from waggle.core.ledger.effect_doubts import EffectDoubt
+    from waggle.core.ledger.owed_undos import OwedUndo
     from waggle.core.log.journal.quarantine import QuarantinedEntry
     from waggle.core.log.view.last_word import RecordedDecision
     from waggle.core.membership.agent_status import AgentShape
@@ -184,6 +185,7 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     effects: tuple[EffectTask, ...] = ()
     requests: Sequence[RecordedRequest] = ()
     """The undecided requests for effects that belong to no task."""
+    owed_undos: Sequence[OwedUndo] = ()
     doubts: Sequence[EffectDoubt] = ()
     goals: tuple[GoalStatus, ...] = ()
     routines: tuple[RoutineStatus, ...] = ()

@@ -26,6 +26,7 @@ AttentionKind = Literal[
     "dependency", "effect", "in doubt", "landing", "objection", "winner", "file conflict",
     "task conflict", "fact conflict", "unresponsive", "fork", "invalid log", "untrusted",
     "ignored decision", "decision conflict", "too late", "secret", "unpushed", "upgrade",
+    "not undone",
 ]  # fmt: skip
 
 
@@ -57,12 +58,13 @@ KINDS: dict[str, KindTraits] = {
     "failed": KindTraits("Failed", is_problem=True),
     "stopped": KindTraits("Stopped"),
     "review": KindTraits("In review", has_moving_time=True),
-    "answer": KindTraits("On hold"),
+    "answer": KindTraits("Open question"),
     "on hold": KindTraits("On hold"),
     "answer conflict": KindTraits("Answer conflict"),
     "dependency": KindTraits("Missing dependency"),
     "effect": KindTraits("Effect request", has_moving_time=True),
     "in doubt": KindTraits("Effect in doubt", is_problem=True),
+    "not undone": KindTraits("Rollback unfinished", is_problem=True),
     "landing": KindTraits("Not landed"),
     "objection": KindTraits("Objection", has_moving_time=True),
     "winner": KindTraits("Winner", has_moving_time=True),

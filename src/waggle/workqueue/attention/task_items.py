@@ -317,6 +317,7 @@ def _iter_effect_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for request in facts.requests:
         yield _build_request_item(request, facts)
     yield from _iter_doubt_items(facts)
+    yield from _iter_undo_items(facts)
 
 
 def _build_effect_item(effect: EffectTask, facts: AttentionFacts) -> AttentionItem:
@@ -373,6 +374,26 @@ def _iter_doubt_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         reason = Reason(cause, list_doubt_actions(doubt.key))
         item = build_item("in doubt", doubt.key, doubt.key, reason)
         yield replace(item, since_ms=doubt.at_ms or None, device=doubt.runner)
+
+
+def _iter_undo_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    in_doubt = {doubt.key for doubt in facts.doubts}
+    for undo in facts.owed_undos:
+        if undo.key in in_doubt:  # it has an item already
+            continue
+        cause = (
+            "This step of a saga has happened. The saga then failed, and so did the attempt to "
+            "undo this step. The rollback continues only when the program runs that saga again."
+        )
+        by_hand = UserAction(
+            label="I have undone it",
+            command="effects resolve",
+            operands=(undo.key,),
+            options=(("done", ""),),
+            outcome="record that you have undone the step by hand, once you have done that",
+        )
+        item = build_item("not undone", undo.key, undo.step, Reason(cause, (by_hand,)))
+        yield replace(item, since_ms=undo.at_ms, device=undo.runner)
 
 
 # --- races ---------------------------------------------------------------------------------------

@@ -4,6 +4,7 @@ import asyncio
 from typing import Literal
 
 import pytest
+from tests.support.race.devices import Devices
 
 import waggle
 from waggle.core.log.format.entry import Agent
@@ -27,6 +28,19 @@ def test_a_wait_that_ends_leaves_one_question_in_the_inbox(space):
     space.approve(task, text="Acme")
     assert (ask(space).value, ask(space).by_person) == ("Acme", True)
     assert not space.status().attention
+
+
+def test_an_answer_that_replaces_another_says_whose_it_was(space):
+    task = open_question(space, type=bool)
+    space.approve(task, text="no", reason="satire", by="ann")
+    [lifted] = space.approve(task, text="yes", by="bob").lifted
+    assert "a different answer was given by ann" in lifted
+    assert "satire" in lifted
+
+
+def test_the_same_answer_twice_is_one_answer(space):
+    task = open_question(space, type=bool)
+    assert space.approve(task, text="yes").candidate == space.approve(task, text="Yes").candidate
 
 
 def test_identical_calls_each_keep_their_own_limit(space):
@@ -116,3 +130,20 @@ def test_an_argument_that_would_have_no_effect_is_refused(space, options):
     with pytest.raises(waggle.UsageError, match="nothing was asked"):
         asyncio.run(space.decide("Which company?", **{"person": True, "wait": 0, **options}))
     assert not space.task.list().tasks
+
+
+def test_a_named_agent_and_an_untrusted_device_do_not_answer_in_silence(workspace):
+    devices = Devices(workspace, [], "service", "laptop")
+    devices.json("laptop", "members", "trust", devices.ids["service"], "--operator")
+    with waggle.open(workspace.directory / "service") as space:
+        task = open_question(space)
+        refusal = workspace.waggle(
+            "approve", task, "--text", "Acme", "--as", "bot", **devices.locate("service")
+        )
+        assert "the agent bot has approved nothing" in refusal.err
+        assert "--text" not in refusal.err, "agents follow a hint literally"
+        devices.sync()
+        devices.json("laptop", "approve", task, "--text", "Acme")
+        devices.sync()
+        assert {item.kind for item in space.status().attention} == {"answer", "ignored decision"}
+        assert open_question(space) == task

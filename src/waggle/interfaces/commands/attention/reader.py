@@ -18,6 +18,7 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.core.ledger.effect_doubts import list_doubts
+from waggle.core.ledger.owed_undos import list_owed_undos
 from waggle.core.log.journal.identity import get_user_name
 from waggle.core.log.journal.wakeup import is_up_running
 from waggle.core.log.space import LocalSpace
@@ -27,7 +28,7 @@ from waggle.core.state.effect_tasks import TASK_PREFIX
 from waggle.core.state.effects import RecordedRequest, iter_unexpired_requests, list_logged_attempts
 from waggle.core.state.facts import FACTS
 from waggle.core.state.fields import WORKER_NAME_PREFIX
-from waggle.core.state.ignored_decisions import list_passed_on_operators
+from waggle.core.state.ignored_decisions import list_missed_operators
 from waggle.core.state.replicas import Replica, is_distrusted, list_replicas
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
@@ -114,10 +115,12 @@ def _read_facts(context: Context) -> AttentionFacts:
     facts = replace(_read_device_facts(context), is_landing=is_landing)
     facts = _add_decisions(facts, context, queues, questions)
     facts = _add_progress(facts, space, queues, questions)
+    reserved = [notice.task for notice in facts.notices if notice.needs_person]
     return replace(
         facts,
         activity=_read_activity(space, _list_waiting_tasks(facts)),
         ignored_decisions=read_ignored_decisions(space, facts),
+        ignored_operators=list_missed_operators(space, reserved),
     )
 
 
@@ -150,7 +153,6 @@ def _read_device_facts(context: Context) -> AttentionFacts:
         forks={item.replica: item.last for item in replicas if item.forked == "open"},
         invalid_logs=_map_invalid_logs(space, refused, replicas),
         untrusted=count_untrusted_candidates(space),
-        ignored_operators=list_passed_on_operators(space),
         quarantined=_list_quarantined(space) if quarantined_count else (),
         quarantined_count=quarantined_count,
         unpushed=select_private_refs(refs, "unpushed", space.name) if remotes else (),
@@ -321,6 +323,7 @@ def _add_decisions(
         requests=requests,
         denials=read_denials(space, requests),
         doubts=list_doubts(space),
+        owed_undos=list_owed_undos(space),
         goals=list_goal_statuses(space),
         routines=list_routine_statuses(space),
         forge_items=read_forge_items(space),

@@ -37,7 +37,8 @@ QUOTES_SHOWN_MAX = 3
 ACTORS_SHOWN_MAX = 3
 INDENT = "  "
 _LABELS = {
-    "answer": "on hold",
+    "answer": "question",
+    "not undone": "rollback",
     "answer conflict": "conflict",
     "file conflict": "file",
     "dependency": "stuck",

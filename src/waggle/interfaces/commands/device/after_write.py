@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import make_timestamp
 from waggle.base.utils.text import end_sentence
-from waggle.core.log.journal.identity import get_user_name
 from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
+from waggle.interfaces.commands.callers import acts_as_user
 from waggle.interfaces.commands.named_output import use_current_names
 from waggle.interfaces.commands.unsent_writes import has_unsent_write, has_worker
 from waggle.interfaces.registry import is_package_present
@@ -34,13 +34,9 @@ def execute_for_person(
     result = context.execute(operation, request)
     # `apply` takes no key, but finishes or reopens a task.
     may_decide = operation.writes or operation.name == "apply"
-    if may_decide and context.last_write is not previous_write and _is_person(context):
+    if may_decide and context.last_write is not previous_write and acts_as_user(context):
         return result, _send_or_say_so(context, started_at)
     return result, []
-
-
-def _is_person(context: Context) -> bool:
-    return not context.in_race and context.agent.name == get_user_name(context.environ)
 
 
 def _send_or_say_so(context: Context, started_at: int) -> list[str]:

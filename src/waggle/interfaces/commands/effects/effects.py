@@ -19,7 +19,7 @@ from waggle.base.utils.text import (
 )
 from waggle.core.ledger import factory, requests
 from waggle.core.ledger.effect_doubts import fetch_effects, list_doubts, reread_ledger
-from waggle.core.ledger.effects import format_resolve_commands, select_undone_keys
+from waggle.core.ledger.effects import format_resolve_commands, is_rollback, select_undone_keys
 from waggle.core.ledger.resolution import resolve_effect
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.format.entry import format_writer
@@ -63,6 +63,8 @@ class EffectRow(Model, frozen=True, kw_only=True):
     said: str
     undone: bool = False
     """Whether it is a saga that rolled back, or a step that was undone. Its `state` is `done`."""
+    rolling_back: bool = False
+    """Whether it is a saga with a step that still has to be undone. Its `state` is `done`."""
 
 
 class RequestRow(Model, frozen=True, kw_only=True):
@@ -123,6 +125,14 @@ def _format_requests(rows: list[RequestRow]) -> Iterator[str]:
             )
 
 
+def _describe_state(row: EffectRow) -> str:
+    if row.rolling_back:
+        return "rolling back"
+    if row.undone:
+        return "undone"
+    return row.state
+
+
 def _format_effects(result: Effects) -> Iterator[str]:
     yield from format_effect_tasks(result.tasks, is_brief=False)
     yield from _format_requests(result.requests)
@@ -135,8 +145,9 @@ def _format_effects(result: Effects) -> Iterator[str]:
     for row in result.effects:
         key = sanitize_line(row.key)
         requester = label_agent(sanitize_line(row.by))
-        state = "undone" if row.undone else row.state
-        yield f"{key}  {state}, by {requester}, attempt {row.attempt}"
+        yield f"{key}  {_describe_state(row)}, by {requester}, attempt {row.attempt}"
+        if row.rolling_back:
+            yield "  This saga has failed, and is only partly undone. To finish that, run it again."
         if row.state == "in doubt":
             yield "  waggle started this effect, but cannot tell whether it happened."
             if said := sanitize_line(row.said.strip()[-200:]):
@@ -192,6 +203,7 @@ def effects(
             exit=item.exit,
             said=item.said,
             undone=key in undone_keys,
+            rolling_back=is_rollback(item) and key not in undone_keys,
         )
         for key, item in stored.items()
         if all_ or item.state != "done"

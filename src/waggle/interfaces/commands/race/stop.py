@@ -15,6 +15,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import quote_title, sanitize_line, shorten_id
 from waggle.core.events import RunStatus, format_run_status
+from waggle.core.state.reserved_questions import refuse_if_reserved
 from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import exist_for_task
 from waggle.interfaces.commands.context import Context
@@ -101,6 +102,7 @@ def stop(
     """
     space = context.space
     stopped = context.resolve_task(task) if task else recipients.find_task_to_stop(space)
+    refuse_if_reserved(stopped, "nothing was stopped")
     runs = recipients.list_addressed_runs(space, stopped, agent)
     if not race_status.is_race_running(space, stopped.id):
         return _stop_queued_or_remote_task(context, stopped, agent)

@@ -24,28 +24,24 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.log.format.device_labels import label_agent
-from waggle.core.state.tasks import Task, find_task
+from waggle.core.state.tasks import Task
 from waggle.core.task_actions import build_approve_action, build_note_action, build_reopen_action
 from waggle.core.votes import candidates
-from waggle.core.votes.typed_answers import spell_typed_answer
 from waggle.core.votes.verdicts import Verdict
-from waggle.core.winners import last_shown, leaderboard, samples
+from waggle.core.winners import last_shown, leaderboard
 from waggle.core.winners.answer_decisions import (
     AnswerConsequences,
     find_consequences,
     select_answer_to_approve,
 )
 from waggle.core.winners.answer_states import record_states_after_write
-from waggle.core.winners.malformed_reasons import explain_malformed
 from waggle.core.winners.objections import describe_lifted_noes
 from waggle.core.winners.operator_decisions import (
     build_reopen_edits,
     find_other_landed_candidate,
-    require_premises_of_step,
     sign_rejection,
     sign_ruling,
 )
-from waggle.core.winners.publishing import Claims, hash_task_prompt, publish_answer
 from waggle.core.winners.representatives import find_landed_candidate
 from waggle.interfaces.commands import unsent_writes
 from waggle.interfaces.commands.context import Context, Durable
@@ -54,13 +50,13 @@ from waggle.interfaces.commands.output.verdict_text import format_heading_with_r
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
 from waggle.interfaces.commands.results.leading_candidate import find_candidate_to_reject
+from waggle.interfaces.commands.results.own_answers import publish_own_answer, refuse_named_agent
 from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 from waggle.interfaces.commands.states.status_refresh import (
     rebuild_queue_snapshot,
     refresh_snapshot,
 )
 from waggle.interfaces.commands.table_lookup import find_table_stores
-from waggle.interfaces.commands.tasks.given_answers import read_question_text
 from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
@@ -147,6 +143,8 @@ def _format_consequences(
             "Your decision does not revert it."
         )
     for task, title in answer.started.items():
+        if task == decision.task and answer.conflict:  # that names the effect
+            continue
         yield (
             f"{_name_task(task, title)} has already started to run with an earlier answer. Your "
             "decision does not undo that."
@@ -234,43 +232,6 @@ def _format_approvals(result: Approvals) -> Iterator[str | UserAction]:
         verb, pronoun = ("is", "it") if result.to_land == 1 else ("are", "them")
         yield f"{format_count(result.to_land, 'change')} {verb} ready to land."
         yield _build_queue_action("Land", "land", result.onto, f"land {pronoun}")
-
-
-def _publish_own_answer(
-    context: Context, requested: Sequence[tuple[Task, str | None]], text: str
-) -> tuple[Task, str]:
-    """Publish `text` for the one question in `requested`. Raise `usage` or `invalid`."""
-    task, candidate = requested[0]
-    if len(requested) > 1 or candidate or not task.body.wants_answer:
-        raise WaggleError(
-            "usage",
-            "nothing was approved, because --text needs exactly one task that asks for an answer",
-            "To give your own answer, name only the task of that question. To approve existing "
-            "candidates, omit --text.",
-        )
-    space = context.space
-    with space.hold_snapshot():
-        task = find_task(space.refresh_view(), task.id)
-        require_premises_of_step(space, task.id, "nothing was approved")
-        context.require_shown(read_question_text(space, task).list_texts())
-        # If a premise changes from here on, the answer is out of date and is not approved.
-        text_hash = hash_task_prompt(space, task)
-    text = spell_typed_answer(text, task.body.schema)
-    if problem := samples.build_sample(task, text, "").malformed:
-        next_step = "Correct the answer, and run the command again."
-        if task.body.schema:
-            next_step += f" It must fit this schema: {sanitize_line(task.body.schema, 600)}"
-        raise WaggleError(
-            "invalid",
-            "your answer was not approved, because it does not have the form that the question "
-            "asks for",
-            f"{explain_malformed(problem)} {next_step}",
-        )
-    key = context.get_stored_idempotency_key("answer")
-    written = publish_answer(
-        space, task, context.agent, text, claims=Claims(), key=key, text_hash=text_hash
-    )
-    return task, written.id
 
 
 def _select_candidates(
@@ -364,8 +325,10 @@ def approve(
         context.resolve_task_or_candidate(result[0])
     key = context.load_operator_key()
     requested = [context.resolve_task_or_candidate(name) for name in result]
+    for question, _ in requested:
+        refuse_named_agent(context, question)
     if text is not None:
-        requested = [_publish_own_answer(context, requested, text)]
+        requested = [publish_own_answer(context, requested, text)]
     chosen, snapshots = _select_candidates(context, requested)
     bodies = [
         sign_ruling(context.space, key, task, candidate, reason)

@@ -54,8 +54,15 @@ def find_leading_candidate(space: LocalSpace, task: Task) -> BallotCandidate:
 def find_candidate_to_reject(space: LocalSpace, task: Task) -> str:
     """Return the candidate of `task` that `status` shows; raise `not_found`."""
     if task.body.wants_answer:
-        in_review = AnswerReader(space).read_decision(task).in_review
-        return (in_review or find_leading_candidate(space, task)).id
+        decision = AnswerReader(space).read_decision(task)
+        if task.body.needs_person and not decision.answers:
+            name = shorten_id(task.id)
+            raise WaggleError(
+                "not_found",
+                f"nothing was rejected, because question {name} has no answer yet",
+                f"To answer it, also with a no, run `waggle approve {name} --text ANSWER`.",
+            )
+        return (decision.in_review or find_leading_candidate(space, task)).id
     queued = read_queue_tasks(space).get(task.id)
     if queued and queued.result:
         return queued.result

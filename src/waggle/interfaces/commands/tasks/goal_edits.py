@@ -11,8 +11,8 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.text import format_count, format_truncated_list, shorten_id
 from waggle.core.log.format.entry import Body
-from waggle.core.log.journal.identity import get_default_agent_name
 from waggle.core.state.tasks import list_tasks_by_id
+from waggle.interfaces.commands.callers import acts_as_user
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.tasks import goal_trial
 from waggle.workqueue.goals.needs import load_readable_paths
@@ -124,8 +124,7 @@ def _validate_rounds(goal: Goal, rounds: int) -> int:
 
 def _require_person(context: Context, goal: Goal, action: str) -> None:
     """Raise `not_allowed` unless the caller acts as the user, and can unlock the operator's key."""
-    environ = {name: value for name, value in context.environ.items() if name != "WAGGLE_AGENT"}
-    if context.in_race or context.agent.name != get_default_agent_name(environ):
+    if not acts_as_user(context):
         raise WaggleError(
             "not_allowed",
             f"only a person can {action}. This command acts as the agent {context.agent.name}, so "

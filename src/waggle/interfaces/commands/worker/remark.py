@@ -29,6 +29,7 @@ from waggle.core.events import RunStatus
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.space import Draft
 from waggle.core.state.effects import list_reports
+from waggle.core.state.reserved_questions import refuse_if_reserved
 from waggle.core.state.tasks import Task
 from waggle.core.votes import candidates
 from waggle.core.votes.ballot import BallotCandidate, find_candidate_by_agent
@@ -219,6 +220,7 @@ def _remark_on_task(
 ) -> RevisionResult | SentMessage:
     """Send a message to the agents of `task`. If its race has finished, request a revision."""
     space = context.space
+    refuse_if_reserved(task, "there is no agent to send this to")
     require_open_task(context.space, task)
     is_race = task.id in list_race_tasks(space.refresh_view())
     runs = [run for run in list_runs(space.refresh_view(), task.id) if agent in {None, run.name}]

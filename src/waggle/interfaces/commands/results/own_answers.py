@@ -1,0 +1,78 @@
+"""Publishes the answer that a person gives with `approve --text`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_truncated_list, sanitize_line
+from waggle.core.state.reserved_questions import refuse_if_reserved
+from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes.typed_answers import list_typed_choices, spell_typed_answer
+from waggle.core.winners import samples
+from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
+from waggle.core.winners.malformed_reasons import explain_malformed
+from waggle.core.winners.operator_decisions import require_premises_of_step
+from waggle.core.winners.publishing import Claims, hash_task_prompt, publish_answer
+from waggle.interfaces.commands.callers import acts_as_user
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.tasks.given_answers import read_question_text
+
+CHOICES_SHOWN_MAX = 20
+
+
+def refuse_named_agent(context: Context, task: Task) -> None:
+    """Raise `not_allowed` if an agent's command line would decide a question for a person."""
+    # A program or a page may name the person who has answered there.
+    if context.is_command_line and not acts_as_user(context):
+        refuse_if_reserved(task, f"the agent {context.agent.name} has approved nothing")
+
+
+def publish_own_answer(
+    context: Context, requested: Sequence[tuple[Task, str | None]], text: str
+) -> tuple[Task, str]:
+    """Publish `text` for the one question in `requested`. Raise `usage` or `invalid`."""
+    task, candidate = requested[0]
+    if len(requested) > 1 or candidate or not task.body.wants_answer:
+        raise WaggleError(
+            "usage",
+            "nothing was approved, because --text needs exactly one task that asks for an answer",
+            "To give your own answer, name only the task of that question. To approve existing "
+            "candidates, omit --text.",
+        )
+    space = context.space
+    with space.hold_snapshot():
+        task = find_task(space.refresh_view(), task.id)
+        require_premises_of_step(space, task.id, "nothing was approved")
+        context.require_shown(read_question_text(space, task).list_texts())
+        # If a premise changes from here on, the answer is out of date and is not approved.
+        text_hash = hash_task_prompt(space, task)
+    text = spell_typed_answer(text, task.body.schema)
+    if problem := samples.build_sample(task, text, "").malformed:
+        raise WaggleError(
+            "invalid",
+            "your answer was not approved, because it does not have the form that the question "
+            "asks for",
+            _explain_form(task.body.schema, problem),
+        )
+    if task.body.needs_person:
+        # An effect may have used the chosen answer, so a second click must not replace it.
+        chosen = AnswerReader(space).read_decision(task).chosen
+        if chosen and read_answer_text(space, chosen) == text:
+            return task, chosen.id
+    key = context.get_stored_idempotency_key("answer")
+    written = publish_answer(
+        space, task, context.agent, text, claims=Claims(), key=key, text_hash=text_hash
+    )
+    return task, written.id
+
+
+def _explain_form(schema: str, problem: str) -> str:
+    """Say how to correct an answer that has `problem`."""
+    if choices := list_typed_choices(schema):
+        names = [sanitize_line(choice) for choice in choices]
+        return f"Give one of these answers: {format_truncated_list(names, CHOICES_SHOWN_MAX)}."
+    text = f"{explain_malformed(problem)} Correct the answer, and give it again."
+    if schema:
+        text += f" It must fit this schema: {sanitize_line(schema, 600)}"
+    return text
