@@ -8,6 +8,7 @@ from hashlib import blake2b
 from unittest.mock import patch
 
 import pytest
+from msgspec.structs import replace
 from tests.support.api.invoices import Clerk, Record
 
 import waggle
@@ -51,7 +52,8 @@ def test_items_with_equal_answers_share_no_later_step(clerk):
     assert second[2].value is False
     assert set(list_tasks(first)).isdisjoint(list_tasks(second))
     clerk.prompts.clear()
-    assert (clerk.check_invoice("A"), clerk.prompts) == (first, [])
+    approved = [*first[:2], replace(first[2], by_person=True)]
+    assert (clerk.check_invoice("A"), clerk.prompts) == (approved, [])
 
 
 def test_the_key_is_bound_as_the_log_format_says(clerk):

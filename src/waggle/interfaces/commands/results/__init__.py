@@ -8,6 +8,7 @@ choose          `choose` and `ruling`
 show            `show`
 question        `question`, which breaks a tie
 approve         `approve` and `reject`
+own_answers     the answer that a person gives with `approve --text`
 apply           `diff` and `apply`
 review_diff     the changes to test files that `show` prints
 lookup          finds the candidate that an argument names

@@ -325,8 +325,7 @@ def approve(
         context.resolve_task_or_candidate(result[0])
     key = context.load_operator_key()
     requested = [context.resolve_task_or_candidate(name) for name in result]
-    for question, _ in requested:
-        refuse_named_agent(context, question)
+    refuse_named_agent(context, [task for task, _ in requested])
     if text is not None:
         requested = [publish_own_answer(context, requested, text)]
     chosen, snapshots = _select_candidates(context, requested)

@@ -21,10 +21,12 @@ from waggle.interfaces.commands.tasks.given_answers import read_question_text
 CHOICES_SHOWN_MAX = 20
 
 
-def refuse_named_agent(context: Context, task: Task) -> None:
+def refuse_named_agent(context: Context, tasks: Sequence[Task]) -> None:
     """Raise `not_allowed` if an agent's command line would decide a question for a person."""
     # A program or a page may name the person who has answered there.
-    if context.is_command_line and not acts_as_user(context):
+    if not context.is_command_line or acts_as_user(context):
+        return
+    for task in tasks:
         refuse_if_reserved(task, f"the agent {context.agent.name} has approved nothing")
 
 
