@@ -68,6 +68,7 @@ from waggle.core.state.file_saves import FileOffer, FileSave
 from waggle.core.state.members import Join, Leave
 from waggle.core.state.pauses import WorkPause
 from waggle.core.state.retirement import DeviceFinish, DeviceRetire
+from waggle.core.state.sagas import SagaReport
 from waggle.core.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
 from waggle.core.state.task_lists import Counts, Needed, TaskDependency
 from waggle.core.sync.archiving import RemoteArchived
@@ -536,6 +537,7 @@ __all__ = [
     "RunShape",
     "RunUsage",
     "RunningAgent",
+    "SagaReport",
     "SaveList",
     "SaveRow",
     "SealResult",

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import socket
 import sys
+from contextlib import suppress
 from unittest import mock
 
 from msgspec.structs import replace
@@ -171,9 +172,14 @@ def leave_command_in_doubt(workspace):
     workspace.waggle("once", "mail", "--", "false")
 
 
-def fail_undo_of_saga(workspace):
-    workspace.waggle("once", "takedown/hide", "--", "true")
-    workspace.waggle("once", "takedown/hide/undo", "--", "sh", "-c", "exit 75")
+def interrupt_saga(workspace):
+    with (
+        waggle.open(workspace.repo_root) as space,
+        suppress(SystemExit),
+        space.saga("trip") as saga,
+    ):
+        saga.step("hotel", lambda: None)
+        sys.exit()
 
 
 def drop_dependency_of_effect(workspace):

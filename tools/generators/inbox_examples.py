@@ -25,7 +25,7 @@ from waggle.base.utils.text import format_epoch_ms, shorten_id
 from waggle.core.files.doubts import FileDoubts, RemovedLines
 from waggle.core.ledger.effect_doubts import EffectDoubt
 from waggle.core.ledger.effects import Effect
-from waggle.core.ledger.owed_undos import OwedUndo
+from waggle.core.ledger.stopped_sagas import StoppedSaga
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.journal.quarantine import QuarantinedContent, QuarantinedEntry
 from waggle.core.log.view.last_word import RecordedDecision
@@ -295,9 +295,9 @@ def _iter_effect_examples() -> Iterator[Example]:
     yield _build_example(
         "in doubt", "A command that `waggle once` ran has failed silently.", doubts=[doubt]
     )
-    undo = OwedUndo(key="takedown-7/hide/undo", runner=_SERVER, at_ms=_NOW_MS)
+    saga = StoppedSaga(name="takedown-7", runner=_SERVER, at_ms=_NOW_MS, steps=("hide",))
     yield _build_example(
-        "not undone", "An outage has ended a saga, and its rollback too.", owed_undos=[undo]
+        "stopped saga", "A service was killed between two steps.", stopped_sagas=[saga]
     )
     change = WaitingTask(task=_OTHER_TASK, title=_TITLE, why="", result=_CANDIDATE)
     yield _build_example(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import subprocess
 import sys
 import threading
@@ -158,10 +159,82 @@ def test_rollback_that_an_outage_stops_is_an_item_until_it_is_finished(space):
 
     with pytest.raises(NothingHappenedError, match="stopped its rollback"):
         take_down(lambda _: raise_error(NothingHappenedError()))
-    assert read_states() == (True, False, ["not undone"])
+    assert read_states() == (True, False, ["stopped saga"])
     with pytest.raises(WaggleError, match="undone"):
         take_down(lambda _: None)
     assert read_states() == (False, True, [])
+
+
+def list_items(space):
+    return [(item.kind, item.title) for item in space.status().attention]
+
+
+def test_saga_that_is_killed_between_steps_is_an_item_until_it_has_ended(space):
+    script = (
+        "import os, sys, waggle\n"
+        "with waggle.open(sys.argv[1]) as space, space.saga('trip') as saga:\n"
+        "    saga.step('hotel', lambda: 'hotel')\n"
+        "    print(flush=True)\n"
+        "    sys.stdin.read()\n"
+    )
+    with space.stored() as stored:
+        command = [sys.executable, "-c", script, os.path.dirname(os.path.dirname(stored.store_dir))]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as program:
+        program.stdout.readline()
+        assert not list_items(space), "it is still running"
+        assert space.pause().open_sagas == ("trip",)
+        space.resume()
+        program.kill()
+    assert list_items(space) == [("stopped saga", "trip")]
+    log: list[str] = []
+    run_trip(space, log, partial(book, log, "car"))
+    assert (log, list_items(space)) == (["car"], [])
+
+
+@pytest.mark.parametrize("error", [KeyboardInterrupt, NothingHappenedError])
+def test_saga_that_a_person_has_closed_takes_and_undoes_no_step(space, error):
+    with pytest.raises(error), space.saga("trip") as saga:  # noqa: PT012
+        saga.step("hotel", lambda: None, undo=lambda _: raise_error(error()))
+        raise error
+    assert space.effects.resolve("trip", done=True).is_saga
+    assert not list_items(space)
+    with pytest.raises(WaggleError, match="a person has closed it"), space.saga("trip"):
+        pytest.fail("the saga has continued")
+
+
+def test_rollback_names_a_payment_that_has_turned_out_to_have_happened(space):
+    def refund():
+        with space.saga("refund") as saga:
+            saga.step("reserve", lambda: None, undo=lambda _: None)
+            saga.step("pay", partial(raise_error, TimeoutError()))
+
+    with pytest.raises(TimeoutError):
+        refund()
+    assert list_items(space) == [("in doubt", "refund/pay")]
+    space.effects.resolve("refund/pay", done=True)
+    assert list_items(space) == [("stopped saga", "refund")]
+    with pytest.raises(WaggleError) as refusal:
+        refund()
+    assert "stay in force, because they have no `undo`: refund/pay" in refusal.value.next_step
+    assert not list_items(space)
+
+
+def test_saga_that_waits_for_a_person_does_not_roll_back(space):
+    log: list[str] = []
+
+    async def refund():
+        with space.saga("refund") as saga:
+            saga.step("reserve", partial(book, log, "reserve"), undo=pytest.fail)
+            await space.decide("Pay it?", type=bool, person=True, wait=0)
+            saga.step("pay", partial(book, log, "pay"))
+
+    for _ in range(2):
+        with pytest.raises(waggle.OpenQuestionError) as waiting:
+            asyncio.run(refund())
+    assert list_items(space) == [("answer", "Pay it?")]
+    space.approve(waiting.value.task, text="yes")
+    asyncio.run(refund())
+    assert (log, list_items(space)) == (["reserve", "pay"], [])
 
 
 def test_repeated_step_name_warns_and_undoes_only_what_ran(space: Space) -> None:

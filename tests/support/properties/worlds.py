@@ -51,6 +51,7 @@ from waggle.core.state.file_saves import FileOffer, FileSave
 from waggle.core.state.members import Join, Leave
 from waggle.core.state.pauses import WorkPause
 from waggle.core.state.retirement import DeviceFinish, DeviceRetire
+from waggle.core.state.sagas import SagaReport
 from waggle.core.state.task_entries import TaskAdd, TaskBound, TaskEdit, TaskRemove
 from waggle.core.votes.candidates import AttachedCommits, Candidate
 from waggle.core.votes.checks import MUTATED_TESTS, PEER_TESTS, Check
@@ -459,6 +460,10 @@ def _started(world: EntryGenerator) -> EffectStart:
     return EffectStart(effect="deploy-1.4", run=world.random.choice(("0" * 16, "1" * 16)))
 
 
+def _saga_report(world: EntryGenerator) -> SagaReport:
+    return SagaReport(saga="trip-7", state=world.random.choice(("running", "stopped", "ended")))
+
+
 def _resolved(world: EntryGenerator) -> EffectResolution:
     return EffectResolution(effect="deploy-1.4", run=world.random.choice(("0" * 16, "1" * 16)))
 
@@ -538,6 +543,7 @@ GENERATORS: dict[type[Body], Callable[[EntryGenerator], Body]] = {
     EffectStart: _started,
     EffectEnd: _ended,
     EffectResolution: _resolved,
+    SagaReport: _saga_report,
     EffectReport: _effect_report,
     FileSave: _file_save,
     FileMode: _file_mode,

@@ -72,7 +72,12 @@ def select_answerable_questions(
     )
     reason = "its agent already has a reply" if task_questions else "no agent has asked a question"
     name = shorten_id(task.id)
-    if waiting:
+    if task.body.needs_person:
+        hint = (
+            "This is a program's question for a person. If you are the person, answer it with "
+            f"`waggle approve {name} --text ANSWER`."
+        )
+    elif waiting:
         names = format_truncated_list(waiting, 5)
         hint = f"These tasks need input: {names}. To see their questions, run `waggle status`."
     else:

@@ -29,6 +29,7 @@ CLOCK_SKEW_MS = 5 * 60 * 1000
 PREFIX = "effect/"
 SAGA_DONE = '"done"'
 SAGA_UNDONE = '"undone"'
+SAGA_CLOSED = '"closed by a person"'
 """The outcomes of a saga, which the record under its name has as its output."""
 EARLIER_RUNS_MAX = 16
 UNREPORTED_WARNING = (

@@ -19,7 +19,6 @@ from waggle.core.ledger.effects import (
 )
 from waggle.core.ledger.local_attempts import observe_outcome
 from waggle.core.ledger.logged_attempts import list_possible_attempts
-from waggle.core.ledger.owed_undos import list_owed_undos
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.effect_tasks import build_completion, build_effect_key, read_standing_reports
@@ -49,10 +48,7 @@ def resolve_effect(
         _report_to_tasks(space, key, by, is_done=is_done)
         return state
     is_over = is_done or is_runner_gone or _has_ended_here(space, key, record)
-    if is_done and record and record.state == "open" and _is_owed_undo(space, key):
-        stored = record  # a person has undone the step by hand
-    else:
-        stored = require_resolvable(key, record, is_over=is_over)
+    stored = require_resolvable(key, record, is_over=is_over)
     outcome = EffectOutcome(state=state, ended_ms=space.runtime.now_ms(), said=note)
     try:
         ledger.put(ledger_key, encode_effect(apply_outcome(stored, outcome)), value)
@@ -79,10 +75,6 @@ def record_resolution(
     with suppress(WaggleError):
         resolution = EffectResolution(effect=key, run=attempt.run, is_open=is_open)
         space.append(Draft(body=resolution), by)
-
-
-def _is_owed_undo(space: LocalSpace, key: str) -> bool:
-    return any(undo.key == key for undo in list_owed_undos(space))
 
 
 def _has_ended_here(space: LocalSpace, key: str, record: Effect | None) -> bool:

@@ -20,6 +20,7 @@ fences.py            claims that keep older versions off a task
 voters.py            who decides a task, and by which rule
 question_terms.py    the lead, attempts, check and schema of a question
 reserved_questions.py what nobody may do to a question that is reserved for a person
+sagas.py             how far each saga has got
 steps.py             the identity of a step, and which tasks are that step
 answers.py           which answers a change or an effect was based on
 facts.py             facts, with their time and author

@@ -7,13 +7,18 @@ hide the question, or have the person answer something other than what the progr
 from __future__ import annotations
 
 import sqlite3
+from collections import Counter
+from collections.abc import Collection
 
 from msgspec import UNSET
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.ids import get_writer_replica
 from waggle.base.utils.text import shorten_id
+from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.fields import is_edited
 from waggle.core.state.task_entries import TaskEdit
+from waggle.core.state.task_lists import read_open_reserved_authors
 from waggle.core.state.tasks import Task
 
 
@@ -29,6 +34,19 @@ def refuse_if_reserved(task: Task, refusal: str) -> None:
         "If you are the person, `waggle status` shows how to answer it. Do that under your own "
         "name, without --as or WAGGLE_AGENT.",
     )
+
+
+def count_untrusted_questions(view: ViewSnapshot, shown: Collection[str]) -> dict[str, int]:
+    """Count, by untrusted device, its open questions for a person, apart from those `shown`.
+
+    Such a question is not shown while it builds on an answer of that device.
+    """
+    untrusted = frozenset(view.list_untrusted())
+    if not untrusted:
+        return {}
+    authors = read_open_reserved_authors(view.db)
+    devices = (get_writer_replica(by) for task, by in authors.items() if task not in shown)
+    return Counter(device for device in devices if device in untrusted)
 
 
 def require_allowed_edit(task: Task, edit: TaskEdit) -> None:

@@ -92,6 +92,12 @@ def list_open_assigned_tasks(db: sqlite3.Connection) -> list[Task]:
     return [row_to_task(db, row) for row in db.execute(query)]
 
 
+def read_open_reserved_authors(db: sqlite3.Connection) -> dict[str, str]:
+    """Return who has added each open question that only a person can answer."""
+    condition = f"""{ASSIGNED} AND instr(body, '"needs_person":')"""
+    return dict(db.execute(f"SELECT id, by FROM task INDEXED BY task_assigned WHERE {condition}"))
+
+
 def list_unstarted_assigned_tasks(db: sqlite3.Connection, now_ms: int) -> list[Task]:
     """Return the open tasks with an assignee on which nobody is working, by priority and age."""
     condition = f"{ASSIGNED} AND {claims.UNCLAIMED_SQL}"

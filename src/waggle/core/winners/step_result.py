@@ -38,6 +38,9 @@ class DecidedStep(Struct, Generic[T_co], frozen=True, kw_only=True):
 class OpenQuestionError(FailedError):
     """No answer could be chosen. Every sample is kept, and the same call continues from them."""
 
+    waits_for_person = False
+    """Whether nothing has gone wrong, and only the time for a person's answer has passed."""
+
     def __init__(self, message: str, next_step: str, task: str, tally: Mapping[str, int]) -> None:
         super().__init__("failed", message, next_step)
         self.task = task
@@ -45,4 +48,5 @@ class OpenQuestionError(FailedError):
         """The number of samples for each conclusion that has not failed the check, most first."""
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return type(self), (self.message, self.next_step, self.task, self.tally)
+        arguments = (self.message, self.next_step, self.task, self.tally)
+        return type(self), arguments, {"waits_for_person": self.waits_for_person}

@@ -242,9 +242,14 @@ def _iter_device_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         )
         reason = Reason(cause, actions)
         yield build_item("invalid log", device, _name_device(device), reason)
-    for device, count in facts.untrusted.items():
+    for device in facts.untrusted | facts.untrusted_questions:
+        work = []
+        if count := facts.untrusted.get(device, 0):
+            work.append(format_count(count, "candidate"))
+        if questions := facts.untrusted_questions.get(device):
+            work.append(f"{format_count(questions, 'question')} for a person")
         cause = (
-            f"waggle ignores {format_count(count, 'candidate')} from {format_device(device)}, "
+            f"waggle ignores {' and '.join(work)} from {format_device(device)}, "
             "because you have not trusted that device."
         )
         reason = Reason(cause, list_trust_actions(device))

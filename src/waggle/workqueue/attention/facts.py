@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from waggle.agents.races.running import RunningAgent
     from waggle.base.actions import UserAction
     from waggle.core.ledger.effect_doubts import EffectDoubt
-    from waggle.core.ledger.owed_undos import OwedUndo
+    from waggle.core.ledger.stopped_sagas import StoppedSaga
     from waggle.core.log.journal.quarantine import QuarantinedEntry
     from waggle.core.log.view.last_word import RecordedDecision
     from waggle.core.membership.agent_status import AgentShape
@@ -185,7 +185,7 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     effects: tuple[EffectTask, ...] = ()
     requests: Sequence[RecordedRequest] = ()
     """The undecided requests for effects that belong to no task."""
-    owed_undos: Sequence[OwedUndo] = ()
+    stopped_sagas: Sequence[StoppedSaga] = ()
     doubts: Sequence[EffectDoubt] = ()
     goals: tuple[GoalStatus, ...] = ()
     routines: tuple[RoutineStatus, ...] = ()
@@ -209,6 +209,8 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     """For each device whose log has an unresolved fork, the last entry of its longest history."""
     invalid_logs: Mapping[str, InvalidLog] = {}
     """By device, unless the operator has distrusted it."""
+    untrusted_questions: dict[str, int] = {}
+    """For each untrusted device, how many of its open questions for a person are not items."""
     untrusted: dict[str, int] = {}
     """The number of passing candidates that are ignored, by the device that made them."""
     ignored_operators: Sequence[IgnoredOperator] = ()

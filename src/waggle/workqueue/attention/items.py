@@ -26,7 +26,7 @@ AttentionKind = Literal[
     "dependency", "effect", "in doubt", "landing", "objection", "winner", "file conflict",
     "task conflict", "fact conflict", "unresponsive", "fork", "invalid log", "untrusted",
     "ignored decision", "decision conflict", "too late", "secret", "unpushed", "upgrade",
-    "not undone",
+    "stopped saga",
 ]  # fmt: skip
 
 
@@ -64,7 +64,7 @@ KINDS: dict[str, KindTraits] = {
     "dependency": KindTraits("Missing dependency"),
     "effect": KindTraits("Effect request", has_moving_time=True),
     "in doubt": KindTraits("Effect in doubt", is_problem=True),
-    "not undone": KindTraits("Rollback unfinished", is_problem=True),
+    "stopped saga": KindTraits("Saga stopped", is_problem=True),
     "landing": KindTraits("Not landed"),
     "objection": KindTraits("Objection", has_moving_time=True),
     "winner": KindTraits("Winner", has_moving_time=True),

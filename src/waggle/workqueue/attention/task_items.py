@@ -317,7 +317,7 @@ def _iter_effect_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     for request in facts.requests:
         yield _build_request_item(request, facts)
     yield from _iter_doubt_items(facts)
-    yield from _iter_undo_items(facts)
+    yield from _iter_saga_items(facts)
 
 
 def _build_effect_item(effect: EffectTask, facts: AttentionFacts) -> AttentionItem:
@@ -376,24 +376,25 @@ def _iter_doubt_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         yield replace(item, since_ms=doubt.at_ms or None, device=doubt.runner)
 
 
-def _iter_undo_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
-    in_doubt = {doubt.key for doubt in facts.doubts}
-    for undo in facts.owed_undos:
-        if undo.key in in_doubt:  # it has an item already
+def _iter_saga_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
+    for saga in facts.stopped_sagas:
+        # A step in doubt has to be resolved first, and has an item of its own.
+        if any(doubt.key.startswith(f"{saga.name}/") for doubt in facts.doubts):
             continue
         cause = (
-            "This step of a saga has happened. The saga then failed, and so did the attempt to "
-            "undo this step. The rollback continues only when the program runs that saga again."
+            "This saga, which is a series of effects, has stopped before its end. These steps have "
+            f"happened, and were not undone: {format_truncated_list(saga.steps, 10)}. The saga "
+            "continues, or finishes its rollback, only when its program runs it again."
         )
         by_hand = UserAction(
-            label="I have undone it",
+            label="I have dealt with it",
             command="effects resolve",
-            operands=(undo.key,),
+            operands=(saga.name,),
             options=(("done", ""),),
-            outcome="record that you have undone the step by hand, once you have done that",
+            outcome="close the saga for good, once you have finished or undone it by hand",
         )
-        item = build_item("not undone", undo.key, undo.step, Reason(cause, (by_hand,)))
-        yield replace(item, since_ms=undo.at_ms, device=undo.runner)
+        item = build_item("stopped saga", saga.name, saga.name, Reason(cause, (by_hand,)))
+        yield replace(item, since_ms=saga.at_ms, device=saga.runner)
 
 
 # --- races ---------------------------------------------------------------------------------------

@@ -1,6 +1,8 @@
 """A step with `person=True` waits for a person, and returns what they wrote."""
 
 import asyncio
+import json
+from decimal import Decimal
 from typing import Literal
 
 import pytest
@@ -10,6 +12,8 @@ import waggle
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskEdit
+from waggle.core.state.tasks import find_task
+from waggle.interfaces.commands.tasks.given_answers import read_question_text
 
 
 def ask(space, prompt="Which company?", **options):
@@ -32,10 +36,26 @@ def test_a_wait_that_ends_leaves_one_question_in_the_inbox(space):
 
 def test_an_answer_that_replaces_another_says_whose_it_was(space):
     task = open_question(space, type=bool)
-    space.approve(task, text="no", reason="satire", by="ann")
-    [lifted] = space.approve(task, text="yes", by="bob").lifted
+    first = space.approve(task, text="no", reason="satire", by="ann")
+    with pytest.raises(waggle.BusyError, match=r"ann@.* has already answered"):
+        space.approve(task, text="yes", by="bob")
+    assert ask(space, type=bool).value is False
+    [lifted] = space.approve(first.candidate, text="yes", by="bob").lifted
     assert "a different answer was given by ann" in lifted
     assert "satire" in lifted
+    space.approve(task, text="no", by="carl")
+    assert ask(space, type=bool).value is False, "a no always counts"
+
+
+def test_an_answer_that_the_type_refuses_returns_to_the_inbox(space):
+    wrong = space.approve(open_question(space, type=Decimal), text='"12,50"')
+    assert not space.status().attention
+    open_question(space, type=Decimal)
+    [item] = space.status().attention
+    assert "cannot use answer" in item.cause
+    space.approve(wrong.candidate, text="12.5")
+    assert ask(space, type=Decimal).value == Decimal("12.5")
+    assert not space.status().attention
 
 
 def test_the_same_answer_twice_is_one_answer(space):
@@ -147,3 +167,23 @@ def test_a_named_agent_and_an_untrusted_device_do_not_answer_in_silence(workspac
         devices.sync()
         assert {item.kind for item in space.status().attention} == {"answer", "ignored decision"}
         assert open_question(space) == task
+
+
+def test_the_questions_of_a_new_clone_are_not_ignored_in_silence(workspace):
+    devices = Devices(workspace, [], "service", "laptop")
+    with waggle.open(workspace.directory / "service") as space:
+        draft = asyncio.run(space.decide("Draft?", agents=[lambda _: "Banned"], lead=1))
+        open_question(space, after=draft)
+    devices.sync()
+    with waggle.open(workspace.directory / "laptop") as space:
+        [item] = space.status().attention
+    assert (item.kind, "1 question for a person" in item.cause) == ("untrusted", True)
+
+
+def test_a_typed_draft_is_shown_as_the_program_would_send_it(space):
+    write = json.dumps('Dear "Ann",\nbye')
+    draft = asyncio.run(space.decide("Draft?", agents=[lambda _: write], type=str, lead=1))
+    task = open_question(space, after=draft)
+    with space.stored() as stored:
+        [premise] = read_question_text(stored, find_task(stored.refresh_view(), task)).premises
+    assert premise.text == draft.value

@@ -45,7 +45,7 @@ COMMAND_CASES = [
     (causes.ask_for_effect, "effect", "effects approve"),
     (causes.leave_effect_in_doubt, "in doubt", "effects resolve"),
     (causes.leave_command_in_doubt, "in doubt", "effects resolve"),
-    (causes.fail_undo_of_saga, "not undone", "effects resolve"),
+    (causes.interrupt_saga, "stopped saga", "effects resolve"),
     (causes.let_effect_wait_for_landing, "landing", "land"),
     (causes.object_to_winner, "objection", "apply"),
     (causes.win_race, "winner", "apply"),

@@ -18,7 +18,7 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
 from waggle.core.ledger.effect_doubts import list_doubts
-from waggle.core.ledger.owed_undos import list_owed_undos
+from waggle.core.ledger.stopped_sagas import list_stopped_sagas
 from waggle.core.log.journal.identity import get_user_name
 from waggle.core.log.journal.wakeup import is_up_running
 from waggle.core.log.space import LocalSpace
@@ -30,6 +30,7 @@ from waggle.core.state.facts import FACTS
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.ignored_decisions import list_missed_operators
 from waggle.core.state.replicas import Replica, is_distrusted, list_replicas
+from waggle.core.state.reserved_questions import count_untrusted_questions
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.sync.last_sync import is_removed_remote, read_last_sync_ms
@@ -121,6 +122,7 @@ def _read_facts(context: Context) -> AttentionFacts:
         activity=_read_activity(space, _list_waiting_tasks(facts)),
         ignored_decisions=read_ignored_decisions(space, facts),
         ignored_operators=list_missed_operators(space, reserved),
+        untrusted_questions=count_untrusted_questions(space.read_snapshot(), set(reserved)),
     )
 
 
@@ -323,7 +325,7 @@ def _add_decisions(
         requests=requests,
         denials=read_denials(space, requests),
         doubts=list_doubts(space),
-        owed_undos=list_owed_undos(space),
+        stopped_sagas=list_stopped_sagas(space),
         goals=list_goal_statuses(space),
         routines=list_routine_statuses(space),
         forge_items=read_forge_items(space),

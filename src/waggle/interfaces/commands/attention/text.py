@@ -38,7 +38,7 @@ ACTORS_SHOWN_MAX = 3
 INDENT = "  "
 _LABELS = {
     "answer": "question",
-    "not undone": "rollback",
+    "stopped saga": "saga",
     "answer conflict": "conflict",
     "file conflict": "file",
     "dependency": "stuck",

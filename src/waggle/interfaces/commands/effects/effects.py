@@ -21,6 +21,8 @@ from waggle.core.ledger import factory, requests
 from waggle.core.ledger.effect_doubts import fetch_effects, list_doubts, reread_ledger
 from waggle.core.ledger.effects import format_resolve_commands, is_rollback, select_undone_keys
 from waggle.core.ledger.resolution import resolve_effect
+from waggle.core.ledger.saga import close_saga
+from waggle.core.ledger.stopped_sagas import list_stopped_sagas
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.format.entry import format_writer
 from waggle.core.log.journal.wakeup import is_daemon_running
@@ -101,6 +103,8 @@ class Effects(Model, frozen=True, kw_only=True):
     """When this device last synced; None without tasks, requests or anything to sync with."""
     ignored_decisions: tuple[str, ...] = ()
     """A sentence for each operator whose decisions on the requests do not count on this device."""
+    stopped_sagas: tuple[str, ...] = ()
+    """The names of the sagas that have stopped before their end."""
 
 
 _STATE_ORDER = ("in doubt", "running", "open", "done")
@@ -142,12 +146,13 @@ def _format_effects(result: Effects) -> Iterator[str]:
             "This device starts none of the requested effects for now. "
             f"{sanitize_line(result.blocked, len(result.blocked))}"
         )
+    for saga in result.stopped_sagas:
+        yield f"{sanitize_line(saga)}  stopped"
+        yield "  This saga has stopped before its end. It continues when its program runs it again."
     for row in result.effects:
         key = sanitize_line(row.key)
         requester = label_agent(sanitize_line(row.by))
         yield f"{key}  {_describe_state(row)}, by {requester}, attempt {row.attempt}"
-        if row.rolling_back:
-            yield "  This saga has failed, and is only partly undone. To finish that, run it again."
         if row.state == "in doubt":
             yield "  waggle started this effect, but cannot tell whether it happened."
             if said := sanitize_line(row.said.strip()[-200:]):
@@ -238,6 +243,7 @@ def effects(
         # Only these come from the log. The effects were just read from the ledger.
         last_sync=find_last_sync(context) if tasks or pending else None,
         ignored_decisions=describe_ignored_decisions(space, [row.id for row in pending]),
+        stopped_sagas=tuple(saga.name for saga in list_stopped_sagas(space)),
     )
 
 
@@ -248,13 +254,17 @@ class Resolved(Model, frozen=True, kw_only=True):
     state: State
     title: str = ""
     """The title of its task, if it has one."""
+    is_saga: bool = False
+    """Whether it is a saga that had stopped, and is now closed."""
 
 
 def _format_resolved(result: Resolved) -> Iterator[str]:
     name = f"“{sanitize_line(result.key)}”"
     if result.title:
         name = f"{quote_title(result.title)} ({sanitize_line(result.key)})"
-    if result.state == "done":
+    if result.is_saga:
+        yield f"Closed the saga {name}. No program runs or undoes any more of its steps."
+    elif result.state == "done":
         yield f"Recorded that {name} happened, so it does not run again."
     elif result.state == "open":
         yield f"Recorded that {name} did not happen, so it may run again."
@@ -291,6 +301,9 @@ def resolve(
             "an agent that waggle started cannot resolve effects",
             "Ask the operator.",
         )
+    if done and any(saga.name == effect for saga in list_stopped_sagas(context.space)):
+        close_saga(context.space, effect, context.agent)
+        return Resolved(key=effect, state="done", is_saga=True)
     note = f"{context.agent.name}: {reason or 'no reason given'}"
     title = next((row.title for row in list_effect_tasks(context.space) if row.key == effect), "")
     try:

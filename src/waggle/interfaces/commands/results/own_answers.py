@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_truncated_list, sanitize_line
+from waggle.base.utils.text import format_truncated_list, quote_untrusted, sanitize_line, shorten_id
+from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state.reserved_questions import refuse_if_reserved
 from waggle.core.state.tasks import Task, find_task
+from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.typed_answers import list_typed_choices, spell_typed_answer
 from waggle.core.winners import samples
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
@@ -19,6 +21,7 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.tasks.given_answers import read_question_text
 
 CHOICES_SHOWN_MAX = 20
+ANSWER_CHARS_SHOWN_MAX = 80
 
 
 def refuse_named_agent(context: Context, tasks: Sequence[Task]) -> None:
@@ -34,8 +37,9 @@ def publish_own_answer(
     context: Context, requested: Sequence[tuple[Task, str | None]], text: str
 ) -> tuple[Task, str]:
     """Publish `text` for the one question in `requested`. Raise `usage` or `invalid`."""
-    task, candidate = requested[0]
-    if len(requested) > 1 or candidate or not task.body.wants_answer:
+    task, replaced = requested[0]
+    is_question = task.body.wants_answer and (task.body.needs_person or not replaced)
+    if len(requested) > 1 or not is_question:
         raise WaggleError(
             "usage",
             "nothing was approved, because --text needs exactly one task that asks for an answer",
@@ -62,11 +66,31 @@ def publish_own_answer(
         chosen = AnswerReader(space).read_decision(task).chosen
         if chosen and read_answer_text(space, chosen) == text:
             return task, chosen.id
+        if chosen and chosen.id != replaced and text != "false":  # a no always counts
+            _refuse_unseen_answer(context, task, chosen, is_correction=bool(replaced))
     key = context.get_stored_idempotency_key("answer")
     written = publish_answer(
         space, task, context.agent, text, claims=Claims(), key=key, text_hash=text_hash
     )
     return task, written.id
+
+
+def _refuse_unseen_answer(
+    context: Context, task: Task, chosen: BallotCandidate, *, is_correction: bool
+) -> None:
+    """Raise `busy` if the caller may be replacing `chosen` without having seen it."""
+    # The command line tells its user what was replaced. A program's user would never hear of it.
+    is_own = chosen.author == f"{context.space.replica}/{context.agent.name}"
+    if not is_correction and (is_own or context.is_command_line):
+        return
+    answer = quote_untrusted(read_answer_text(context.space, chosen), ANSWER_CHARS_SHOWN_MAX)
+    raise WaggleError(
+        "busy",
+        f"your answer was not recorded, because {label_writer(chosen.author)} has already answered "
+        f"question {shorten_id(task.id)} with {answer}",
+        "If you still want to replace that answer, repeat the approval with the answer's id, "
+        f"{shorten_id(chosen.id)}, in place of the id that you gave.",
+    )
 
 
 def _explain_form(schema: str, problem: str) -> str:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.errors import NotFoundError
 from waggle.base.utils.clock import ENTRY_BYTES_MAX
@@ -12,7 +14,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import quote_untrusted, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.prompts import load_full_prompt, load_trusted_note
-from waggle.core.state.tasks import Task
+from waggle.core.state.tasks import Task, find_task
 from waggle.interfaces.commands.context import Context
 
 
@@ -33,11 +35,13 @@ class QuestionText(Struct, frozen=True, kw_only=True):
     note: str
     premises: tuple[DependencyAnswer, ...]
     schema: str
+    answer: str = ""
+    """For a question that only a person answers, the id of the answer that it has already."""
 
     def list_texts(self) -> list[str]:
         """Return what a person's answer rests on, for `Context.require_shown`."""
         premises = (text for item in self.premises for text in (item.title, item.text or ""))
-        return [self.prompt, self.note, self.schema, *premises]
+        return [self.prompt, self.note, self.schema, self.answer, *premises]
 
 
 def read_question_text(space: LocalSpace, task: Task) -> QuestionText:
@@ -45,9 +49,29 @@ def read_question_text(space: LocalSpace, task: Task) -> QuestionText:
     return QuestionText(
         prompt=load_full_prompt(space, task),
         note=load_trusted_note(space, task),
-        premises=_read_dependency_answers(space, task),
+        premises=tuple(_unquote(space, item) for item in _read_dependency_answers(space, task)),
         schema=task.body.schema,
+        answer=_read_persons_answer(space, task),
     )
+
+
+def _unquote(space: LocalSpace, premise: DependencyAnswer) -> DependencyAnswer:
+    """Return `premise` without JSON's quotes and escapes, if it is the string of a typed step."""
+    if premise.text is None or not find_task(space.refresh_view(), premise.task).body.schema:
+        return premise
+    try:
+        return replace(premise, text=msgspec.json.decode(premise.text, type=str))
+    except msgspec.DecodeError:  # it is another kind of value, which is shown as it was given
+        return premise
+
+
+def _read_persons_answer(space: LocalSpace, task: Task) -> str:
+    if not task.body.needs_person:
+        return ""
+    from waggle.core.winners.chosen_answers import AnswerReader  # slow to load
+
+    chosen = AnswerReader(space).read_decision(task).chosen
+    return chosen.id if chosen else ""
 
 
 def list_dependency_answers(context: Context, task: Task) -> tuple[DependencyAnswer, ...]:

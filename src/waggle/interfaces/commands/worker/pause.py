@@ -6,12 +6,18 @@ from collections.abc import Iterator
 
 from waggle.base.actions import UserAction
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_epoch_ms, join_sentences, sanitize_line
+from waggle.base.utils.text import (
+    format_epoch_ms,
+    format_truncated_list,
+    join_sentences,
+    sanitize_line,
+)
 from waggle.core.log.format import statements
 from waggle.core.log.format.device_labels import label_writer
 from waggle.core.state import pauses
 from waggle.core.state.decision_text import describe_lifted
 from waggle.core.state.pauses import WorkPause
+from waggle.core.state.sagas import list_unended_sagas
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.local_time import localize_time
 from waggle.interfaces.commands.operation import ReasonOpt, operation
@@ -28,6 +34,8 @@ class Paused(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
     lifted: tuple[str, ...] = ()
     """For a resumption, who had begun each pause that it has ended, and why."""
+    open_sagas: tuple[str, ...] = ()
+    """For a pause, the sagas that have begun, and that it therefore does not stop."""
 
 
 def _format_pause_state(result: Paused) -> Iterator[str | UserAction]:
@@ -36,6 +44,12 @@ def _format_pause_state(result: Paused) -> Iterator[str | UserAction]:
         yield from result.lifted
         return
     yield "Work is paused, so waggle starts no agents and no effects."
+    if result.open_sagas:
+        names = format_truncated_list([sanitize_line(name) for name in result.open_sagas], 5)
+        yield (
+            "A saga that has begun still takes its remaining steps, so that it is not left half "
+            f"done. To stop these sagas, stop their program: {names}."
+        )
     origin = f"{label_writer(result.by or '')} paused it at {localize_time(result.since)}."
     if result.reason:
         origin = join_sentences(origin, f"The reason given was: {sanitize_line(result.reason)}")
@@ -89,7 +103,9 @@ def _record_pause_decision(context: Context, reason: str, *, over: bool) -> Paus
     space.commit_journal()
     active_pause = pauses.find_active_pause(space.refresh_view())
     decisions = pauses.read_pause_decisions(space.refresh_view())
+    sagas = list_unended_sagas(space.read_snapshot()) if active_pause else ()
     return Paused(
+        open_sagas=tuple(report.saga for report in sagas),
         lifted=describe_lifted(decisions, "the work", space.replica) if over else (),
         paused=active_pause is not None,
         by=active_pause.by if active_pause else None,
