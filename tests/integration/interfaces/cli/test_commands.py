@@ -50,6 +50,7 @@ def test_full_manual_workflow(subprocess_workspace: Workspace) -> None:
         "explain",
         "vote_on",
         "margin",
+        "needs_person",
         "id",
         "title",
         "by",
