@@ -46,7 +46,7 @@ def test_every_page_has_the_whole_question_and_a_corrected_premise_gets_no_old_a
     stale = {**find_form(client.get(path).text, "approve"), "text": "Yes"}
     (premise,) = web_project.json("task", "show", task)["given_answers"]
     client.submit_form(web_project, "approve", {"result": premise["task"], "text": "Be warned"})
-    assert "has changed" in client.submit_form(web_project, "approve", stale)
+    assert "no longer in use" in client.submit_form(web_project, "approve", stale)
     unbound = {"result": task, "text": "yes"}  # as in a terminal
     assert "no longer in use" in client.submit_form(web_project, "approve", unbound)
     path, _ = find_item()
@@ -58,6 +58,26 @@ def test_every_page_has_the_whole_question_and_a_corrected_premise_gets_no_old_a
     correction = find_form(page.partition("Correct the answer")[2], "approve")
     assert "overrides" in client.submit_form(web_project, "approve", {**correction, "text": "yes"})
     assert asyncio.run(ask()) is True
+
+
+@pytest.mark.parametrize(("first", "second"), [("yes", "no"), ("no", "yes")])
+def test_a_no_counts_when_a_colleague_answers_while_the_page_is_open(
+    web_project: WebProject, first: str, second: str
+) -> None:
+    client = start_signed_in(web_project)
+
+    async def ask() -> bool:
+        with waggle.open(web_project.repo_root) as space:
+            return (await space.decide("Grant access?", type=bool, person=True, wait=0)).value
+
+    with pytest.raises(waggle.OpenQuestionError) as waiting:
+        asyncio.run(ask())
+    form = find_form(client.get("/").text, "approve")
+    assert "Approved" in client.submit_form(web_project, "approve", {**form, "text": first})
+    page = client.submit_form(web_project, "approve", {**form, "text": second, "key": "other"})
+    assert ("has already answered “Grant access?”" in page) == (second == "yes")
+    assert asyncio.run(ask()) is False
+    assert "Vote against" not in client.get(f"/task/{waiting.value.task}").text
 
 
 def test_a_form_does_not_answer_a_question_that_has_kept_its_id(web_project: WebProject) -> None:

@@ -31,8 +31,8 @@ def refuse_if_reserved(task: Task, refusal: str) -> None:
         "not_allowed",
         f"{refusal}, because a program has reserved question {name} for a person",
         "If you are an agent, leave the question as it is, and tell your user that it is waiting. "
-        "If you are the person, `waggle status` shows how to answer it. Do that under your own "
-        "name, without --as or WAGGLE_AGENT.",
+        "If you are the person, give or correct the answer under your own name, in the web UI or "
+        "with the `approve` command.",
     )
 
 

@@ -32,6 +32,8 @@ class AnswerConsequences(Model, frozen=True, kw_only=True):
     """The title of each dependent whose effect has started with another answer."""
     conflict: str = ""
     """Which effects those are and what to do about them, until a person has confirmed it."""
+    may_be_unread: bool = False
+    """Whether `chosen` corrects a person's answer, with which the program's call may have ended."""
 
 
 def select_answer_to_approve(space: LocalSpace, task: Task, named: str | None) -> str:
@@ -87,8 +89,10 @@ def find_consequences(space: LocalSpace, task: Task) -> AnswerConsequences:
     chosen = decision.chosen
     ballot = reader.read_sources(task).read_ballot(view, with_track_records=False, with_tests=False)
     relying: set[str] = set()
+    has_other_answer = False
     for answer in ballot.candidates:
         if chosen is None or not is_same_answer(task, answer, chosen):
+            has_other_answer = True
             relying.update(list_relying_tasks(view, answer.id))
     effects = {use.task for use in list_overruled_uses(view, task, ballot.candidates, chosen)}
     outdated, landed, started = {}, {}, {}
@@ -111,6 +115,7 @@ def find_consequences(space: LocalSpace, task: Task) -> AnswerConsequences:
         landed=landed,
         started=started,
         conflict=decision.conflict,
+        may_be_unread=task.body.needs_person and chosen is not None and has_other_answer,
     )
 
 

@@ -42,11 +42,11 @@ _EXPLANATIONS = {
 }
 
 
-def explain_malformed(reason: str) -> str:
-    """Return the stored `reason` as a sentence that is safe to print."""
+def explain_malformed(reason: str, subject: str = "the reply") -> str:
+    """Return the stored `reason` why `subject` is unusable, as a sentence that is safe to print."""
     if explanation := _EXPLANATIONS.get(reason):
         return explanation
     # The others quote a validator or a model's server.
     return end_sentence(
-        f"waggle could not use the reply. The reason was: {sanitize_line(reason, REASON_CHARS_MAX)}"
+        f"waggle could not use {subject}. The reason was: {sanitize_line(reason, REASON_CHARS_MAX)}"
     )

@@ -34,10 +34,12 @@ def sign_ruling(
     reason: str,
     *,
     made_ms: int | None = None,
+    confirms: bool = True,
 ) -> Ruling:
     """Return a ruling on `task` for `candidate`, or for none, signed with `key`.
 
-    `made_ms` is when the person decided, if that was earlier and elsewhere.
+    `made_ms` is when the person decided, if that was earlier and elsewhere. A ruling for the
+    chosen answer `confirms` that the person knows of the effects that have used another.
     """
     if candidate is not None:  # it may belong to a twin, where its rejections are recorded too
         task = candidates.get_task_id(space.refresh_view(), candidate)
@@ -49,10 +51,11 @@ def sign_ruling(
         operator="",
         signature="",
     )
-    return statements.sign_statement(key, _add_basis(space, unsigned), space.name)
+    ruling = _add_basis(space, unsigned, confirms=confirms)
+    return statements.sign_statement(key, ruling, space.name)
 
 
-def _add_basis(space: LocalSpace, ruling: Ruling) -> Ruling:
+def _add_basis(space: LocalSpace, ruling: Ruling, *, confirms: bool) -> Ruling:
     """Return `ruling` with what this device knows about its task."""
     db = space.refresh_view()
     task = find_task(db, ruling.task)
@@ -67,6 +70,8 @@ def _add_basis(space: LocalSpace, ruling: Ruling) -> Ruling:
     if not task.body.wants_answer:
         return ruling
     decision = reader.read_decision(task)
+    if decision.conflict and not confirms:  # without a conflict, an earlier confirmation is kept
+        return ruling
     # The ruling that overrules an effect's answer cannot also acknowledge that it has done so.
     if decision.chosen and decision.chosen.id == ruling.candidate:
         return replace(ruling, confirms=decision.overruled_uses or None)

@@ -164,7 +164,7 @@ class ActionRunner:
 
             arguments = request
             if has_item:
-                _, offered = require_offered_action(context, name, fields)
+                offered = require_offered_action(context, name, fields)
                 self._actions[key].label = offered.label
                 arguments = parse_form(operation, strip_typed_text(offered, fields))
             elif name == "task edit" and "shown" in fields:

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from waggle.base.actions import UserAction, format_action_lines
 from waggle.base.errors import WaggleError
+from waggle.core.task_actions import build_own_answer_action
 from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.web import shown
@@ -109,11 +110,13 @@ def build_binding(space: LocalSpace, item: AttentionItem, action: UserAction) ->
 
 def require_offered_action(
     context: Context, command: str, fields: Mapping[str, Sequence[str]]
-) -> tuple[AttentionItem, UserAction]:
-    """Return the item that `fields` name, and its action that they run with `command`.
+) -> UserAction:
+    """Return the action that `fields` run with `command`, among those of the item that they name.
 
     Raises `busy` if the item has changed, and `not_allowed` if it offers no such action.
     """
+    if action := _find_reserved_answer(context, command, fields):
+        return action
     item = shown.require_shown_item(context, command, fields[ITEM_FIELD][0])
     submitted = {
         name: [value.replace("\r\n", "\n") for value in values]
@@ -123,13 +126,28 @@ def require_offered_action(
     for form in list_forms(item):
         if form.action.command == command and _is_submission_of(form, submitted):
             _require_text(form, submitted)
-            return item, form.action
+            return form.action
     raise WaggleError(
         "not_allowed",
         "nothing was done, because this inbox item does not offer the action that the form asked "
         "for",
         "Reload the page, and use one of its buttons.",
     )
+
+
+def _find_reserved_answer(
+    context: Context, command: str, fields: Mapping[str, Sequence[str]]
+) -> UserAction | None:
+    """Return the action of `fields`, if they answer a question that is reserved for a person.
+
+    A colleague's answer ends the item, but a no must still count. `approve` has the rule for that.
+    """
+    names = fields.get("result", ())
+    has_text = bool("".join(fields.get("text", ())).strip())
+    if command != "approve" or len(names) != 1 or not has_text or "shown" not in fields:
+        return None
+    task, _ = context.resolve_task_or_candidate(names[0])
+    return build_own_answer_action(task.id) if task.body.needs_person else None
 
 
 def strip_typed_text(

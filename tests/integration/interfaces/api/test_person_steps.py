@@ -2,17 +2,21 @@
 
 import asyncio
 import json
+from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
+from functools import partial
 from typing import Literal
 
 import pytest
 from tests.support.race.devices import Devices
 
 import waggle
+from waggle.base.utils.sqlite import hold_lock
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskEdit
 from waggle.core.state.tasks import find_task
+from waggle.interfaces.commands.results import approve, own_answers
 from waggle.interfaces.commands.tasks.given_answers import read_question_text
 
 
@@ -53,9 +57,55 @@ def test_an_answer_that_the_type_refuses_returns_to_the_inbox(space):
     open_question(space, type=Decimal)
     [item] = space.status().attention
     assert "cannot use answer" in item.cause
-    space.approve(wrong.candidate, text="12.5")
+    space.approve(wrong.task, text="12.5", by="a-colleague")
     assert ask(space, type=Decimal).value == Decimal("12.5")
     assert not space.status().attention
+
+
+def test_a_yes_that_overlaps_a_no_does_not_replace_it(space, monkeypatch):
+    task = open_question(space, type=bool)
+    sign_ruling = approve.sign_ruling
+
+    def answer_before_signing(*arguments, **options):
+        monkeypatch.setattr(approve, "sign_ruling", sign_ruling)
+        monkeypatch.setattr(own_answers, "hold_lock", partial(hold_lock, wait_ms=0))
+        with ThreadPoolExecutor(1) as pool, pytest.raises(waggle.BusyError):
+            pool.submit(space.approve, task, text="no", by="ann").result()
+        return sign_ruling(*arguments, **options)
+
+    monkeypatch.setattr(approve, "sign_ruling", answer_before_signing)
+    space.approve(task, text="yes", by="bob")
+    assert approve.sign_ruling is sign_ruling, "the two answers have overlapped"
+
+
+def test_a_second_no_does_not_hide_that_the_first_came_too_late(space):
+    task = open_question(space, type=bool)
+    space.approve(task, text="yes")
+    space.after(ask(space, type=bool)).once("grant", lambda: None)
+    for manager in ("ann", "bob"):
+        no = space.approve(task, text="no", by=manager)
+        assert [item.kind for item in space.status().attention] == ["answer conflict"]
+    space.approve(no.candidate)
+    space.approve(task, text="no", by="carl")
+    assert not space.status().attention
+
+
+def test_only_a_correction_says_that_the_program_may_not_read_it(space):
+    task = open_question(space, type=bool)
+    approvals = [space.approve(task, text=text).approved[0] for text in ("no", "yes")]
+    assert [item.answer.may_be_unread for item in approvals] == [False, True]
+
+
+def test_an_answer_that_the_program_would_ignore_is_refused(space):
+    task = open_question(space, type=bool)
+    space.task.edit(task, state="dropped")
+    with pytest.raises(waggle.WaggleError, match="dropped or removed"):
+        space.approve(task, text="no")
+    space.task.edit(task, state="open")
+    answer = space.approve(task, text="no").candidate
+    with pytest.raises(waggle.NotAllowedError, match="vote was not recorded"):
+        space.vote(answer, down=True, by="bob")
+    assert ask(space, type=bool).value is False
 
 
 def test_the_same_answer_twice_is_one_answer(space):

@@ -50,7 +50,12 @@ from waggle.interfaces.commands.output.verdict_text import format_heading_with_r
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.choose import Ruled, format_already_landed_warning
 from waggle.interfaces.commands.results.leading_candidate import find_candidate_to_reject
-from waggle.interfaces.commands.results.own_answers import publish_own_answer, refuse_named_agent
+from waggle.interfaces.commands.results.own_answers import (
+    check_withdrawn_steps,
+    publish_own_answer,
+    refuse_named_agent,
+    take_turn_to_answer,
+)
 from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 from waggle.interfaces.commands.states.status_refresh import (
     rebuild_queue_snapshot,
@@ -60,6 +65,7 @@ from waggle.interfaces.commands.table_lookup import find_table_stores
 from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
+    from waggle.core.log.format.entry import Body
     from waggle.workqueue.scheduling.snapshot import Snapshot
 
 
@@ -151,6 +157,11 @@ def _format_consequences(
         )
     if answer.conflict:
         yield answer.conflict
+    elif answer.may_be_unread:
+        yield (
+            "If the program has already read an earlier answer, it gets this one only when it asks "
+            "the question again, as it does after a restart."
+        )
 
 
 def _name_task(task: str, title: str) -> str:
@@ -265,6 +276,14 @@ def _select_candidates(
     return chosen, snapshots
 
 
+def _build_reoffers(chosen: dict[str, str], snapshots: dict[str, Snapshot]) -> Sequence[Body]:
+    if not snapshots:
+        return ()
+    from waggle.workqueue.decisions.approvals import build_reoffers
+
+    return build_reoffers(chosen, snapshots)
+
+
 def _describe_approval(context: Context, candidate: str, snapshot: Snapshot | None) -> Decision:
     decision = _build_decision_model(context, candidate, snapshot)
     return msgspec.structs.replace(
@@ -325,21 +344,20 @@ def approve(
         context.resolve_task_or_candidate(result[0])
     key = context.load_operator_key()
     requested = [context.resolve_task_or_candidate(name) for name in result]
-    refuse_named_agent(context, [task for task, _ in requested])
-    if text is not None:
-        requested = [publish_own_answer(context, requested, text)]
-    chosen, snapshots = _select_candidates(context, requested)
-    bodies = [
-        sign_ruling(context.space, key, task, candidate, reason)
-        for task, candidate in chosen.items()
-    ]
+    tasks = [task for task, _ in requested]
+    refuse_named_agent(context, tasks)
+    check_withdrawn_steps(context, tasks)
+    with take_turn_to_answer(context, tasks):
+        if text is not None:
+            requested = [publish_own_answer(context, requested, text)]
+        chosen, snapshots = _select_candidates(context, requested)
+        # Whoever repeats a colleague's answer may not have read that it came too late.
+        bodies = [
+            sign_ruling(context.space, key, task, candidate, reason, confirms=text is None)
+            for task, candidate in chosen.items()
+        ]
+        written, _ = context.append(*bodies, *_build_reoffers(chosen, snapshots))
     before = next(iter(snapshots.values()), None)
-    reoffers = []
-    if snapshots:
-        from waggle.workqueue.decisions.approvals import build_reoffers
-
-        reoffers = build_reoffers(chosen, snapshots)
-    written, _ = context.append(*bodies, *reoffers)
     record_states_after_write(context.space, chosen)
     context.space.commit_journal()
     for task, candidate in chosen.items():

@@ -8,6 +8,7 @@ from typing import Annotated
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import shorten_id
+from waggle.core.state.reserved_questions import refuse_if_reserved
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes.candidates import get_task_id
 from waggle.core.votes.votes import Vote
@@ -90,6 +91,8 @@ def vote(
         db = context.space.refresh_view()
         task = get_task_id(db, candidate_id)
         questions = [item for item in list_tasks_by_id(db, [task]) if item.body.wants_answer]
+    for question in questions:
+        refuse_if_reserved(question, "your vote was not recorded")
     body = Vote(
         score=resolved_score,
         candidate=candidate_id,

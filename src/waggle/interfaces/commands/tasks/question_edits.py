@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import UNSET
 
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.format.entry import Body
 from waggle.core.state.task_entries import TaskEdit, TaskRemove
 from waggle.core.state.tasks import Task
@@ -20,11 +21,13 @@ def warn_about_question_edit(context: Context, body: Body) -> None:
     if isinstance(body, TaskRemove) or body.state == "dropped":
         _warn_about_started_effects(context, task)
         if task.body.step:
+            name = shorten_id(task.id)
             context.emit(
                 "warning",
                 "This does not cancel what the program does: the next time it runs, it asks the "
-                "question again and acts on the new answer. To prevent that, give that question "
-                "the answer that you want with `waggle approve`.",
+                "question again and acts on the new answer. To decide the matter now, reopen the "
+                f"question with `waggle task edit {name} --state open`, and give the answer that "
+                f"you want with `waggle approve {name} --text ANSWER`.",
             )
     elif task.body.step and (body.title or body.prompt is not UNSET):
         context.emit(
