@@ -62,7 +62,7 @@ class Fetcher:
 
     def fetch(self, *, hidden: Collection[str] = (), members: Collection[str] = ()) -> FetchOutcome:
         """Fetch once, and assert that the remote responded in time."""
-        self._trace.unlink(missing_ok=True)
+        self._trace.write_text("")  # a fetch from an unchanged local remote starts no git
         environ = {**os.environ, "GIT_TRACE": str(self._trace)}
         remote = (
             self._location if isinstance(self._location, Remote) else make_remote(self._location)

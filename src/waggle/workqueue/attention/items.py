@@ -23,10 +23,10 @@ AttentionKind = Literal[
     "paused", "blocked", "worker", "no worker", "agent", "budget", "sync", "forge",
     "pull request", "goal", "routine", "question",
     "tie-break", "tie", "failed", "stopped", "review", "answer", "on hold", "answer conflict",
-    "dependency", "effect", "in doubt", "landing", "objection", "winner", "file conflict",
-    "task conflict", "fact conflict", "unresponsive", "fork", "invalid log", "untrusted",
-    "ignored decision", "decision conflict", "too late", "secret", "unpushed", "upgrade",
-    "stopped saga",
+    "dependency", "effect", "in doubt", "stopped saga", "landing", "objection", "winner",
+    "file conflict", "task conflict", "fact conflict", "unresponsive", "fork", "invalid log",
+    "untrusted", "ignored decision", "decision conflict", "too late", "secret", "unpushed",
+    "upgrade",
 ]  # fmt: skip
 
 
