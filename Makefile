@@ -1,7 +1,7 @@
-# Development tasks. They need only git, make and Python 3.11 or newer, and install the rest.
+# Development tasks. They need only git, make and Python 3.15 or newer, and install the rest.
 # The python3 of macOS is too old, so also look for a newer one beside it.
-PYTHON ?= $(shell for name in python3 python3.14 python3.13 python3.12 python3.11; do \
-	$$name -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo $$name && exit; done; echo python3)
+PYTHON ?= $(shell for name in python3 python3.15; do \
+	$$name -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null && echo $$name && exit; done; echo python3)
 BIN := .venv/bin
 NODE := tests/integration/testrunner/runners/node
 DESCRIPTIONS := tests/support/forge/descriptions
@@ -15,11 +15,10 @@ test-slow test-git soak: WORKERS ?= $(shell echo $$(($(CORES) * 3 / 2)))
 # Otherwise pytest loads the plugins of all dependencies, and rewrites the assertions in their packages.
 PLUGINS := --disable-plugin-autoload -p xdist -p timeout -p hypothesispytest
 PYTEST = $(BIN)/python -m pytest $(PLUGINS) -n $(WORKERS) --dist worksteal $(PYTEST_OPTIONS)
-LOCK = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
+LOCK = $(BIN)/uv pip compile --quiet --universal --python-version 3.15 --generate-hashes --no-emit-index-url \
 	--no-emit-find-links --custom-compile-command "make lock"
 PIP_INSTALL = $(BIN)/python -m pip install --quiet --disable-pip-version-check
-# A lock file is complete. If the pip of Python 3.11 follows dependencies, it ignores the pin of a
-# package that is required with an extra, and fails once that package has a newer release.
+# A lock file is complete, so pip has no dependencies to follow.
 INSTALL_LOCKED = $(PIP_INSTALL) --no-deps --require-hashes -r
 
 # Tests and the demo start thousands of processes, which must not compile waggle each time.
@@ -85,9 +84,9 @@ clean: ## Remove everything that was installed or built
 
 # While the stamp files are up to date, nothing is installed and no network is needed.
 .venv/runnable: requirements-run.lock pyproject.toml
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "waggle needs Python 3.11 or newer; set PYTHON=..."; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 15))' || { echo "waggle needs Python 3.15 or newer; set PYTHON=..."; exit 1; }
 	@echo "Installing waggle into .venv..."
-	@test -x $(BIN)/python || $(PYTHON) -m venv .venv
+	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null || $(PYTHON) -m venv --clear .venv
 	@$(INSTALL_LOCKED) requirements-run.lock
 	@$(PIP_INSTALL) --no-deps --no-build-isolation --editable .
 	@touch $@

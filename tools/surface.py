@@ -267,10 +267,8 @@ def find_breaking_changes(saved: Iterable[str], current: Iterable[str]) -> list[
 
 
 def _has_equivalent_line(line: str, current_lines: set[str]) -> bool:
-    """Return whether a type is only spelled differently now, or was `any` and is specific."""
-    if line.endswith(": any"):
-        return _has_subject(line.removesuffix(": any"), current_lines)
-    return re.sub(r"(\w+) \| None$", r"Optional[\1]", line) in current_lines
+    """Return whether a type was `any` and is specific now."""
+    return line.endswith(": any") and _has_subject(line.removesuffix(": any"), current_lines)
 
 
 def _is_output_field(subject: str) -> bool:

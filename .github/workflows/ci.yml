@@ -8,10 +8,10 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest]
-        python: ["3.11", "3.14"]
+        python: ["3.15"]
         tier: [main, long-tail] # together, these are `.ci/run --all`
         include:
-          - { os: macos-latest, python: "3.13" }
+          - { os: macos-latest, python: "3.15" }
     runs-on: ${{ matrix.os }}
     timeout-minutes: 90
     steps:
@@ -39,9 +39,9 @@ jobs:
       - uses: actions/checkout@v4
       - id: python
         uses: actions/setup-python@v5
-        with: { python-version: "3.13" }
+        with: { python-version: "3.15" }
       - uses: actions/setup-node@v4
-        with: { node-version: "22" }
+        with: { node-version: "26" }
       - name: Run the demo
         run: make demo "PYTHON=${{ steps.python.outputs.python-path }}"
         env: { WAGGLE_SANDBOX: seatbelt }
@@ -71,7 +71,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
-        with: { python-version: "3.13" }
+        with: { python-version: "3.15" }
       - run: make install && .venv/bin/python -m tools.release
       - uses: actions/upload-artifact@v4
         with: { name: package, path: dist }

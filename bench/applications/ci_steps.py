@@ -69,7 +69,7 @@ def list_steps(root: Path) -> Iterator[ListedStep]:
             try:
                 *_, document = yaml.load_all((root / file).read_bytes(), yaml.BaseLoader)
                 yield from list(_list_document_steps(file, document))
-            except (yaml.YAMLError, ValueError, LookupError, TypeError, AttributeError):
+            except yaml.YAMLError, ValueError, LookupError, TypeError, AttributeError:
                 yield ListedStep(file)
         elif _OTHER_CI.fullmatch(file):
             yield ListedStep(file)

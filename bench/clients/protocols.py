@@ -123,7 +123,7 @@ class Anthropic:
         delta = {"type": "text_delta", "text": reply.text}
         if reply.tool:
             delta = {"type": "input_json_delta", "partial_json": json.dumps(reply.arguments)}
-        started = {
+        started: dict[str, object] = {
             **response,
             "content": [],
             "stop_reason": None,
@@ -291,7 +291,12 @@ class Responses:
         """Yield a response as server-sent events."""
         response = self.build_response(reply, request)
         (item,) = response["output"]
-        started = {**response, "status": "in_progress", "output": [], "usage": None}
+        started: dict[str, object] = {
+            **response,
+            "status": "in_progress",
+            "output": [],
+            "usage": None,
+        }
         events: list[tuple[str, dict[str, Any]]] = [
             ("response.created", {"response": started}),
             (

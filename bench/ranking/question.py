@@ -118,7 +118,7 @@ def parse_examples(task: Mapping[str, object]) -> list[tuple[str, str]]:
         try:
             ast.literal_eval(value.strip())
             ast.parse(call.strip(), mode="eval")
-        except (SyntaxError, ValueError):
+        except SyntaxError, ValueError:
             continue
         if call.strip().startswith(f"{task['entry_point']}("):
             results.append((call.strip(), value.strip()))

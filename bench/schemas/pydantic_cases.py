@@ -31,7 +31,7 @@ class Invoice(BaseModel):
 
 
 class Tree(BaseModel):
-    children: list["Tree"]
+    children: list[Tree]
 
 
 class Cat(BaseModel):

@@ -218,7 +218,7 @@ def _measure_waiting(root: Path, args: Namespace) -> Rows:
         time.sleep(3 * SETTLE_S)
         before_s = list(map(read_cpu_s, workers))
         time.sleep(args.idle)
-        empty_s, crowded_s = map(operator.sub, map(read_cpu_s, workers), before_s)
+        empty_s, crowded_s = map(operator.sub, map(read_cpu_s, workers), before_s, strict=True)
     label = f"CPU of an idle worker with {args.backlog:,} steps of an untrusted device"
     result = f"{crowded_s / empty_s:.2f} ({crowded_s / args.idle * 60:.2f} s a minute)"
     yield f"{label}, against an empty log", result

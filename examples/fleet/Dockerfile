@@ -5,13 +5,15 @@
 #     -e WAGGLE_INVITE -e ANTHROPIC_API_KEY waggle-worker && docker rm worker
 #
 # Keep a container that failed, which may have unpushed work. `docker start -a worker` resumes it.
-FROM node:22-bookworm-slim
+FROM python:3.15-slim-trixie
+COPY --from=node:26-trixie-slim /usr/local /usr/local
 
 # Add the tools that your project's tests need.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
-        ca-certificates git openssh-client python3 python3-venv tini \
-    && rm -rf /var/lib/apt/lists/*
+        ca-certificates git libatomic1 openssh-client tini \
+    && rm -rf /var/lib/apt/lists/* \
+    && useradd --uid 1000 --create-home node
 
 ARG CLAUDE_CODE_VERSION=latest
 RUN npm install --global "@anthropic-ai/claude-code@${CLAUDE_CODE_VERSION}"
@@ -25,7 +27,7 @@ COPY examples/fleet/worker.sh /usr/local/bin/waggle-worker
 # Containers deny the namespaces that bubblewrap needs, so the container is the sandbox.
 ENV WAGGLE_SANDBOX=container
 ENV CLONE_DIR=/home/node/project
-# The base image's user `node`. Kubernetes can verify only a number as not being root.
+# The user `node`. Kubernetes can verify only a number as not being root.
 USER 1000
 WORKDIR /home/node
 ENTRYPOINT ["tini", "--", "waggle-worker"]

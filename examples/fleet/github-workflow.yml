@@ -29,13 +29,15 @@ jobs:
       GIT_USER_NAME: github-actions[bot]
       GIT_USER_EMAIL: 41898282+github-actions[bot]@users.noreply.github.com
     steps:
+      - uses: actions/setup-python@v5
+        with: { python-version: "3.15" }
       # Also install the tools that your project's tests need.
       - name: Install waggle and the agent
         env:
           WAGGLE_SOURCE: ${{ vars.WAGGLE_SOURCE }}
         run: |
           git clone --depth 1 -- "$WAGGLE_SOURCE" "$RUNNER_TEMP/waggle"
-          pipx install "$RUNNER_TEMP/waggle"
+          pipx install --python python3.15 "$RUNNER_TEMP/waggle"
           npm install --global @anthropic-ai/claude-code
       # worker.sh clones the project. actions/checkout would leave the token where agents can read
       # it. `timeout` stops waggle before the job's limit, which would not give it 20 seconds.

@@ -92,7 +92,7 @@ async def main() -> None:
     with tempfile.TemporaryDirectory() as directory:
         names = ("ann", "bob")
         projects = [create_project(Path(directory, name)) for name in names]
-        await asyncio.gather(*map(serve_customer, names, projects))
+        await asyncio.gather(*map(serve_customer, names, projects, strict=True))
 
 
 if __name__ == "__main__":

@@ -84,7 +84,7 @@ def _build_special_cases(record: dict[str, Any], root: Path) -> list[SpecialCase
 def _is_literal(text: str) -> bool:
     try:
         ast.literal_eval(text)
-    except (ValueError, SyntaxError):
+    except ValueError, SyntaxError:
         return False
     return True
 

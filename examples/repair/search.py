@@ -200,6 +200,6 @@ def _compiles(text: str) -> bool:
         warnings.simplefilter("ignore")
         try:
             compile(text, "candidate", "exec")
-        except (SyntaxError, ValueError):
+        except SyntaxError, ValueError:
             return False
     return True

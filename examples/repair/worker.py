@@ -225,7 +225,7 @@ def _kill_group(child: int) -> None:
     for kill in (os.killpg, os.kill):  # the group exists only after the child called setsid
         try:
             kill(child, signal.SIGKILL)
-        except (ProcessLookupError, PermissionError):  # macOS refuses a group of zombies
+        except ProcessLookupError, PermissionError:  # macOS refuses a group of zombies
             continue
 
 

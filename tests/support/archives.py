@@ -7,9 +7,6 @@ from pathlib import Path
 
 
 def extract_archive(archive: Path, directory: Path) -> None:
-    """Unpack the tar file `archive` into `directory`, as files of the current user.
-
-    `tarfile` has no filter for that before Python 3.11.4, and Debian 12 has 3.11.2.
-    """
+    """Unpack the tar file `archive` into `directory`, as files of the current user."""
     directory.mkdir(parents=True, exist_ok=True)
     subprocess.run(["tar", "-xf", archive, "--no-same-owner", "-C", directory], check=True)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Generic, TypeAlias, TypeVar
+from typing import Any, TypeAlias
 from urllib.parse import parse_qsl
 
 import httpx
@@ -35,7 +35,6 @@ SETTLE_MS = 2000
 """Forges count in seconds, so an item can change again without a new time of update."""
 RECALL_AGE_S_MAX = 600
 
-T = TypeVar("T")
 Params: TypeAlias = Mapping[str, str | int]
 
 _NEXT_LINK = re.compile(r'<[^<>?]*\?([^<>]*)>\s*;\s*rel="?next\b')
@@ -63,7 +62,7 @@ class _CachedResponse(Model, frozen=True):
     body: bytes
 
 
-class _Recalled(Model, Generic[T], frozen=True):
+class _Recalled[T](Model, frozen=True):
     updated_ms: int
     loaded_ms: int
     value: T
@@ -96,11 +95,11 @@ class HttpClient:
 
     # --- reading ---------------------------------------------------------------------------------
 
-    def get(self, path: str, result_type: type[T], params: Params | None = None) -> T:
+    def get[T](self, path: str, result_type: type[T], params: Params | None = None) -> T:
         """Read a resource, with a conditional request if it is in the cache."""
         return self._decode(f"GET {path}", self._get(path, params).body, result_type)
 
-    def get_optional(
+    def get_optional[T](
         self, path: str, result_type: type[T], params: Params | None = None
     ) -> T | None:
         """Read a resource, or return None if the repository has no such thing."""
@@ -111,7 +110,7 @@ class HttpClient:
                 return None
             raise
 
-    def get_pages(
+    def get_pages[T](
         self,
         path: str,
         item_type: type[T],
@@ -124,7 +123,7 @@ class HttpClient:
         pages = self.iter_pages(path, item_type, params, field=field, until_empty=until_empty)
         return [item for page in pages for item in page]
 
-    def iter_pages(
+    def iter_pages[T](
         self,
         path: str,
         item_type: type[T],
@@ -161,7 +160,7 @@ class HttpClient:
         reason = f"the list has more than {PAGES_MAX} pages"
         raise errors.make_bad_response_error(self.location, f"GET {path}", reason)
 
-    def recall(
+    def recall[T](
         self,
         key: str,
         updated_ms: int,
@@ -198,7 +197,7 @@ class HttpClient:
 
     # --- writing ---------------------------------------------------------------------------------
 
-    def send(
+    def send[T](
         self,
         method: str,
         path: str,
@@ -290,7 +289,7 @@ class HttpClient:
                 break
             try:
                 url = url.join(response.headers["location"])
-            except (httpx.InvalidURL, ValueError):
+            except httpx.InvalidURL, ValueError:
                 break  # reported below
         raise errors.make_redirect_error(self.location, request)
 
@@ -355,7 +354,7 @@ class HttpClient:
             self._get(self.repository_path, None)
         raise errors.make_refusal_error(self.location, request, status, detail, self._token.source)
 
-    def _decode(self, request: str, body: bytes, result_type: type[T]) -> T:
+    def _decode[T](self, request: str, body: bytes, result_type: type[T]) -> T:
         try:
             return decode_json(body, result_type)
         except _DECODE_ERRORS as error:

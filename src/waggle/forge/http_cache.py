@@ -6,7 +6,6 @@ import hashlib
 import os
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -14,8 +13,6 @@ from waggle.base.utils.files import prune_cache, read_cache_file, write_cache_fi
 from waggle.base.utils.parsing import decode_json
 
 CACHE_FILES_MAX = 4000
-
-T = TypeVar("T")
 
 
 class HttpCache:
@@ -32,7 +29,7 @@ class HttpCache:
         self._unsaved: dict[str, bytes] = {}
         self._has_written = False
 
-    def read(self, key: str, value_type: type[T]) -> T | None:
+    def read[T](self, key: str, value_type: type[T]) -> T | None:
         if key in self._unsaved:
             return decode_json(self._unsaved[key], value_type)
         if self._directory is None:

@@ -66,7 +66,8 @@ class Engine:
         """Build an image from this machine's Redis and its libraries."""
         server, archive = shutil.which("redis-server") or "", self.directory / "image.tar"
         with tarfile.open(archive, "w", dereference=True) as image:
-            for path in (server, *re.findall(r"/\S+", self.run("ldd", server))):
+            # Without its cache, the loader finds only the libraries in the standard directories.
+            for path in (server, "/etc/ld.so.cache", *re.findall(r"/\S+", self.run("ldd", server))):
                 image.add(path)
         command = f'CMD ["{server}", "--protected-mode", "no"]'
         self.run(*self.podman, "import", "--change", command, str(archive), IMAGE)

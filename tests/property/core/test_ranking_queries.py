@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from random import Random
-from typing import TypeGuard, TypeVar
+from typing import TypeGuard
 
 import pytest
 from hypothesis import example, given
@@ -34,10 +34,10 @@ from waggle.core.votes.votes import Vote
 
 pytestmark = pytest.mark.slow
 
-BodyT = TypeVar("BodyT", bound=Body)
 
-
-def select_entries(entries: Sequence[Entry], kind: type[BodyT]) -> list[tuple[Entry, BodyT]]:
+def select_entries[BodyT: Body](
+    entries: Sequence[Entry], kind: type[BodyT]
+) -> list[tuple[Entry, BodyT]]:
     """Return the entries of a kind with their bodies, newest first."""
     by_id = {item.id: (item, item.body) for item in entries if isinstance(item.body, kind)}
     return sorted(by_id.values(), key=lambda item: (item[0].at, item[0].id), reverse=True)

@@ -6,7 +6,6 @@ however the tests are killed, and networks with the same addresses can coexist.
 
 from __future__ import annotations
 
-import ctypes
 import fcntl
 import os
 import select
@@ -22,7 +21,6 @@ TIMEOUT_S = 90
 NETMASK = "255.255.255.0"
 QUEUE_PACKETS_MAX = 10_000
 """How many of a host's packets the kernel queues while the switch is busy."""
-_CLONE_NEWUSER, _CLONE_NEWNET = 0x10000000, 0x40000000
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 _SIOCGIFFLAGS, _SIOCSIFFLAGS, _IFF_UP = 0x8913, 0x8914, 0x1
 _SIOCSIFADDR, _SIOCSIFNETMASK, _SIOCSIFTXQLEN = 0x8916, 0x891C, 0x8943
@@ -47,21 +45,14 @@ def unshare_network() -> None:
     """
     with _convert_os_error("no network namespace can be made"):
         try:
-            _unshare(_CLONE_NEWNET)
+            os.unshare(os.CLONE_NEWNET)
         except PermissionError:
             user, group = os.geteuid(), os.getegid()
-            _unshare(_CLONE_NEWUSER)
+            os.unshare(os.CLONE_NEWUSER)
             _write_file("/proc/self/setgroups", "deny")
             _write_file("/proc/self/uid_map", f"{user} {user} 1")
             _write_file("/proc/self/gid_map", f"{group} {group} 1")
-            _unshare(_CLONE_NEWNET)
-
-
-def _unshare(flags: int) -> None:
-    """Call unshare(2), which Python provides only from 3.12 on."""
-    if ctypes.CDLL(None, use_errno=True).unshare(flags) != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, os.strerror(number))
+            os.unshare(os.CLONE_NEWNET)
 
 
 def _write_file(path: str, text: str) -> None:

@@ -6,7 +6,6 @@ import sqlite3
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import TypeVar
 
 from hypothesis import strategies as st
 from tests.support.properties.worlds import OPERATORS, SPACE, public
@@ -44,10 +43,9 @@ def read_ballots(view: View) -> list[Ballot]:
     return [read_ballot(trusting(view.db, TRUSTED), task) for task in list_tasks(view.db)]
 
 
-BodyT = TypeVar("BodyT", bound=Body)
-
-
-def select_entries(entries: Sequence[Entry], kind: type[BodyT]) -> list[tuple[Entry, BodyT]]:
+def select_entries[BodyT: Body](
+    entries: Sequence[Entry], kind: type[BodyT]
+) -> list[tuple[Entry, BodyT]]:
     """Return the entries of a kind with their bodies, oldest first."""
     found = {item.id: (item, item.body) for item in entries if isinstance(item.body, kind)}
     return sorted(found.values(), key=lambda item: (item[0].at, item[0].id))

@@ -11,7 +11,7 @@ from waggle.core.log.format.entry import Body
 from waggle.core.log.format.invitations import Invite
 from waggle.core.log.format.line import encode_body
 from waggle.core.log.format.sshsig import format_public_key
-from waggle.core.log.format.statements import StatementT, sign_statement
+from waggle.core.log.format.statements import SignedStatement, sign_statement
 
 SEEDS = 200 if os.environ.get("WAGGLE_TESTS") == "soak" else 8
 OPERATOR, OUTSIDER = 10, 12
@@ -19,7 +19,7 @@ OLD, NEW, NIGHTLY, FORGED = 20, 21, 22, 23
 """The keys of four invitations. The revocation of `ci` lies between the first two."""
 
 
-def sign(statement: StatementT, signer: int = OPERATOR) -> StatementT:
+def sign[S: SignedStatement](statement: S, signer: int = OPERATOR) -> S:
     return sign_statement(key(signer), statement, SPACE)
 
 

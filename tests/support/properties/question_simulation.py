@@ -327,7 +327,7 @@ class QuestionSimulation:
                         "ignore", ".*because this device does not trust (that|the other) one"
                     )
                 asyncio.run(decide_steps())
-        except (OpenQuestionError, QuestionStalledError, ConnectionError):
+        except OpenQuestionError, QuestionStalledError, ConnectionError:
             self.reached["decide raises"] += 1
         except WaggleError as error:
             # An earlier answer can change while the judge runs.

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -306,10 +306,11 @@ def _retirement(world: EntryGenerator) -> DeviceRetire:
 
 
 _UNSIGNED: Mapping[str, Any] = {"made": 0, "operator": "", "signature": ""}
-StatementT = TypeVar("StatementT", Ruling, Rejection, WorkPause, DeviceRetire)
 
 
-def _sign_statement(world: EntryGenerator, statement: StatementT) -> StatementT:
+def _sign_statement[StatementT: (Ruling, Rejection, WorkPause, DeviceRetire)](
+    world: EntryGenerator, statement: StatementT
+) -> StatementT:
     """Sign an operator's statement, usually correctly."""
     number = world.random.choice((10, 10, 11, 12))
     made = world.random.choice((world.now_ms - 50, world.now_ms, world.made_ms, world.now_ms + 5))

@@ -270,7 +270,7 @@ def run_history(
                     settling.settle(world, has_workers=not names.isdisjoint(WORKER_OPERATIONS))
                 else:
                     perform(world, operation, may_kill="kill" in names)
-            except (Exception, CancelledError):  # noqa: BLE001 - reported and shrunk like any failure
+            except Exception, CancelledError:  # noqa: BLE001 - reported and shrunk like any failure
                 oracle.require("no-crash", holds=False, text=traceback.format_exc())
             broken = {promise: (text, count) for promise, text in oracle.broken.items()} | broken
             if until in broken or "no-crash" in broken:

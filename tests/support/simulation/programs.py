@@ -130,7 +130,7 @@ def run_once(space: Space, key: str, effect: Callable[[], None]) -> _EndedEffect
             space.once(key, effect)
     except NothingHappenedError:
         return _EndedEffect(75)
-    except (Killed, ConnectionError, WaggleError):
+    except Killed, ConnectionError, WaggleError:
         return _EndedEffect(1)
     return _EndedEffect(0)
 

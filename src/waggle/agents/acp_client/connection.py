@@ -112,7 +112,7 @@ class Connection:
             return
         try:
             message = json.loads(line)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             message = None
         if not isinstance(message, dict):
             if line.strip():

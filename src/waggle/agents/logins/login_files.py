@@ -96,7 +96,7 @@ def _is_newer(before: object, after: object) -> bool:
 def _parse_json_object(data: bytes) -> dict[str, Any] | None:
     try:
         return msgspec.json.decode(data, type=dict[str, Any])
-    except (msgspec.MsgspecError, RecursionError):  # partly written, or not a login file
+    except msgspec.MsgspecError, RecursionError:  # partly written, or not a login file
         return None
 
 

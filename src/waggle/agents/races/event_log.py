@@ -98,7 +98,7 @@ def _append_event(path: str, event: Event, now_ms: int) -> None:
             os.close(fd)
         if size > EVENT_LOG_BYTES_MAX:
             _shrink_event_log(path)
-    except (OSError, WaggleError):
+    except OSError, WaggleError:
         return  # the disk is full or no agent has run here; the race does not need the log
 
 
@@ -128,7 +128,7 @@ def read_events(space: LocalSpace, task: str) -> Iterator[LoggedEvent]:
     for row in rows:
         try:
             yield _decode_event(row)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             continue  # truncated by a crash, or written by a newer version
 
 

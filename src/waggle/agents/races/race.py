@@ -203,7 +203,7 @@ class Race:
             return None
         try:
             return await asyncio.to_thread(change_monitor.take_snapshot, self.space.repository)
-        except (WaggleError, OSError):  # the repository changed during the scan
+        except WaggleError, OSError:  # the repository changed during the scan
             return None
 
     # --- Before any agent starts -----------------------------------------------------------------

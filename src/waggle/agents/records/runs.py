@@ -333,7 +333,7 @@ def list_finished_work(db: sqlite3.Connection, task: str) -> list[tuple[str, str
         " WHERE task = ? AND finished IS NOT NULL ORDER BY e.at",
         (task,),
     )
-    return [(*row[:2], decode_json(row[2], FinishedWork)) for row in rows]
+    return [(replica, command, decode_json(work, FinishedWork)) for replica, command, work in rows]
 
 
 def filter_unjudged_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> set[str]:
@@ -369,7 +369,7 @@ def _select_planned_runs(
         FROM run_plan p LEFT JOIN run_end e USING (task, replica, slot) {clauses}""",
         values,
     )
-    return [PlannedRun(*(*row[:7], decode_json_strings(row[7]), *row[8:])) for row in rows]
+    return [PlannedRun(*row[:7], decode_json_strings(row[7]), *row[8:]) for row in rows]  # type: ignore[call-arg]
 
 
 def list_worker_runs(

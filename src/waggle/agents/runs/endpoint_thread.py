@@ -11,9 +11,8 @@ import atexit
 import os
 import threading
 from collections.abc import Callable, Coroutine, Hashable
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
-_Result = TypeVar("_Result")
 _STOP_TIMEOUT_S = 2.0
 
 
@@ -27,15 +26,15 @@ class EndpointThread:
         self._thread = threading.Thread(target=self._run_loop, name="waggle-models", daemon=True)
         self._thread.start()
 
-    async def run(self, coroutine: Coroutine[Any, Any, _Result]) -> _Result:
+    async def run[Result](self, coroutine: Coroutine[Any, Any, Result]) -> Result:
         """Run `coroutine` in this thread. Cancelling the caller cancels it too."""
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, self.loop))
 
-    def share(self, key: Hashable, create: Callable[[], _Result]) -> _Result:
+    def share[Result](self, key: Hashable, create: Callable[[], Result]) -> Result:
         """Return the one object for `key`, which `create` makes at first."""
         if key not in self._objects:
             self._objects.setdefault(key, create())  # another thread may have been faster
-        return cast("_Result", self._objects[key])
+        return cast("Result", self._objects[key])
 
     def stop(self) -> None:
         """Cancel the loop's tasks, which closes the connections, and end the thread."""

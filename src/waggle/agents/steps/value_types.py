@@ -40,7 +40,7 @@ class ValueType(msgspec.Struct, frozen=True):
             is_stable = self.decode(json_values.encode_json(written)) == decoded
             if is_lossless and is_stable:
                 return json_values.decode_json(canonical)
-        except (ValueError, TypeError, msgspec.MsgspecError):  # it cannot read what it writes
+        except ValueError, TypeError, msgspec.MsgspecError:  # it cannot read what it writes
             return written
         return written
 

@@ -85,7 +85,7 @@ def _list_splits(cell: str, schema: str) -> list[object]:
     if cell.startswith(("[", "{")):
         try:  # pandas saves a list as Python writes it
             return [json.loads(json.dumps(ast.literal_eval(cell)))]
-        except (ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
+        except ValueError, SyntaxError, TypeError, RecursionError, MemoryError:
             return []  # a split would hide that it is broken
     splits = [cell.split(separator) for separator in _LIST_SEPARATORS if separator in cell]
     lists: list[object] = []

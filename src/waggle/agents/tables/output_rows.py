@@ -96,7 +96,7 @@ def _encode_csv(
         plain = list(map(format_cell, cells))
         guarded = list(map(add_formula_guard, plain))
         if guarded != plain:
-            guarded_cells += sum(map(str.__ne__, guarded, plain))
+            guarded_cells += sum(map(str.__ne__, guarded, plain, strict=True))
         writer.writerow(guarded)
     data = text.getvalue().encode(errors="replace")
     if not data.isascii():  # without a mark, Excel reads the file in the system's code page

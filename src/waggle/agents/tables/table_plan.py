@@ -112,7 +112,7 @@ class TablePlan:
             compared_fields=(field,) if field else self.body.vote_on,
             has_other_evidence=request.step.check is not None or request.step.has_judge,
             agents=_identify_agents(self.agents),
-            rows=_settle_equal_rows(list(map(self._list_row, self.table.rows, known))),
+            rows=_settle_equal_rows(list(map(self._list_row, self.table.rows, known, strict=True))),
             options=_identify_endpoints(self.agents),
             known_field=field,
             voted_fields=tuple(name for name in counted_fields if name != field),

@@ -465,7 +465,7 @@ def read_file_start(path: str) -> bytes:
     """Return the first 4 KiB of a file, or b"" if it does not exist."""
     try:
         return read_first_bytes(path, 4096)
-    except (FileNotFoundError, IsADirectoryError, NotADirectoryError):
+    except FileNotFoundError, IsADirectoryError, NotADirectoryError:
         return b""
 
 

@@ -59,7 +59,7 @@ def _read_remote_state(git: Git, location: str, patterns: Sequence[str]) -> _Rem
     try:
         refs = RefFiles(path, path, git.environ).list_refs(patterns)
         remote_config = read_file(f"{path}/config")
-    except (NeedsGitError, OSError):  # git is then asked, and reports any real problem
+    except NeedsGitError, OSError:  # git is then asked, and reports any real problem
         return None
     rows = {f"{oid}\t{name}" for name, (oid, _) in refs.items()}
     return _RemoteState(rows, settings=(remote_config, git.list_config(), git.environ))

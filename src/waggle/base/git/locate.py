@@ -52,7 +52,7 @@ def _read_first_line(path: str) -> str | None:
     try:
         with open(path, encoding="utf-8", errors="surrogateescape") as file:
             return file.readline().rstrip("\r\n")
-    except (FileNotFoundError, IsADirectoryError, NotADirectoryError):
+    except FileNotFoundError, IsADirectoryError, NotADirectoryError:
         return None
 
 
@@ -74,7 +74,7 @@ def _is_bare(git_dir: str) -> bool:
     try:
         with open(os.path.join(resolve_common_dir(git_dir), "config"), encoding="utf-8") as file:
             rows = [row.replace(" ", "").strip().lower() for row in file]
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         # Without a readable config, git also decides by the directory name.
         return os.path.basename(git_dir) != ".git"
     return "bare=true" in rows

@@ -156,7 +156,7 @@ def _read_small_file(path: str, bytes_max: int) -> str | None:
             if size > bytes_max:
                 raise NeedsGitError
             return file.readall().decode("latin-1")
-    except (FileNotFoundError, IsADirectoryError, NotADirectoryError):
+    except FileNotFoundError, IsADirectoryError, NotADirectoryError:
         return None
     except OSError as error:
         raise NeedsGitError from error

@@ -15,7 +15,6 @@ import re
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from hashlib import blake2b
-from typing import TypeVar
 
 import msgspec
 from msgspec import Struct
@@ -43,7 +42,6 @@ _HOST_PATH_PATTERN = (
 )
 """Extracts the host and the path from any form of git URL."""
 _SAFE_NAME_PATTERN = r"[A-Za-z0-9_](?:[A-Za-z0-9_-]|\.(?!\.|lock\Z|\Z)){0,63}"
-T = TypeVar("T")
 
 
 class Remote(Struct, frozen=True, kw_only=True):
@@ -247,7 +245,7 @@ class Mirror(Struct, frozen=True, kw_only=True):
         return replace(self, refs={name: oid for name, oid in updated.items() if oid})
 
 
-def select_refs_under(ref_dir: str, refs: Mapping[str, T]) -> dict[str, T]:
+def select_refs_under[T](ref_dir: str, refs: Mapping[str, T]) -> dict[str, T]:
     """Return the refs under `ref_dir`, with that prefix removed from their names."""
     return {
         name.removeprefix(ref_dir): oid for name, oid in refs.items() if name.startswith(ref_dir)

@@ -8,14 +8,12 @@ import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 
 import msgspec
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.parsing import decode_json
-
-T = TypeVar("T")
 
 
 def read_file(path: str) -> bytes:
@@ -123,11 +121,11 @@ def write_cache_file(path: str, data: bytes) -> None:
         return  # for example a full disk; readers cope with a missing file
 
 
-def read_cache_file(path: str, value_type: type[T]) -> T | None:
+def read_cache_file[T](path: str, value_type: type[T]) -> T | None:
     """Decode a JSON cache file, or return None if it is missing or malformed."""
     try:
         return decode_json(read_file(path), value_type)
-    except (OSError, msgspec.DecodeError, UnicodeDecodeError):
+    except OSError, msgspec.DecodeError, UnicodeDecodeError:
         return None  # truncated or from another version; the caller recreates it
 
 
@@ -150,7 +148,7 @@ def prune_cache(
                 os.remove(entry)
 
 
-def read_saved_file(path: str, value_type: type[T], remedy: str) -> T | None:
+def read_saved_file[T](path: str, value_type: type[T], remedy: str) -> T | None:
     """Decode a JSON file for which defaults are no substitute, or return None if it is missing.
 
     Raise `damaged` if it cannot be decoded. `remedy` is what to do after removing it.

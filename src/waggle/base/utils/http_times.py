@@ -12,7 +12,7 @@ def parse_http_date(text: str) -> int | None:
     try:
         moment = parsedate_to_datetime(text)
         return int(moment.replace(tzinfo=moment.tzinfo or UTC).timestamp() * 1000)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None  # the caller falls back to its own clock or default
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 from enum import Enum
-from typing import TypeVar
 
 import msgspec
 from msgspec import Struct
@@ -19,8 +18,6 @@ from waggle.base.utils.files import (
     write_cache_file,
     write_private_file,
 )
-
-T = TypeVar("T")
 
 
 class FileRoot(Enum):
@@ -78,7 +75,7 @@ class LocalFile(Struct, frozen=True):
     def exists(self, root: str, *parts: str) -> bool:
         return os.path.exists(self.get_path(root, *parts))
 
-    def load(self, root: str, value_type: type[T], *parts: str) -> T | None:
+    def load[T](self, root: str, value_type: type[T], *parts: str) -> T | None:
         """Decode the JSON file, or return None if it is missing or malformed.
 
         Use `read_saved_file` where a damaged file must not pass for a missing one.

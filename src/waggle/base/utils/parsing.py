@@ -8,12 +8,11 @@ import stat
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 if TYPE_CHECKING:
     import ast
 
-    T = TypeVar("T")
 
 _UNIT_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 24 * 3600}
 NESTING_MAX = 100
@@ -107,7 +106,7 @@ def parse_yaml_documents(text: str) -> list[Any]:
         raise ValueError(f"it is not valid YAML: {' '.join(str(error).split())}") from error
 
 
-def decode_json(data: str | bytes, value_type: type[T]) -> T:
+def decode_json[T](data: str | bytes, value_type: type[T]) -> T:
     """Return `data` as a `value_type`, or raise what `msgspec.json.decode` raises."""
     value: T = prepare_decoder(value_type).decode(data)
     return value
@@ -122,7 +121,7 @@ def prepare_decoder(value_type: Any) -> Any:  # noqa: ANN401 - any type that msg
     return _DECODERS[value_type]
 
 
-def prepare_type(value_type: T) -> T:
+def prepare_type[T](value_type: T) -> T:
     """Return `value_type`, after which any thread may pass it to msgspec.
 
     msgspec publishes its description of a class before that is complete, so the process crashes if
@@ -157,8 +156,7 @@ def _parse_python(source: str | bytes, mode: str) -> Any:  # noqa: ANN401 - depe
     import ast
     import warnings
 
-    # Early releases of Python 3.11 share the parser's depth counter between threads, and raise
-    # SystemError if two of them parse concurrently.
+    # The filters of warnings belong to the whole process, so threads take turns in changing them.
     with _PYTHON_PARSER_LOCK, warnings.catch_warnings(action="ignore"):
         return ast.parse(source, mode=mode)  # noqa: TID251 - the only caller
 

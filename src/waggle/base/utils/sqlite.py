@@ -7,15 +7,14 @@ import sqlite3
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import lru_cache, wraps
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 import msgspec
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils import local_files
 
-T = TypeVar("T")
-Transaction: TypeAlias = Callable[[sqlite3.Connection], T]
+type Transaction[T] = Callable[[sqlite3.Connection], T]
 """A function that runs in one transaction and raises DamagedFileError or
 msgspec.ValidationError for malformed rows.
 """
@@ -425,15 +424,15 @@ class DisposableDatabase:
         """Open the database, or an in-memory `copy` of it. May raise `environment` or `busy`."""
         return self._run_with_recovery(lambda: self._open(copy=copy))
 
-    def read(self, transaction: Transaction[T], default: T) -> T:
+    def read[T](self, transaction: Transaction[T], default: T) -> T:
         """Run a read-only transaction, or return `default` if the file does not exist yet."""
         return self._run_transaction(transaction, "BEGIN") if os.path.exists(self.path) else default
 
-    def write(self, transaction: Transaction[T]) -> T:
+    def write[T](self, transaction: Transaction[T]) -> T:
         """Run a write transaction, possibly more than once. May raise `environment` or `busy`."""
         return self._run_transaction(transaction, "BEGIN IMMEDIATE")
 
-    def _run_transaction(self, transaction: Transaction[T], begin_statement: str) -> T:
+    def _run_transaction[T](self, transaction: Transaction[T], begin_statement: str) -> T:
         def attempt() -> T:
             with closing(self._open()) as db:
                 db.execute(begin_statement)
@@ -443,7 +442,7 @@ class DisposableDatabase:
 
         return self._run_with_recovery(attempt)
 
-    def _run_with_recovery(self, attempt: Callable[[], T]) -> T:
+    def _run_with_recovery[T](self, attempt: Callable[[], T]) -> T:
         try:
             with self.translate_errors():
                 return attempt()
@@ -534,7 +533,7 @@ def delete_unused_database(path: str) -> None:
         database.delete()
 
 
-def cache_until_write(
+def cache_until_write[T](
     load: Callable[[sqlite3.Connection], T],
 ) -> Callable[[sqlite3.Connection], T]:
     """Wrap `load` so that it runs once for each state of a database. Its result is shared."""

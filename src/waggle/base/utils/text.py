@@ -260,7 +260,7 @@ _TYPE_DESCRIPTIONS = {
 
 def describe_validation_error(error: Exception) -> str:
     """Rephrase a msgspec validation error for the person who typed the value."""
-    if isinstance(error, UnicodeDecodeError):
+    if isinstance(error, UnicodeDecodeError) or str(error).startswith("Invalid UTF-8"):
         return "it is not valid UTF-8"
     message, _, path = str(error).partition(" - at `$.")
     if length := re.fullmatch(r"Expected `(str|array)` of length <= (\d+)", message):

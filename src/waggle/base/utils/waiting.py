@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Coroutine
 async def wait_at_most(awaitable: Awaitable[object], timeout_s: float) -> bool:
     """Wait for `awaitable` and return True, or cancel it after `timeout_s` and return False."""
     try:
-        async with asyncio.timeout(timeout_s):  # `wait_for` can lose a cancellation in Python 3.11
+        async with asyncio.timeout(timeout_s):
             await awaitable
     except TimeoutError:  # this is the result
         return False

@@ -222,7 +222,7 @@ def read_text_file(full_path: str) -> Text:
             fd = os.open(full_path, os.O_RDONLY | O_NOATIME | os.O_NOFOLLOW | os.O_NONBLOCK)
         except PermissionError:  # only the file's owner may use O_NOATIME
             fd = os.open(full_path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
-    except (FileNotFoundError, NotADirectoryError):  # the file does not exist
+    except FileNotFoundError, NotADirectoryError:  # the file does not exist
         return None
     except OSError as error:
         raise UnshareableFileError(error.strerror or "it cannot be read") from error

@@ -79,7 +79,7 @@ class WatchfilesNotifier(ChangeNotifier):
         super().__init__(timeout_s)
         self._start_watching = watchfiles.watch
         self._directories: set[str] = set()
-        self._changes: Generator[object, None, None] | None = None
+        self._changes: Generator[object] | None = None
 
     def watch(self, directories: set[str]) -> None:
         if directories != self._directories:
@@ -99,7 +99,7 @@ class WatchfilesNotifier(ChangeNotifier):
         )
         try:
             return bool(next(self._changes))
-        except (OSError, RuntimeError):  # a directory has disappeared; the next wait starts over
+        except OSError, RuntimeError:  # a directory has disappeared; the next wait starts over
             self.close()
             return super().wait()
 

@@ -105,7 +105,7 @@ class SharedFileReader:
         if len(self._open_files) < _OPEN_FILES_MAX:
             try:
                 fd = os.open(self.files.resolve_path(path), os.O_RDONLY | O_NOATIME | os.O_NOFOLLOW)
-            except (OSError, UnshareableFileError):
+            except OSError, UnshareableFileError:
                 return was_read
             status = os.fstat(fd)  # an access after the last write counts as a read of this version
             self._open_files[path] = fd, min(status.st_atime_ns, status.st_mtime_ns)

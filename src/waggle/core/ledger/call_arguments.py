@@ -36,7 +36,7 @@ def list_argument_digests(
                 enc_hook=lambda value: type(value).__name__,
                 order="deterministic",
             )
-        except (TypeError, ValueError, RecursionError):  # such as keys that cannot be sorted
+        except TypeError, ValueError, RecursionError:  # such as keys that cannot be sorted
             return ()
         digests.append(compute_command_digest(key, encoded.decode())[:ARGUMENTS_DIGEST_CHARS])
     return tuple(digests)

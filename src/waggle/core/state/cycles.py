@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from graphlib import CycleError, TopologicalSorter
-from typing import TypeVar
 
 from waggle.core.state.task_lists import (
     list_blocked_task_ids,
@@ -18,7 +17,6 @@ from waggle.core.state.task_lists import (
 
 VISITS_MAX = 1000
 """The number of blocked tasks that the search for the cycle of one task visits."""
-T = TypeVar("T")
 
 
 def find_cycle_through(db: sqlite3.Connection, task: str) -> tuple[str, ...]:
@@ -29,7 +27,7 @@ def find_cycle_through(db: sqlite3.Connection, task: str) -> tuple[str, ...]:
     return find_shortest_cycle(task, partial(list_blockers, db))
 
 
-def find_shortest_cycle(start: T, get_blockers: Callable[[T], Iterable[T]]) -> tuple[T, ...]:
+def find_shortest_cycle[T](start: T, get_blockers: Callable[[T], Iterable[T]]) -> tuple[T, ...]:
     """Return the shortest cycle from `start` among `VISITS_MAX` of its blockers, or ()."""
     paths: dict[T, tuple[T, ...]] = {start: (start,)}
     queue = deque([start])

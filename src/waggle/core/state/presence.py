@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Hashable, Iterable
-from typing import Generic, Literal, TypeVar
+from typing import Literal
 
 from msgspec import Struct
 
@@ -43,8 +43,6 @@ PHI_THRESHOLDS = (3.0, 5.0, 8.0)
 PHI_MAX = 100.0
 AGENTS_MAX = 16_384
 """The number of agents that one detector tracks. The one silent for longest is evicted."""
-
-A = TypeVar("A", bound=Hashable)
 
 
 class ArrivalHistory(Struct, frozen=True, kw_only=True):
@@ -99,7 +97,7 @@ class Suspicion(Struct, frozen=True, kw_only=True):
     intervals_ms: tuple[int, ...]
 
 
-class FailureDetector(Generic[A]):
+class FailureDetector[A: Hashable]:
     """Tracks agents by their heartbeat arrivals. All times are seconds on one monotonic clock."""
 
     def __init__(self) -> None:

@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 from itertools import groupby
 from operator import itemgetter
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from msgspec import Struct
 
@@ -53,10 +53,7 @@ class ReadableWrite(Protocol):
         """The value, or None if the write removes it."""
 
 
-W = TypeVar("W", bound=ReadableWrite)
-
-
-class Register(Struct, Generic[W], frozen=True):
+class Register[W: ReadableWrite](Struct, frozen=True):
     """The heads of one attribute of a subject, latest first. There is at least one."""
 
     heads: tuple[W, ...]
@@ -118,7 +115,7 @@ def _build_hidden_sql(alias: str) -> str:
     WHERE w.text = rival_run.writer AND {alias}.at BETWEEN since AND rival_run.until))"""
 
 
-class Registers(Generic[W]):
+class Registers[W: ReadableWrite]:
     """The registers of one kind of subject, stored in tables with a common name prefix.
 
     NAME_register and NAME only grow. The only column of a write that changes is `until`, and it

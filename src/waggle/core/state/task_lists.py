@@ -5,7 +5,7 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
-from typing import Literal, TypeVar
+from typing import Literal
 
 from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import decode_json
@@ -515,10 +515,8 @@ def list_latest_chains(view: ViewSnapshot, limit: int) -> list[tuple[str, str, i
 
 # --- Tasks from issues ---------------------------------------------------------------------------
 
-A = TypeVar("A", bound=TaskAdd)
 
-
-def list_issue_tasks(view: ViewSnapshot, kind: type[A]) -> list[tuple[str, A]]:
+def list_issue_tasks[A: TaskAdd](view: ViewSnapshot, kind: type[A]) -> list[tuple[str, A]]:
     """Return the id and entry of each task that a trusted device made from an issue, by age."""
     rows = view.db.execute(
         "SELECT id, replica, body FROM task_issue CROSS JOIN task ON id = task ORDER BY at, id"

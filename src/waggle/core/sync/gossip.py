@@ -290,7 +290,7 @@ def encode_segments(space: LocalSpace, replica: str, oids: Sequence[str]) -> lis
                 space=space.name, replica=replica, commit=commit, trees=trees, blobs=blobs
             )
             messages.append(wire.encode_message(segment))
-        except (MissingObjectError, WaggleError, ValueError):
+        except MissingObjectError, WaggleError, ValueError:
             # Git delivers this segment and the later ones. Its entries may be valid while the rest
             # of it is too large or is not a plain tree.
             break

@@ -17,7 +17,7 @@ import os
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.commit_objects import encode_commit
@@ -262,7 +262,6 @@ SAVE_INTERVAL_S = 60.0
 """How often they are saved even if no level has changed, to keep their intervals."""
 DAEMON_LOCK_WAIT_MS = 250
 """How long the sync daemon waits for a process that is writing a heartbeat."""
-T = TypeVar("T")
 AgentKey = tuple[str, str]
 """A replica and an agent name."""
 
@@ -310,7 +309,7 @@ class LiveHeartbeats:
         ):
             detector.restore_intervals((state.replica, state.name), state.intervals_ms)
 
-    def _call_or_default(self, action: Callable[[], T], default: T) -> T:
+    def _call_or_default[T](self, action: Callable[[], T], default: T) -> T:
         """Run an operation on the heartbeat file, and return `default` if it fails.
 
         A heartbeat matters less than the daemon, which must survive a full disk or a process that

@@ -130,7 +130,7 @@ def _get_endpoint_if_listening(path: str) -> str | None:
         try:
             with open(path, encoding="ascii") as file:
                 port = int(file.read(16))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None  # truncated by a crash, so treat it as dead
         if 0 < port < 65536 and _is_listening(socket.AF_INET, (_LOOPBACK, port)):
             return f"tcp/{_LOOPBACK}:{port}"
@@ -142,7 +142,7 @@ def _is_listening(family: socket.AddressFamily, address: str | tuple[str, int]) 
         probe.settimeout(PROBE_TIMEOUT_S)
         try:
             probe.connect(address)
-        except (ConnectionRefusedError, FileNotFoundError):
+        except ConnectionRefusedError, FileNotFoundError:
             return False  # nothing is listening any more
         except OSError:
             return True  # too busy to accept, but alive

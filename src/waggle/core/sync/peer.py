@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from itertools import chain, repeat
-from typing import Generic, Literal, TypeVar
+from typing import Literal
 
 from msgspec import Struct
 
@@ -39,7 +39,6 @@ from waggle.core.sync.zenoh import (
     validate_settings,
 )
 
-T = TypeVar("T")
 SENDERS_MAX = 256
 """The number of senders with their own queue. The rest share one, so new names gain nothing."""
 ITEM_OVERHEAD_BYTES = 1024
@@ -47,7 +46,7 @@ ITEM_OVERHEAD_BYTES = 1024
 _OVERFLOW_SENDER = ""
 
 
-class Inbox(Generic[T]):
+class Inbox[T]:
     """A bounded queue with many producers and one consumer, which drops items when it is full.
 
     Zenoh runs callbacks on its own threads, and a slow callback blocks every peer, so incoming

@@ -326,7 +326,7 @@ class _MirrorVerifier:
                 if commit in tips:
                     break
                 segments.append((commit, statement.first, statement.last))
-        except (InvalidSegmentError, MissingObjectError):
+        except InvalidSegmentError, MissingObjectError:
             return [(oid, 1, 1)]
         return segments[::-1]
 

@@ -11,7 +11,6 @@ Hosts word their objections freely, so the refused parts are found by pushing pa
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import TypeVar
 
 from msgspec import Struct
 
@@ -38,7 +37,6 @@ from waggle.core.log.storage.segments import SegmentReader, build_pending_line
 PROBES_MAX = 200
 """The number of trial pushes to one remote. Each refused part takes about a dozen."""
 _UNCHANGED = "nothing was skipped"
-T = TypeVar("T")
 
 
 class UnsentEntry(Struct, frozen=True):
@@ -106,7 +104,7 @@ def find_refused_parts(
     )
 
 
-def bisect_refused(parts: Sequence[T], is_refused: Callable[[Sequence[T]], bool]) -> list[T]:
+def bisect_refused[T](parts: Sequence[T], is_refused: Callable[[Sequence[T]], bool]) -> list[T]:
     """Return the `parts` that are refused on their own."""
     if not parts or not is_refused(parts):
         return []

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, closing
-from typing import Literal, Self, TypeAlias, TypeVar
+from typing import Literal, Self, TypeAlias
 
 from msgspec import Struct
 
@@ -54,7 +54,6 @@ class DaemonConfig(Struct, frozen=True, kw_only=True):
     timeout_s: float = 120.0
 
 
-T = TypeVar("T")
 CONCURRENT_REQUESTS_MAX = 4
 """The number of requests that can be in flight concurrently."""
 CONCURRENT_RESPONSES_MAX = 2
@@ -103,11 +102,11 @@ class Executors:
         self._running.add(task)
         task.add_done_callback(self._running.discard)
 
-    async def run_blocking(self, work: Callable[[], T]) -> T:
+    async def run_blocking[T](self, work: Callable[[], T]) -> T:
         """Run a function that waits for other daemons, on a thread that has no space."""
         return await asyncio.get_running_loop().run_in_executor(self._request_pool, work)
 
-    async def run_on_space_thread(
+    async def run_on_space_thread[T](
         self, thread: str, space: str, work: Callable[[LocalSpace], T]
     ) -> T:
         """Run `work` on the thread with the name `thread`, with that thread's own `space`."""

@@ -6,7 +6,7 @@ Nothing here is escaped, because each interface has its own way to do that.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.findings import RankingFinding
@@ -25,9 +25,6 @@ class BriefedChange(Protocol):
     def briefing(self) -> Briefing: ...
 
 
-Row = TypeVar("Row", bound=BriefedChange)
-
-
 def get_reading_key(finding: RankingFinding, briefing: Briefing) -> tuple[int, ...]:
     """Return a key that sorts by open decisions, then the grade, the agreement and the size."""
     is_settled, *agreement, source_size = finding.sort_key
@@ -35,7 +32,7 @@ def get_reading_key(finding: RankingFinding, briefing: Briefing) -> tuple[int, .
     return is_settled, briefing.risk_rank, *agreement, source_size or -lines
 
 
-def sort_riskiest_first(rows: Iterable[Row]) -> list[Row]:
+def sort_riskiest_first[Row: BriefedChange](rows: Iterable[Row]) -> list[Row]:
     """Return `rows` in the order in which a person should read them."""
     return sorted(rows, key=lambda row: get_reading_key(row.finding, row.briefing))
 

@@ -115,7 +115,7 @@ def _find_json_end(text: str, start: int) -> int | None:
         return None
     try:
         value, end = json.JSONDecoder().raw_decode(text, start)
-    except (ValueError, RecursionError):  # it is prose that starts with a bracket
+    except ValueError, RecursionError:  # it is prose that starts with a bracket
         return None
     # A sentence can start with a citation, such as `[1]`.
     if isinstance(value, list) and not _END_OF_LINE.match(text, end):

@@ -262,8 +262,8 @@ class _PairCounts:
         rates = []
         for number, length in enumerate(self.lengths):
             independence = [max(0, ONE - 2 * coefficient) for coefficient in correlation[number]]
-            shared = sum(map(mul, independence, self.shared_tasks[number]))
-            identical = sum(map(mul, independence, self.identical[number]))
+            shared = sum(map(mul, independence, self.shared_tasks[number], strict=True))
+            identical = sum(map(mul, independence, self.identical[number], strict=True))
             rate = self.mean_agreement
             if shared:
                 observed = identical * ONE // shared

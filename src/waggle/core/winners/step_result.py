@@ -12,7 +12,7 @@ from waggle.base.errors import FailedError
 T_co = TypeVar("T_co", covariant=True)
 
 
-class DecidedStep(Struct, Generic[T_co], frozen=True, kw_only=True):
+class DecidedStep(Struct, Generic[T_co], frozen=True, kw_only=True):  # noqa: UP046 - covariant
     """The chosen answer of one call of `decide`. Pass it in `after`, or wherever a task goes."""
 
     value: T_co

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 from waggle.forge.errors import ForgeError
 from waggle.forge.http import HttpClient
 from waggle.forge.traits import ForgeTraits
 
-T = TypeVar("T")
 
-
-def list_optional(client: HttpClient, path: str, item_type: type[T]) -> list[T]:
+def list_optional[T](client: HttpClient, path: str, item_type: type[T]) -> list[T]:
     """Return a list that only adds detail. It is empty if the server or the token lacks it."""
     try:
         return client.get_pages(path, item_type)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 import msgspec
 
@@ -11,8 +10,6 @@ from waggle.forge.drivers import github_types as api
 from waggle.forge.errors import ForgeError
 from waggle.forge.http import HttpClient, Params
 from waggle.forge.model import CheckState, CiCheck
-
-T = TypeVar("T")
 
 ACTIONS_APP = "github-actions"
 _STATE_BY_RESULT: dict[str | None, CheckState] = {
@@ -97,7 +94,7 @@ class CheckReader:
             if _adds_to_jobs(workflow, runs)
         ]
 
-    def _list_if_allowed(
+    def _list_if_allowed[T](
         self, field: str, path: str, item_type: type[T], params: Params
     ) -> list[T] | None:
         """Return a list, or None if it is refused. A refusal is charged, so it is remembered."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -12,8 +12,6 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import prepare_type
 from waggle.forge.errors import ForgeError, ForgeFailure
 from waggle.forge.http import HttpClient
-
-T = TypeVar("T")
 
 BOT_SUFFIX = "[bot]"
 """Ends the login of an app in the REST API. No user's login can contain it."""
@@ -89,7 +87,7 @@ class _Issue(Model, frozen=True, rename="camel"):
     user_content_edits: _Edits | None
 
 
-def _run_document(
+def _run_document[T](
     client: HttpClient,
     purpose: str,
     document: str,
@@ -156,7 +154,7 @@ def list_resolved_threads(client: HttpClient, number: int) -> list[int]:
             for thread in data["repository"]["pullRequest"]["reviewThreads"]["nodes"]
             if thread["isResolved"]
         ]
-    except (ForgeError, LookupError, TypeError, ValueError):
+    except ForgeError, LookupError, TypeError, ValueError:
         return []  # It is better to repeat a resolved comment than to hold back the review.
 
 

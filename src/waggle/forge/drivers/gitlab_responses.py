@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Generic, Literal, TypeVar
+from typing import Literal
 
 from msgspec import Struct
 
 from waggle.forge.drivers.gitlab_text import parse_title, unescape_quick_actions
 from waggle.forge.model import Comment, Issue, IssueLink, PullRequest
-
-T = TypeVar("T")
 
 _DEVELOPER_ACCESS_LEVEL = 30
 """The lowest role that may push. Reporters and Planners can label issues, but cannot push."""
@@ -300,7 +298,7 @@ class PageInfo(Struct, rename="camel"):
     end_cursor: str | None = None
 
 
-class Connection(Struct, Generic[T], rename="camel"):
+class Connection[T](Struct, rename="camel"):
     """One page of a list."""
 
     nodes: list[T]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from waggle.base.errors import WaggleError
 from waggle.core.log.space import LocalSpace
@@ -15,7 +15,6 @@ from waggle.interfaces.api.guarded_block import guarded_block
 if TYPE_CHECKING:
     from waggle.core.ledger.saga import Saga
 
-R = TypeVar("R")
 OpenSpace: TypeAlias = Callable[[], AbstractContextManager[LocalSpace]]
 
 
@@ -35,7 +34,7 @@ class EffectsAfter:
         self._open_space = open_space
         self._answers = tuple(step.candidate for step in steps)
 
-    def once(self, key: str, function: Callable[..., R], *args: Any, **given: Any) -> R:  # noqa: ANN401
+    def once[R](self, key: str, function: Callable[..., R], *args: Any, **given: Any) -> R:  # noqa: ANN401
         """Do as `Space.once`. A key that is done returns its result, whatever is chosen now."""
         with self._open_space() as space:
             from waggle.core.ledger.saga import call_once_after

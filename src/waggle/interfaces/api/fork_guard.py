@@ -14,7 +14,6 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import cached_property
 
 from waggle.base.utils import process, sqlite
 from waggle.interfaces.api import fork_safe_sqlite
@@ -86,20 +85,8 @@ class ForkGuard:
         for name in _list_imports_of_other_threads():  # they will never finish, so start over
             _MODULE_LOCKS.pop(name, None)
             sys.modules.pop(name, None)
-        _replace_property_locks()
         fork_safe_sqlite.discard_inherited_connections()
         self._forget_handles()
-
-
-def _replace_property_locks() -> None:
-    """Unlock waggle's cached properties. In Python 3.11, all instances share one lock for each."""
-    modules = [module for name, module in sys.modules.items() if name.startswith("waggle.")]
-    classes = {
-        value for module in modules for value in vars(module).values() if isinstance(value, type)
-    }
-    for attribute in (value for owner in classes for value in vars(owner).values()):
-        if isinstance(attribute, cached_property):
-            vars(attribute)["lock"] = threading.RLock()
 
 
 _MODULE_LOCKS: dict[str, Callable[[], object]] = getattr(

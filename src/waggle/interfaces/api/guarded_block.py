@@ -7,16 +7,12 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial, wraps
 from types import TracebackType
-from typing import Generic, ParamSpec, TypeVar, cast
+from typing import cast
 
 from waggle.base.errors import WaggleError
 
-P = ParamSpec("P")
-R = TypeVar("R")
-T = TypeVar("T")
 
-
-class GuardedBlock(Generic[T]):
+class GuardedBlock[T]:
     """A context manager that can also decorate a function, as those of `contextmanager` can."""
 
     def __init__(self, create_manager: Callable[[], AbstractContextManager[T]]) -> None:
@@ -34,7 +30,7 @@ class GuardedBlock(Generic[T]):
     ) -> bool | None:
         return self._manager.__exit__(kind, error, trace)
 
-    def __call__(self, function: Callable[P, R]) -> Callable[P, R]:
+    def __call__[R, **P](self, function: Callable[P, R]) -> Callable[P, R]:
         """Return `function` wrapped in the block. Raise `usage` if it is async or a generator."""
         from waggle.core.ledger.deferred_calls import finish_call, is_async_function
 
@@ -54,7 +50,7 @@ class GuardedBlock(Generic[T]):
         return call_in_block
 
 
-def guarded_block(generator: Callable[P, Iterator[T]]) -> Callable[P, GuardedBlock[T]]:
+def guarded_block[**P, T](generator: Callable[P, Iterator[T]]) -> Callable[P, GuardedBlock[T]]:
     """Turn `generator` into a function that returns a `GuardedBlock`, like `contextmanager`."""
     create_manager = contextmanager(generator)
 

@@ -49,7 +49,7 @@ def forward_to_broker(socket_path: str, argv: Sequence[str]) -> int | None:
     try:
         connection.sendall(len(data).to_bytes(4) + data)
         status, stdout, stderr = _read_response(connection)
-    except (OSError, EOFError):
+    except OSError, EOFError:
         message = "the race that started this agent ended before it responded to this command"
         return _report_failure(
             "in_doubt",

@@ -291,7 +291,7 @@ class BrokerContext(Context):
             return self._execute_with_view_filter(operation, request, filtered=False)
         try:
             return self._execute_with_view_filter(operation, request, filtered=True)
-        except (NotFoundError, AmbiguousError):
+        except NotFoundError, AmbiguousError:
             # Give the same error for a hidden candidate and a missing one, so that ids cannot be
             # probed.
             raise self._build_hidden_candidate_error(stays_blind=stays_blind) from None

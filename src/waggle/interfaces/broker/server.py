@@ -83,7 +83,7 @@ class BrokerServer:
                 writer.write(_encode_response(ERROR_KINDS["busy"].status, b"", _TOO_MANY_CALLS))
                 return
             await self._handle_request(fields, reader, writer)
-        except (OSError, EOFError, TimeoutError, ValueError):
+        except OSError, EOFError, TimeoutError, ValueError:
             return  # the client disconnected, timed out or sent a malformed request
         finally:
             self._connection_counts[slot] -= 1
@@ -268,7 +268,7 @@ async def _serve_mcp(
             session.receive_line(line)
             await asyncio.sleep(0)  # let the loop write the response
             await writer.drain()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         pass  # the client disconnected, or a line exceeded the limit
     finally:
         await asyncio.to_thread(session.finish)

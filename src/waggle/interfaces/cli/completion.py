@@ -71,7 +71,7 @@ def _complete_from_store(
     try:
         store_dir = find_store_repository(os.getcwd(), os.environ).store_dir
         return find(store_dir, validate_space_name(space_name), incomplete)
-    except (WaggleError, OSError, sqlite3.Error):
+    except WaggleError, OSError, sqlite3.Error:
         return []  # the user can still type the value
 
 

@@ -8,11 +8,9 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import nullcontext
 from contextvars import copy_context
-from typing import Any, TypeVar
+from typing import Any
 
 from waggle.interfaces.commands.context import Context
-
-T = TypeVar("T")
 
 
 class CancellableThread:
@@ -26,7 +24,7 @@ class CancellableThread:
         self._running: dict[Future[Any], Future[None]] = {}
         """Maps the result future of each running job to its stop future."""
 
-    def start_job(self, work: Callable[[Future[None]], T]) -> tuple[Future[T], Future[None]]:
+    def start_job[T](self, work: Callable[[Future[None]], T]) -> tuple[Future[T], Future[None]]:
         """Start `work`. Return its result future and a future to cancel in order to stop it.
 
         `work` receives the stop future; see `bind_stop_future`.
@@ -39,7 +37,7 @@ class CancellableThread:
         result_future.add_done_callback(self._running.pop)
         return result_future, stopped
 
-    async def run_job(self, work: Callable[[Future[None]], T]) -> T:
+    async def run_job[T](self, work: Callable[[Future[None]], T]) -> T:
         """Run `work` and return its result. If cancelled, stop the job and wait for it to end."""
         result_future, stopped = self.start_job(work)
         job = asyncio.wrap_future(result_future)

@@ -10,7 +10,7 @@ import sqlite3
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from waggle.base.errors import NoRepositoryError, WaggleError
 from waggle.base.git import space_repositories
@@ -48,8 +48,6 @@ if TYPE_CHECKING:
     from waggle.core.state.tasks import Task
     from waggle.workqueue.settings.checkout import Checkout
 
-B = TypeVar("B", bound=Body)
-R = TypeVar("R")
 ProgressStyle = Literal["nothing", "progress", "events", "race", "text"]
 """What is displayed while a command runs."""
 RaceAccess = Literal["freely", "its task", "own tasks", "results"]
@@ -242,7 +240,7 @@ class Context:
             return True
         return False
 
-    def run_async(self, coroutine: Coroutine[Any, Any, R]) -> R:
+    def run_async[R](self, coroutine: Coroutine[Any, Any, R]) -> R:
         """Run `coroutine` on a new event loop; raise CancelledError if it is stopped."""
         import asyncio
 
@@ -537,7 +535,7 @@ class Context:
         """Return whether `task` was added on this device. Only such tasks' commands run here."""
         return task.is_from(self.space.replica)
 
-    def append(
+    def append[B: Body](
         self, body: B, *extra_bodies: Body, content: Mapping[str, bytes] | None = None
     ) -> tuple[Written, B]:
         """Append `body` and `extra_bodies` in one transaction; return the position and body.
@@ -583,7 +581,7 @@ class Context:
         key = self.get_stored_idempotency_key()
         return self.space.journal.find_by_key(self.space.name, key) if key else None
 
-    def read_recorded_body(self, written: Written, kind: type[B]) -> B:
+    def read_recorded_body[B: Body](self, written: Written, kind: type[B]) -> B:
         """Return the stored body of an entry. For a repeated key, it is the first call's.
 
         Raises `invalid` if the key belongs to another kind of entry.

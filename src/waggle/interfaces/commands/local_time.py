@@ -35,5 +35,5 @@ def localize_time(utc_time: str | None) -> str:
         return ""
     try:
         return format_time(int(datetime.fromisoformat(utc_time).timestamp() * 1000))
-    except (ValueError, OverflowError, OSError):  # another device can claim any date
+    except ValueError, OverflowError, OSError:  # another device can claim any date
         return utc_time

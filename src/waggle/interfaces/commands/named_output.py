@@ -30,7 +30,7 @@ def load_device_names(context: Context) -> Mapping[str, str]:
     space = context.space
     try:
         return load_shown_names(space.snapshots.get_snapshot(space.view.db, space.replica))
-    except (WaggleError, sqlite3.Error):  # a label must not hide the result or the real error
+    except WaggleError, sqlite3.Error:  # a label must not hide the result or the real error
         return {}
 
 

@@ -23,11 +23,8 @@ from typing import (
     Annotated,
     Any,
     Concatenate,
-    Generic,
     Literal,
-    ParamSpec,
     TypeAlias,
-    TypeVar,
     cast,
     get_args,
     get_type_hints,
@@ -44,8 +41,6 @@ if TYPE_CHECKING:
     from waggle.base.actions import UserAction
     from waggle.interfaces.commands.context import Context, ProgressStyle, RaceAccess
 
-P = ParamSpec("P")
-R = TypeVar("R", bound=Struct)
 Consistency = Literal["local", "eventual", "causal", "strong"]
 """A command's consistency guarantee.
 
@@ -156,7 +151,7 @@ ReasonOpt = Annotated[
 AnyOperation: TypeAlias = "Operation[Any, Any]"
 
 
-class Declaration(Struct, Generic[R], eq=False):
+class Declaration[R: Struct](Struct, eq=False):
     """A command's properties, other than its function's signature and docstring."""
 
     name: str
@@ -183,14 +178,14 @@ class Declaration(Struct, Generic[R], eq=False):
     race_refusal: str = "it is not available to an agent that waggle has started"
 
 
-class operation(Declaration[R]):  # noqa: N801 - a decorator
+class operation[R: Struct](Declaration[R]):  # noqa: N801 - a decorator
     """A decorator that turns a function into a command."""
 
-    def __call__(self, function: Callable[Concatenate[Context, P], R]) -> Operation[P, R]:
+    def __call__[**P](self, function: Callable[Concatenate[Context, P], R]) -> Operation[P, R]:
         return Operation(function=function, **msgspec.structs.asdict(self))
 
 
-class Operation(Declaration[R], Generic[P, R], kw_only=True, dict=True):
+class Operation[**P, R: Struct](Declaration[R], kw_only=True, dict=True):
     """A command. It can be called like the function that it wraps."""
 
     function: Callable[Concatenate[Context, P], R]

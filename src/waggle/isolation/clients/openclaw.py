@@ -65,7 +65,7 @@ def _read_server_field(settings_path: str, field: str) -> str:
     """Return a text field of waggle's server in OpenClaw's settings, or "" if there is none."""
     try:
         server = _build_entry({}).read_value(read_text_file(settings_path) or "{}")
-    except (UnsafeEditError, OSError):
+    except UnsafeEditError, OSError:
         return ""  # planning the edit reports that
     value = server.get(field) if isinstance(server, dict) else None
     return value if isinstance(value, str) else ""

@@ -328,5 +328,5 @@ def _is_installed(work_tree: str, preset: Preset) -> bool:
             text is not None and block.is_present_in(text)
             for text, (_, block) in zip(texts, server_blocks, strict=True)
         )
-    except (UnsafeEditError, OSError):
+    except UnsafeEditError, OSError:
         return False  # waggle did not set up an unreadable file

@@ -369,7 +369,7 @@ def _is_group_leader_for_pid_file(process: psutil.Process, pid_file: str) -> boo
     try:
         is_leader = os.getpgid(process.pid) == process.pid
         return is_leader and process.environ().get(PID_FILE_VARIABLE) == pid_file
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return False  # it has just exited, or belongs to another user
 
 
@@ -381,5 +381,5 @@ def _is_live_group_member(process: psutil.Process, group: int, start_time: float
         if process.status() == psutil.STATUS_ZOMBIE and process.num_threads() <= 1:
             return False
         return start_time is None or process.create_time() >= start_time
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return False  # it has just exited

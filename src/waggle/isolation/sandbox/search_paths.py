@@ -84,7 +84,7 @@ def _iter_symlinks(directory: str) -> Iterator[tuple[str, str]]:
     """Yield the name and real path of each symlink in `directory` and in its npm scopes."""
     try:
         entries = list(os.scandir(directory))
-    except (FileNotFoundError, NotADirectoryError, PermissionError):  # nothing is found there
+    except FileNotFoundError, NotADirectoryError, PermissionError:  # nothing is found there
         return
     for entry in entries:
         if entry.is_symlink():

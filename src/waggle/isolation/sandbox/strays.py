@@ -98,7 +98,7 @@ def _holds_marker(process: psutil.Process, marker_path: str | None) -> bool:
                 for file in process.open_files()
             )
         )
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return False  # it has exited, or does not allow inspection
 
 
@@ -106,5 +106,5 @@ def read_environ(process: psutil.Process) -> dict[str, str]:
     """Return the variables of `process`, or none if it has exited or is another user's."""
     try:
         return process.environ()
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return {}

@@ -306,7 +306,7 @@ def _merge_includes(
                     seen.add(file)
                     included = _read_document(project, file, len(seen))
                     parts.append(_merge_includes(project, included, seen, unread))
-        except (ValueError, OSError):
+        except ValueError, OSError:
             files = []
         if not files or get_nested(include, "rules"):
             unread.append(pattern or " ".join(map(get_text, get_table(include).values())).strip())

@@ -91,7 +91,7 @@ class Project:
                 entries = sorted(
                     os.scandir(self.resolve_path(directory)), key=lambda entry: entry.name
                 )
-            except (OSError, ValueError):  # deleted, not readable, or not a path
+            except OSError, ValueError:  # deleted, not readable, or not a path
                 continue
             for entry in entries:
                 name = os.path.join(directory, entry.name)

@@ -14,7 +14,6 @@ import contextlib
 import os
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import TypeVar
 
 import psutil
 
@@ -23,8 +22,6 @@ from waggle.base.utils.debug import log_debug
 from waggle.base.utils.files import translate_write_errors, try_lock
 from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.strays import PID_FILE_VARIABLE
-
-T = TypeVar("T")
 
 COLLISION_ATTEMPTS = 5
 """How often tests are run if agents keep taking a port that they need."""
@@ -60,7 +57,7 @@ async def take_turn(sandbox: Sandbox) -> AsyncIterator[None]:
         os.close(descriptor)
 
 
-async def run_without_collisions(
+async def run_without_collisions[T](
     sandbox: Sandbox,
     run_tests: Callable[[], Awaitable[T]],
     read_outputs: Callable[[T], Sequence[tuple[str, bool]]],

@@ -11,7 +11,6 @@ import contextlib
 import os
 import tempfile
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from waggle.base.errors import WaggleError
 from waggle.isolation.sandbox.service_spec import ServiceError
@@ -20,7 +19,6 @@ from waggle.isolation.worktree.run_dirs import remove_run_dir
 from waggle.testrunner.runs import runner
 from waggle.testrunner.setup.environments import EnvironmentCache
 
-T = TypeVar("T")
 START_TIMEOUT_S = 1800.0
 """How long all services and their `init` commands may take when they are checked."""
 
@@ -50,7 +48,7 @@ async def require_working_services(
     await run_on_target(start_services)
 
 
-async def run_on_target(run: Callable[[], Awaitable[T]]) -> T:
+async def run_on_target[T](run: Callable[[], Awaitable[T]]) -> T:
     """Return the result of `run`, which tests the target. Raise `environment` if it fails twice."""
     with contextlib.suppress(ServiceError):  # a free port may have been taken meanwhile
         return await run()
@@ -60,7 +58,7 @@ async def run_on_target(run: Callable[[], Awaitable[T]]) -> T:
         raise _make_target_error(error) from error
 
 
-async def run_on_candidate(
+async def run_on_candidate[T](
     run: Callable[[], Awaitable[T]],
     run_control: Callable[[ServiceError], Awaitable[object]],
     environments: EnvironmentCache,

@@ -133,7 +133,7 @@ class _SetupTracer:
                 self._trace_command([*command.assignments, *argv, *command.redirections])
                 if was_known and self.whole_tree:
                     self.unknown_step = self.unknown_step or " ".join(argv)
-        except (ValueError, RecursionError):  # endless expansion or nesting
+        except ValueError, RecursionError:  # endless expansion or nesting
             self.whole_tree = True
 
     def _trace_command(self, raw_argv: Sequence[str]) -> None:

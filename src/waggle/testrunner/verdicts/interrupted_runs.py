@@ -6,7 +6,6 @@ Such a run is never one side of a comparison: a test that it lacks or fails may 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import TypeVar
 
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.suite_run import (
@@ -16,12 +15,11 @@ from waggle.testrunner.suites.suite_run import (
     list_repeats,
 )
 
-_Name = TypeVar("_Name", bound=str)
 _RUNS_WITHOUT_CHANGE = ("base", "target_base", "target_start")
 _RUNS_OF_OLD_TESTS = ("old", "target")
 
 
-def explain_missing_comparison(runs: Mapping[_Name, SuiteRun], excuses: Excuses) -> str:
+def explain_missing_comparison[Name: str](runs: Mapping[Name, SuiteRun], excuses: Excuses) -> str:
     """Return the reason to hold a change if a run that it is compared with was interrupted."""
     if cause := _find_interruption(runs, _RUNS_WITHOUT_CHANGE, excuses):
         return f"was not compared with the code before it: {cause}"
@@ -30,8 +28,8 @@ def explain_missing_comparison(runs: Mapping[_Name, SuiteRun], excuses: Excuses)
     return ""
 
 
-def _find_interruption(
-    runs: Mapping[_Name, SuiteRun], names: Collection[str], excuses: Excuses
+def _find_interruption[Name: str](
+    runs: Mapping[Name, SuiteRun], names: Collection[str], excuses: Excuses
 ) -> str:
     for run in (run for name, run in runs.items() if name in names):
         for command, result in run.commands.items():
@@ -40,7 +38,7 @@ def _find_interruption(
     return ""
 
 
-def list_interruption_caveats(runs: Mapping[_Name, SuiteRun]) -> list[str]:
+def list_interruption_caveats[Name: str](runs: Mapping[Name, SuiteRun]) -> list[str]:
     """Return a caveat for each command that was interrupted in a run with part of the change."""
     caveats = []
     for name, run in runs.items():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Annotated, ClassVar, Literal, TypeVar
+from typing import Annotated, ClassVar, Literal
 
 import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType
@@ -185,7 +185,6 @@ CREATE TABLE goal_entry(kind TEXT, question TEXT, at INTEGER, replica TEXT, body
 
 
 GOAL_FOLD = GoalFold()
-B = TypeVar("B", GoalRound, GoalEdit, GoalRun, GoalCheck, GoalReport)
 
 
 class RecordedGoalReport(Struct, frozen=True):
@@ -196,7 +195,7 @@ class RecordedGoalReport(Struct, frozen=True):
     body: GoalReport
 
 
-def _list_entries(
+def _list_entries[B: (GoalRound, GoalEdit, GoalRun, GoalCheck, GoalReport)](
     view: ViewSnapshot, kind: type[B], question: str = ""
 ) -> list[tuple[int, str, B]]:
     """Return the time, device and body of each `kind` on `question`, or on all, oldest first."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -30,7 +29,6 @@ from waggle.workqueue.scheduling.scheduler import ScheduledTask, get_dependency_
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_point import StartPoint
 
-T = TypeVar("T")
 FRESH_START_FAILURES = 2
 """After this many failures the next attempt starts from scratch, with another client if possible.
 """
@@ -350,7 +348,7 @@ class AttemptPlanner:
         best = max(failed, key=lambda item: item.at, default=None)
         return (best.base, best.commit) if best and 0 < failures < FRESH_START_FAILURES else None
 
-    def choose_random_element(self, choices: Sequence[T]) -> T:
+    def choose_random_element[T](self, choices: Sequence[T]) -> T:
         """Return a random element of `choices`."""
         return choices[self._random_below(len(choices))]
 

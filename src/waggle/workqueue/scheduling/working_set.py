@@ -16,7 +16,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from hashlib import blake2b
 from itertools import chain
-from typing import TypeVar
 
 import msgspec
 
@@ -44,7 +43,6 @@ from waggle.workqueue.scheduling.question_cache import QuestionCache
 from waggle.workqueue.scheduling.status_cache import CachedStatus, CachedTask
 from waggle.workqueue.scheduling.target_queue import TargetQueue
 
-A = TypeVar("A", Attempt, PlannedRun)
 _FINISHED_QUESTION = CachedTask(state="done", is_from_decision=True, is_settled=True)
 
 
@@ -251,7 +249,9 @@ def _iter_needed_questions(space: LocalSpace, finished: set[str]) -> Iterator[st
     )
 
 
-def _iter_latest_of_each_group(attempts: Sequence[A], key: Callable[[A], object]) -> Iterator[str]:
+def _iter_latest_of_each_group[A: (Attempt, PlannedRun)](
+    attempts: Sequence[A], key: Callable[[A], object]
+) -> Iterator[str]:
     """Yield the tasks of the last `attempts`, which show usage limits and usual durations."""
     for group in group_by(attempts, key).values():
         yield from (item.task for item in group[-joining.RECENT_ATTEMPTS :])

@@ -50,5 +50,5 @@ def read_checkout_policy(checkout: Checkout) -> policy.WorkPolicy:
     """Return the settings in the working tree, or the committed ones if those are invalid."""
     try:
         return policy.parse_policy(read_checkout_file(checkout)).policy
-    except (WaggleError, OSError):  # a run will report it
+    except WaggleError, OSError:  # a run will report it
         return read_committed_policy(checkout)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from contextlib import suppress
-from typing import TypeVar, cast
+from typing import cast
 
 import msgspec
 from msgspec.structs import replace
@@ -36,8 +36,6 @@ from waggle.workqueue.settings.policy_changes import describe_test_settings_chan
 from waggle.workqueue.settings.policy_sources import find_head_commit, read_checkout_file
 from waggle.workqueue.settings.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
-
-Options = TypeVar("Options", bound=TestOptions)
 
 
 def resolve_test_config(
@@ -132,7 +130,9 @@ def warn_about_unused_settings(checkout: Checkout) -> None:
             )
 
 
-def collect_test_options(cwd: str, request: object, kind: type[Options]) -> Options:
+def collect_test_options[Options: TestOptions](
+    cwd: str, request: object, kind: type[Options]
+) -> Options:
     """Return the fields of `request` that `kind` also has, with absolute paths."""
     options = msgspec.convert(request, prepare_type(kind), from_attributes=True)
     return replace(

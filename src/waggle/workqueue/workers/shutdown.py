@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Coroutine
 from concurrent import futures
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, ParamSpec, Protocol, TypeVar
+from typing import Any, Protocol
 
 from msgspec import Struct
 
@@ -20,9 +20,6 @@ from waggle.base.git.transport import REMOTE_JOBS
 from waggle.base.utils.signals import get_termination_signals, schedule_on_signal
 from waggle.base.utils.text import join_sentences
 from waggle.workqueue.scheduling.checkpoint_sync import describe_push_error
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 AGENTS_DEADLINE_S = 9.0
 """How long after a stop request the agents must have exited and saved their work."""
@@ -103,7 +100,7 @@ class _AbandoningExecutor(ThreadPoolExecutor):
         """Whether `shutdown` returns without waiting for the running calls."""
         self.calls: list[Future[Any]] = []
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[T, **P](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         future: Future[T] = Future()
 
         def call() -> None:
@@ -139,7 +136,7 @@ class Shutdown:
         self.handover: Handover | None = None
         """What was passed on, if the worker was stopped or failed."""
 
-    async def supervise(self, worker: Stoppable, run: Coroutine[object, object, T]) -> T:
+    async def supervise[T](self, worker: Stoppable, run: Coroutine[object, object, T]) -> T:
         """Return the result of `run`, or hand over the tasks of `worker` and raise an error.
 
         A termination signal or a cancellation raises `interrupted`. Further signals are ignored.
@@ -164,7 +161,7 @@ class Shutdown:
             self._warn(loss)
         return job.result()
 
-    async def _hand_over(self, worker: Stoppable, job: asyncio.Task[T]) -> Handover:
+    async def _hand_over[T](self, worker: Stoppable, job: asyncio.Task[T]) -> Handover:
         self._since = asyncio.get_running_loop().time()
         job.cancel()
         # A running sync would delay the exit, and could push a release before its checkpoint.
@@ -191,7 +188,7 @@ class Shutdown:
             is_saved=is_saved, checkpoint_error=checkpoint_error, is_log_sent=is_log_sent
         )
 
-    async def _call_until(self, deadline_s: float, call: Callable[[], T], default: T) -> T:
+    async def _call_until[T](self, deadline_s: float, call: Callable[[], T], default: T) -> T:
         """Return the result of `call`, or `default` if it fails or misses the deadline."""
         future = asyncio.ensure_future(asyncio.to_thread(call))
         await asyncio.wait([future], timeout=self._get_remaining_s(deadline_s))

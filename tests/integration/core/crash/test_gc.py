@@ -120,7 +120,7 @@ def publish_commit(
             tree = git(directory, "mktree", data=f"100644 blob {blob}\ta.txt\n".encode())
             commit = git(directory, "commit-tree", tree, "-m", text)
             space.objects.pin_commits([commit])
-        except (AssertionError, WaggleError):
+        except AssertionError, WaggleError:
             continue  # gc pruned it before it was acknowledged
         body = Candidate(task=task, commit=commit, result=tree, size=number)
         return space.append(Draft(body=body, commits=(commit,)), ANN).id, commit, lost

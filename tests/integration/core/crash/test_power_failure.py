@@ -122,7 +122,7 @@ def read_surviving_ids(directory: str) -> set[str]:
             space.commit_journal()
         ref = get_own_ref(directory)
         return {entry for entry, _ in read_log_from_git(directory, ref)} if ref else set()
-    except (WaggleError, AssertionError, ValueError):
+    except WaggleError, AssertionError, ValueError:
         return set()  # an unreadable store also counts as data loss
 
 

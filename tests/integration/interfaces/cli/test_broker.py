@@ -608,7 +608,7 @@ def test_connection_flood_does_not_block_other_agents(race: BrokeredRace) -> Non
 def _is_responding(race: BrokeredRace) -> bool:
     try:
         return race.run_over_socket(ANN, "prime").status == 0
-    except (AssertionError, ConnectionError):
+    except AssertionError, ConnectionError:
         return False
 
 

@@ -10,7 +10,7 @@ import pytest
 from tests.support.testrunner.node_modules import MODULES
 from tests.support.testrunner.toolchains import require_program, run_shell, run_tests, write_files
 
-NODE_VERSIONS = (20, 22, 24)
+NODE_VERSIONS = (20, 22, 24, 26)
 """Each major version of Node loads test files differently. CI installs them as `node20` etc."""
 
 TEST = "import test from 'node:test';\n"

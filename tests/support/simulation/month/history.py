@@ -114,7 +114,7 @@ def run_history(
         for count, operation in enumerate([*history, *ending], 1):
             try:
                 perform(world, operation)
-            except (Exception, CancelledError):  # noqa: BLE001 - reported and shrunk like any failure
+            except Exception, CancelledError:  # noqa: BLE001 - reported and shrunk like any failure
                 oracle.require("no-crash", holds=False, text=traceback.format_exc())
             broken = {promise: (text, count) for promise, text in oracle.broken.items()} | broken
             if until in broken or "no-crash" in broken:

@@ -53,7 +53,7 @@ def passes_tests(directory: str) -> bool:
     try:
         for path in Path(directory).glob("*.py"):
             exec(path.read_text(), {})  # noqa: S102 - the simulation has written it
-    except (Exception, SystemExit):  # noqa: BLE001 - waggle corrupts files to see the tests fail
+    except Exception, SystemExit:  # noqa: BLE001 - waggle corrupts files to see the tests fail
         return False
     return True
 

@@ -83,7 +83,7 @@ def test_invalid_line_is_reported_with_its_number(raw: bytes, reason: str) -> No
 @pytest.mark.parametrize("start", [b"[", b'{\n"a":', b'{"ok":'])
 def test_deeply_nested_document_is_refused(start: bytes) -> None:
     with pytest.raises(WaggleError, match="nested too deeply"):
-        _split_input(start + b"[" * 100_000)
+        _split_input(start + b"[" * 10_000_000)  # more than the largest usual stack holds
 
 
 @pytest.mark.parametrize(

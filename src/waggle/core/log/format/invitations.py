@@ -149,7 +149,7 @@ def decode_secret(secret: str) -> Invitation:
     try:
         packed = base64.urlsafe_b64decode(secret.removeprefix(SECRET_PREFIX) + "==")
         invitation = msgspec.msgpack.decode(packed, type=prepare_type(Invitation))
-    except (ValueError, msgspec.DecodeError):
+    except ValueError, msgspec.DecodeError:
         raise ValueError("it is incomplete or was changed") from None
     statement = invitation.statement
     public_key = Ed25519PrivateKey.from_private_bytes(invitation.seed).public_key()

@@ -6,7 +6,7 @@ import json
 import os
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any, Literal, TypeVar, get_args, get_origin
+from typing import Any, Literal, get_args, get_origin
 
 import msgspec
 from msgspec import Struct
@@ -24,7 +24,6 @@ from waggle.base.utils.parsing import (
     read_limited,
 )
 
-S = TypeVar("S", bound=Struct)
 CONFIG_BYTES_MAX = 256 * 1024
 """The maximum size of a settings file in the store."""
 # Compiled only when needed: every command imports this module, and few stores use these settings.
@@ -123,7 +122,9 @@ def format_unknown_settings(names: Sequence[str]) -> str:
     )
 
 
-def convert_settings_to_struct(settings: Mapping[str, object], struct_type: type[S]) -> S:
+def convert_settings_to_struct[S: Struct](
+    settings: Mapping[str, object], struct_type: type[S]
+) -> S:
     """Convert a table to `struct_type`, or raise ValueError that describes the allowed values."""
     try:
         return msgspec.convert(settings, prepare_type(struct_type))

@@ -292,7 +292,7 @@ def get_user_name(environ: Mapping[str, str]) -> str:
         import pwd
 
         return pwd.getpwuid(os.getuid()).pw_name
-    except (ImportError, KeyError):
+    except ImportError, KeyError:
         return "someone"  # a user id without a name, as in containers, or Windows
 
 

@@ -220,7 +220,7 @@ def _decrypt_key(data: bytes, passphrase: str | None) -> Ed25519PrivateKey | Non
 
     try:
         key = load_ssh_private_key(data, None if passphrase is None else passphrase.encode())
-    except (TypeError, ValueError):  # an empty or wrong passphrase
+    except TypeError, ValueError:  # an empty or wrong passphrase
         return None
     return key if isinstance(key, Ed25519PrivateKey) else None
 

@@ -191,7 +191,7 @@ def _hold_role(
 def _make_already_running_error(pid_path: str, role: str) -> WaggleError:
     try:
         holder = f"process {int(read_file(pid_path))}"
-    except (OSError, ValueError):
+    except OSError, ValueError:
         holder = "another process"  # it has just started and has not written its pid yet
     return WaggleError(
         "busy",

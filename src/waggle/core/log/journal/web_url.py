@@ -59,7 +59,7 @@ def read_public_url(store_dir: str) -> str | None:
     """Return the origin that `waggle web --public-url` last used in this clone, or None."""
     try:
         return read_file(local_files.PUBLIC_URL.get_path(store_dir)).decode().strip() or None
-    except (OSError, UnicodeDecodeError):  # a link is optional, so its absence is never an error
+    except OSError, UnicodeDecodeError:  # a link is optional, so its absence is never an error
         return None
 
 

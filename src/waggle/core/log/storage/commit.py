@@ -447,7 +447,7 @@ class JournalCommitter:
         try:
             commit = self.objects.read_bytes(current, SEGMENT_OBJECT_BYTES_MAX)
             verify_segment_commit(commit, plan.space, self.journal.replica)
-        except (MissingObjectError, ValueError):
+        except MissingObjectError, ValueError:
             return False  # it is kept under a private ref, where `waggle verify` reports it
         return True
 
@@ -500,7 +500,7 @@ class JournalCommitter:
             segment = SegmentReader(self.objects).read_segment(
                 oid, plan.space, self.journal.replica
             )
-        except (InvalidSegmentError, MissingObjectError):
+        except InvalidSegmentError, MissingObjectError:
             return False  # both copies are corrupt; the caller reports it
         self.journal.repair_corrupt_lines(plan.space, plan.first, segment.lines)
         return self._write_segment(plan) == oid

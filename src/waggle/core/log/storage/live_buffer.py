@@ -16,7 +16,7 @@ from __future__ import annotations
 import os
 import sqlite3
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 import msgspec
 from msgspec import Struct
@@ -58,7 +58,6 @@ SCHEMA = (
 (`turn` counts messages). `line` has a signature wherever there is a signed head. `ahead` has the
 signed heads beyond the end of the range, which the log must later pass through.
 """
-T = TypeVar("T")
 
 
 class LiveBuffer:
@@ -175,7 +174,7 @@ class LiveBuffer:
         if not is_same_file:
             self.close()
 
-    def _query_rows(self, query: str, values: tuple[object, ...], row_type: type[T]) -> list[T]:
+    def _query_rows[T](self, query: str, values: tuple[object, ...], row_type: type[T]) -> list[T]:
         """Return a query's rows as `row_type`, or no rows if the file is missing or corrupt."""
         try:
             db = self._db or self._open()
@@ -185,7 +184,7 @@ class LiveBuffer:
             return msgspec.convert(rows, prepare_type(list[row_type]))  # type: ignore[valid-type]
         except sqlite3.ProgrammingError:
             raise  # a bug in the caller, such as use from another thread
-        except (sqlite3.DatabaseError, msgspec.ValidationError, UnicodeDecodeError):
+        except sqlite3.DatabaseError, msgspec.ValidationError, UnicodeDecodeError:
             # The file is corrupt or still being created. Git delivers the same lines, and the sync
             # daemon, its only writer, recreates it.
             self.close()
@@ -305,14 +304,14 @@ class LiveBufferWriter(LiveBuffer):
         self._open_count += 1
         return self._db
 
-    def _try_transaction(self, transaction: Transaction[T]) -> T:
+    def _try_transaction[T](self, transaction: Transaction[T]) -> T:
         with self._file.translate_errors():
             self._close_if_replaced()
             with self._db or self._open() as db:  # commits, or rolls back on any error
                 db.execute("BEGIN IMMEDIATE")
                 return transaction(db)
 
-    def run_transaction(self, transaction: Transaction[T]) -> T:
+    def run_transaction[T](self, transaction: Transaction[T]) -> T:
         """Run a write transaction. If the file is corrupt, recreate it and run that again.
 
         Like the journal, this may raise `environment` or `busy`.

@@ -188,6 +188,6 @@ def find_segment_at_seq(
         lines = split_entry_lines(logs.objects.read_file(commit_id, ENTRIES_FILE))
         entry_ids = compute_chain_ids(previous_id, lines[: seq - first_seq + 1])
         return commit_id, entry_ids[-1]
-    except (InvalidSegmentError, MissingObjectError, ValueError):
+    except InvalidSegmentError, MissingObjectError, ValueError:
         # The repository has lost verified objects, which `waggle verify` reports in detail.
         return None

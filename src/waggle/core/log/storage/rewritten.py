@@ -120,7 +120,7 @@ def read_matching_copy(
             head = Head(statement.last, statement.hash, links[-1].envelope.at)
             if (head.seq, head.id) == tip[1:]:
                 return segments
-    except (InvalidSegmentError, MissingObjectError, ValueError):
+    except InvalidSegmentError, MissingObjectError, ValueError:
         return []  # it is not a complete copy
     return []
 
@@ -196,7 +196,7 @@ def _index_segments(logs: SegmentReader, oid: str) -> _SegmentIndex:
     try:
         for commit, statement in logs.walk_backward(oid):
             index[statement.first, statement.last, statement.hash] = commit
-    except (InvalidSegmentError, MissingObjectError):
+    except InvalidSegmentError, MissingObjectError:
         return index  # earlier commits are not segments, so treat them as removed
     return index
 
@@ -223,7 +223,7 @@ def _collect_intact_entries(
 ) -> list[PendingLine]:
     try:
         lines = set(split_entry_lines(logs.objects.read_file(rewritten_oid, ENTRIES_FILE)))
-    except (MissingObjectError, ValueError):
+    except MissingObjectError, ValueError:
         return []  # the entries file was removed
     parents = set(logs.get_parents(rewritten_oid))
     surviving = []
@@ -242,5 +242,5 @@ def _collect_intact_entries(
 def _has_file_content(logs: SegmentReader, commit: str, path: str, data: bytes) -> bool:
     try:
         return logs.objects.read_file(commit, path) == data
-    except (MissingObjectError, ValueError):
+    except MissingObjectError, ValueError:
         return False  # the file was removed

@@ -88,7 +88,7 @@ class SegmentReader:
         """Return whether a commit has a valid signature from any key. Rewritten commits do not."""
         try:
             self.get_signing_key(oid)
-        except (MissingObjectError, ValueError):
+        except MissingObjectError, ValueError:
             return False  # missing or unsigned
         return True
 
@@ -101,7 +101,7 @@ class SegmentReader:
         try:
             lines = split_entry_lines(self.objects.read_file(oid, ENTRIES_FILE))
             return decode_envelope(lines[-1]).at
-        except (MissingObjectError, ValueError):
+        except MissingObjectError, ValueError:
             # Its objects are missing, which reading the chain reports in detail.
             return 0
 

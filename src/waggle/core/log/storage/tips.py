@@ -350,7 +350,7 @@ def get_claimed_last_seq(logs: SegmentReader, oid: str) -> int:
     """Return the last seq that a commit's message claims, unverified, or 0 if it is no segment."""
     try:
         return next(logs.walk_backward(oid))[1].last
-    except (InvalidSegmentError, MissingObjectError):
+    except InvalidSegmentError, MissingObjectError:
         return 0  # verification reports the problem
 
 
@@ -371,7 +371,7 @@ def _is_ancestor_of_tip(logs: SegmentReader, tips: Sequence[Tip], oid: str) -> b
                     return True
                 if statement.last <= last_seq:
                     break
-    except (InvalidSegmentError, MissingObjectError):
+    except InvalidSegmentError, MissingObjectError:
         return False  # verifying the chain reports the problem
     return False
 

@@ -8,21 +8,18 @@ open a space. It describes them without importing them, so a process loads only 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from typing import Generic, TypeVar
 
 from waggle.core.log.view.view import Fold, import_attribute
 
-F = TypeVar("F")
 
-
-class ExtensionPoint(Generic[F]):
+class ExtensionPoint[F]:
     """A place at which the core calls functions of the type `F` that other packages provide."""
 
     def __init__(self, name: str) -> None:
         self.name = name
 
 
-class Extension(Generic[F]):
+class Extension[F]:
     """A package's declaration that `function` serves `point`."""
 
     def __init__(
@@ -54,7 +51,7 @@ class Registry:
     def __iter__(self) -> Iterator[Fold]:
         return iter(self.folds)
 
-    def load_extensions(
+    def load_extensions[F](
         self, point: ExtensionPoint[F], used_folds: Collection[str] = ()
     ) -> list[F]:
         """Return the functions for `point`, except those whose folds are not among `used_folds`."""

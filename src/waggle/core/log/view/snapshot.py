@@ -12,7 +12,6 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from functools import cached_property
 from hashlib import blake2b
-from typing import TypeVar
 
 from waggle.base.utils.sqlite import begin_reading, read_data_version
 from waggle.core.log.view import pools
@@ -20,8 +19,6 @@ from waggle.core.log.view.accepted_vector import get_accepted_seqs
 from waggle.core.log.view.registry import EMPTY_REGISTRY, ExtensionPoint, Registry
 from waggle.core.log.view.trusted_ranges import TrustedRanges, read_trusted_ranges
 from waggle.core.log.view.view import encode_json_array, list_used_folds
-
-F = TypeVar("F")
 
 
 class ViewSnapshot:
@@ -111,7 +108,7 @@ class ViewSnapshot:
         """Return whether the fold with this name has had any entry, without importing it."""
         return fold in self._used_folds
 
-    def load_extensions(self, point: ExtensionPoint[F]) -> list[F]:
+    def load_extensions[F](self, point: ExtensionPoint[F]) -> list[F]:
         """Return the functions registered for `point` that have any entries to go by."""
         return self._registry.load_extensions(point, self._used_folds)
 

@@ -76,7 +76,7 @@ def _fits_standard(name: str, text: str) -> bool:
 def _can_parse(parse: Callable[[str], object], text: str) -> bool:
     try:
         parse(text)
-    except (ValueError, RecursionError):  # the validator reports that it does not fit
+    except ValueError, RecursionError:  # the validator reports that it does not fit
         return False
     return True
 

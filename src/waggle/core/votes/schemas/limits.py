@@ -76,7 +76,7 @@ def _is_small_work(schema: str, value: str) -> bool:
             return False
         is_short = len(value) <= _FEW_NUMBERS_CHARS_MAX
         return _is_ordinary_json(decode_json(value), allows_any_number=is_short)
-    except (ValueError, RecursionError):  # the other process reports it
+    except ValueError, RecursionError:  # the other process reports it
         return False
 
 

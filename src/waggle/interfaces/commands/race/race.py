@@ -405,7 +405,7 @@ def _ask_questions_and_review(
             f"Several candidates pass the same tests, and they stay tied for now: {error.message}."
         )
         context.emit("warning", message, task.id)
-    except (KeyboardInterrupt, asyncio.CancelledError):
+    except KeyboardInterrupt, asyncio.CancelledError:
         message = (
             "The tie is unresolved, because you stopped waggle while it looked for differences "
             "between the candidates. To continue that, run `waggle question "

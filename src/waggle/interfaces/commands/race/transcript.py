@@ -297,5 +297,5 @@ def _resolve_run(
 def _find_task(context: Context, prefix: str) -> Task | None:
     try:
         return context.resolve_task(prefix)
-    except (NotFoundError, InvalidError):  # the prefix does not name a task
+    except NotFoundError, InvalidError:  # the prefix does not name a task
         return None

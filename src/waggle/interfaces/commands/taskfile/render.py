@@ -182,7 +182,7 @@ def _read_if_text(path: str) -> str | None:
     """Return a file's text, "" if it is binary or too large, or None if it is missing."""
     try:
         return header.read_text_file(path)
-    except (InvalidError, LimitError):  # it is binary or too large
+    except InvalidError, LimitError:  # it is binary or too large
         return ""
 
 

@@ -46,7 +46,7 @@ def parse_json(body: bytes) -> object:
     """Return the JSON value in `body`, or None if it holds something else."""
     try:
         return msgspec.json.decode(body)
-    except (msgspec.MsgspecError, UnicodeError, RecursionError):  # a proxy may send a web page
+    except msgspec.MsgspecError, UnicodeError, RecursionError:  # a proxy may send a web page
         return None
 
 

@@ -275,7 +275,7 @@ def _parse_field(text: str) -> tuple[str, object]:
         raise ValueError(f"--param cannot set {name}, which waggle controls")
     try:
         return name, json.loads(value, parse_constant=str)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return name, value
 
 

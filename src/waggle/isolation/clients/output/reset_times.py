@@ -52,7 +52,7 @@ def parse_reset_time(message: str, now: datetime) -> int | None:
     if match := re.search(_CLOCK_TIME, message, re.IGNORECASE):
         try:
             retry_s = _choose_retry_time(list(_iter_readings(match, now)), now.timestamp())
-        except (ValueError, KeyError, OverflowError, OSError):  # an invalid date, time or zone
+        except ValueError, KeyError, OverflowError, OSError:  # an invalid date, time or zone
             return None
         return None if retry_s is None else int(retry_s * 1000)
     if match := re.search(_DURATION, message, re.IGNORECASE):

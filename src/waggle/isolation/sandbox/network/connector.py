@@ -55,7 +55,7 @@ def filter_listening(ports: Collection[int]) -> list[int]:
     """Return the `ports` on which a server listens, without connecting to it if possible."""
     try:
         sockets = psutil.net_connections("tcp")
-    except (psutil.Error, OSError):  # macOS lists sockets only for root
+    except psutil.Error, OSError:  # macOS lists sockets only for root
         return list(filter(_accepts_connection, ports))
     listening = {item.laddr[1] for item in sockets if item.laddr and item.status == "LISTEN"}
     return [port for port in ports if port in listening]

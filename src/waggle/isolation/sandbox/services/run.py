@@ -275,7 +275,7 @@ class ServiceRun:
         for line in data.splitlines():
             try:
                 fault = decode_json(line, _Fault)
-            except (ValueError, msgspec.DecodeError):  # the socket's buffer was full
+            except ValueError, msgspec.DecodeError:  # the socket's buffer was full
                 continue
             if was_stopped and fault.stage == "run":
                 continue

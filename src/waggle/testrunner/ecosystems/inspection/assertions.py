@@ -153,7 +153,7 @@ def _read_scopes(suffix: str, content: bytes) -> list[Scope]:
     if suffix == ".py" and (module := parse_python(content)):
         try:
             return python_assertions.read_scopes(module)
-        except (RecursionError, ValueError):  # nested too deeply, or an enormous integer
+        except RecursionError, ValueError:  # nested too deeply, or an enormous integer
             return []
     return token_assertions.read_scopes(content.decode(errors="replace"), DIALECTS[suffix])
 

@@ -183,7 +183,7 @@ def parse_python(source: bytes) -> ast.Module | None:
         return None
     try:
         return parse_python_source(source)
-    except (SyntaxError, ValueError, RecursionError, MemoryError):  # callers assume the worst
+    except SyntaxError, ValueError, RecursionError, MemoryError:  # callers assume the worst
         return None
 
 
@@ -221,7 +221,7 @@ def _normalize_python(source: bytes) -> tuple[list[bytes], str] | None:
     directives = [line for line in source.splitlines()[:2] if _PYTHON_DIRECTIVE.match(line)]
     try:
         return directives, ast.dump(tree)
-    except (RecursionError, ValueError):  # nested too deeply, or an enormous integer
+    except RecursionError, ValueError:  # nested too deeply, or an enormous integer
         return None
 
 

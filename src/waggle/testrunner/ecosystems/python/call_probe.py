@@ -80,7 +80,7 @@ def main() -> None:
         import resource  # imported lazily, because waggle imports this module on Windows too
 
         resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES_MAX, MEMORY_BYTES_MAX))
-    except (ValueError, OSError):  # macOS refuses this limit
+    except ValueError, OSError:  # macOS refuses this limit
         pass
     if selected:
         number, *call = calls[int(selected[0])]

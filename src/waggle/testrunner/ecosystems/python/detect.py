@@ -303,7 +303,7 @@ def _locate_modules_by_running(
         argv, cwd = (python, "-c", _PROBE, *names), project.root
         completed = run_process(argv, cwd=cwd, environ=project.environ, timeout_s=PROBE_TIMEOUT_S)
         locations: dict[str, str] = json.loads(completed.stdout or b"{}")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}  # the interpreter is missing or does not respond, so it provides no modules
     return locations
 

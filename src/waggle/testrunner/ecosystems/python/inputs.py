@@ -185,7 +185,7 @@ def _parse_literal_call(
     try:
         positional = [evaluate_argument(part) for part in node.args]
         keywords = {part.arg: evaluate_argument(part.value) for part in node.keywords if part.arg}
-    except (ValueError, TypeError):  # not a literal
+    except ValueError, TypeError:  # not a literal
         return None
     return _make_call(target, positional, keywords)
 

@@ -261,7 +261,7 @@ def _read_reported_tests(reporter_env: ReporterEnv) -> Iterator[ReportedTest]:
     for line in filter(None, iterate_report_lines(report)):
         try:
             yield decode_json(line.decode(errors="replace").encode(), ReportedTest)
-        except (ValueError, RecursionError):  # truncated, or written by something else
+        except ValueError, RecursionError:  # truncated, or written by something else
             has_lost_line = True
     if has_lost_line:
         raise IncompleteReportError("a line of the reporter's output cannot be read")

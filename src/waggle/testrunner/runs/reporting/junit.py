@@ -252,6 +252,6 @@ def _feed_parser(parser: expat.XMLParserType, report: bytes) -> bool:
         parser.Parse(b"", True)  # noqa: FBT003 - positional only; parses what was postponed
     except InputLimitError:
         raise
-    except (expat.ExpatError, ValueError, LookupError):  # the last two: bad encoding
+    except expat.ExpatError, ValueError, LookupError:  # the last two: bad encoding
         return False
     return True

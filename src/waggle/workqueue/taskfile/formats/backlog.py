@@ -62,7 +62,7 @@ def _parse_front_matter(text: str) -> Record | None:
     try:
         # BaseLoader builds only strings, lists and dicts, so the id 1.10 does not become 1.1.
         fields = yaml.load(_PEOPLE_FIELDS.sub("", text), yaml.BaseLoader)  # noqa: S506
-    except (yaml.YAMLError, RecursionError):  # The caller reports the file.
+    except yaml.YAMLError, RecursionError:  # The caller reports the file.
         return None
     if not isinstance(fields, dict):
         return None

@@ -1,6 +1,6 @@
 module describe-gitlab
 
-go 1.26.0
+go 1.27.0
 
 require gitlab.com/gitlab-org/api/client-go/v3 v3.40.0
 
