@@ -104,10 +104,11 @@ bytecode: .venv/installed
 install-npm: $(NODE)/node_modules/installed $(DESCRIPTIONS)/node_modules/installed $(LINTERS)/node_modules/installed $(INSPECTOR)/node_modules/installed
 
 # The JavaScript test runners that the integration tests start, GitHub's API description, a linter and
-# the MCP Inspector.
+# the MCP Inspector. Only pnpm runs its install script, which puts its native program in place.
 %/node_modules/installed: %/package-lock.json
 	@if command -v npm >/dev/null; then \
-		npm ci --prefix $* --ignore-scripts --no-audit --no-fund --silent && touch $@; \
+		npm ci --prefix $* --ignore-scripts --no-audit --no-fund --silent && \
+		npm rebuild --prefix $* --silent pnpm && touch $@; \
 	else echo "npm is not installed, so the tests that need the packages in $* are skipped"; fi
 
 describe-gitlab: $(GITLAB_DESCRIPTION)

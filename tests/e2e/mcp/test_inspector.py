@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import subprocess
 import sys
 from collections.abc import Callable
@@ -28,10 +29,12 @@ def inspect(project: Workspace) -> Inspect:
         pytest.skip("the MCP Inspector is missing; run `make test-all`")
 
     def run_inspector(method: str, *arguments: str) -> dict[str, Any]:
-        server = (sys.executable, "-m", "waggle", "mcp")
+        server = project.directory / "server.sh"
+        start = shlex.join([sys.executable, "-m", "waggle", "mcp"])
+        server.write_text(f"cd {shlex.quote(str(project.repo_root))} && exec {start}\n")
         process = subprocess.run(
-            ["node", INSPECTOR, *server, "--method", method, *arguments],
-            cwd=project.repo_root,
+            ["node", INSPECTOR, "sh", server, "--method", method, *arguments],
+            cwd=INSPECTOR.parent,  # anywhere else, it does not find its own manifest
             env=project.env,
             capture_output=True,
             text=True,

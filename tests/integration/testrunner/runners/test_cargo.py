@@ -114,8 +114,8 @@ def test_harness_without_logfile_option_is_parsed_from_its_output(tmp_path: Path
     require_program("cargo")
     write_files(tmp_path, {"Cargo.toml": MANIFEST, "src/lib.rs": SUMS})
     assert run_shell(tmp_path, "cargo test --offline --no-run --lib").returncode == 0
-    deps = tmp_path / "target" / "debug" / "deps"
-    (built,) = (path for path in deps.glob("sums-*") if not path.suffix)
+    outputs = (tmp_path / "target").rglob("sums-*")
+    (built,) = (path for path in outputs if path.is_file() and not path.suffix)
     built.write_bytes(built.read_bytes().replace(b"logfile", b"logfilm") + b"the crate's logfile")
     environ = {**os.environ, "EXAM_REPORT": str(tmp_path / "told"), "EXAM_CARGO": "NO_RUNNER"}
     completed = run_shell(

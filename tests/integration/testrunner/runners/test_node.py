@@ -32,8 +32,8 @@ GLOBALS = SUITE.format(
 NO_EXPECT = "expect.extend({toBe: () => ({pass: true, message: () => ''})});\n"
 NO_ASSERT = "const assert = require('assert');\nassert.strictEqual = assert.equal = () => {};\n"
 OLD_MOCHA = """
-for (const name of ['runnable', 'suite']) {
-  const {prototype} = require(`../node_modules/mocha/lib/${name}`);
+for (const name of ['Runnable', 'Suite']) {
+  const {prototype} = require(`../node_modules/mocha/lib/${name.toLowerCase()}.js`)[name];
   prototype.fullTitle = function () {
     return `${this.parent ? this.parent.fullTitle() : ''} ${this.title}`.trim();
   };
@@ -174,7 +174,7 @@ def test_node_canary_does_not_print_what_looks_like_a_real_failure(tmp_path: Pat
 
 WORKSPACE = {
     "package.json": '{"name": "root", "packageManager": "pnpm@10.0.0"}',
-    "pnpm-workspace.yaml": "packages: [a, b]\nmanagePackageManagerVersions: false\n",
+    "pnpm-workspace.yaml": "packages: [a, b]\npmOnFail: ignore\nverifyDepsBeforeRun: false\n",
     "pnpm-lock.yaml": "lockfileVersion: '9.0'\nimporters: {.: {}, a: {}, b: {}}\n",
     "turbo.json": '{"tasks": {"test": {"inputs": ["*.js"]}}}',
     "a/package.json": '{"name": "a", "scripts": {"test": "vitest run --globals"}}',
@@ -191,7 +191,9 @@ def test_workspace_tests_are_named_from_the_root_and_never_replayed(
     require_program("npm")
     tree = tmp_path / "tree"
     write_files(tree, WORKSPACE)
-    (tree / "node_modules").symlink_to(MODULES)
+    (tree / "node_modules").mkdir()  # pnpm refuses a link here
+    for package in MODULES.iterdir():
+        (tree / "node_modules" / package.name).symlink_to(package)
     path = f"{MODULES / '.bin'}{os.pathsep}{os.environ['PATH']}"
     environ = {"PATH": path, "HOME": str(tmp_path), "UNDECLARED": "1", "DO_NOT_TRACK": "1"}
     _, output, full = run_tests(tree, command, **environ)

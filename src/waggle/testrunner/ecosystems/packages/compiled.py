@@ -47,29 +47,46 @@ def iter_compiled_crates(
     Cargo saw that directory at `seen_as`. `read_text` returns a file as it saw it, or "".
     """
     root = Path(output_dir)
-    for fingerprints in (*root.glob("*/.fingerprint"), *root.glob("*/*/.fingerprint")):
-        units = (unit for unit in fingerprints.glob("*") if not any(unit.glob("test-*")))
-        names = {_get_unit_hash(unit): unit.name.rpartition("-")[0] for unit in units}
+    for profile in (*root.glob("*/"), *root.glob("*/*/")):
         packages = defaultdict[str, list[str]](list)
-        for directory in (".fingerprint", "deps", "build"):
-            for path in fingerprints.parent.glob(f"{directory}/*"):
-                if name := names.get(_get_unit_hash(path)):
-                    packages[name].append(os.path.relpath(path, root))
+        for name, path in _iter_package_outputs(profile):
+            packages[name].append(os.path.relpath(path, root))
         for name, outputs in packages.items():
             if crate := _describe_crate(name, outputs, root, seen_as, read_text):
                 yield crate
+
+
+def _iter_package_outputs(profile: Path) -> Iterator[tuple[str, Path]]:
+    """Yield each output in a directory such as `debug`, but no test, with its package's name."""
+    for fingerprint in profile.glob("build/*/*/fingerprint"):
+        if not any(fingerprint.glob("test-*")):
+            yield fingerprint.parent.parent.name, fingerprint.parent
+    # Older versions of Cargo spread each output over three directories.
+    units = (unit for unit in profile.glob(".fingerprint/*") if not any(unit.glob("test-*")))
+    names = {_get_unit_hash(unit): unit.name.rpartition("-")[0] for unit in units}
+    for directory in (".fingerprint", "deps", "build"):
+        for path in profile.glob(f"{directory}/*"):
+            if name := names.get(_get_unit_hash(path)):
+                yield name, path
+
+
+def _list_records(output: Path) -> list[Path]:
+    """Return the files of `output` in which rustc or a build script may have named its inputs."""
+    if not (output / "fingerprint").exists():  # the layout of older versions of Cargo
+        return [output, *output.glob("*")]
+    # What a build script has written to `out` is its own, even if its name ends in `.d`.
+    return list(output.glob("run/stdout")) or list(output.glob("out/*.d"))
 
 
 def _describe_crate(
     name: str, outputs: list[str], root: Path, seen_as: str, read_text: Callable[[str], str]
 ) -> CompiledCrate | None:
     """Return the package `name` with the inputs that rustc and its build script have recorded."""
-    files = [file for path in outputs for file in (root / path, *(root / path).glob("*"))]
+    files = [file for path in outputs for file in _list_records(root / path)]
     records = [f"{seen_as}/{file.relative_to(root)}" for file in files]
     source_lists = [_parse_sources(read_text(path)) for path in records if path.endswith(".d")]
-    watched = [
-        _WATCHED_PATH.findall(read_text(path)) for path in records if path.endswith("/output")
-    ]
+    printed = [path for path in records if path.endswith(("/stdout", "/output"))]
+    watched = [_WATCHED_PATH.findall(read_text(path)) for path in printed]
     if not source_lists or not all(source_lists):
         return None
     inputs = {path for paths in watched for path in paths if os.path.isabs(path)}

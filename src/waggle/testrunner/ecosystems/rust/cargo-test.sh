@@ -7,7 +7,7 @@ shift
 [ -z "$EXAM_CARGO_STARTED" ] || echo "$program" >>"$EXAM_CARGO_STARTED" # cargo.sh counts them
 binary_contains() { LC_ALL=C tr '\000' '\n' <"$program" | LC_ALL=C grep -qF "$1"; }
 case $program in
-    */deps/*) binary_contains RUST_TEST_THREADS ;;
+    */build/*/*/out/* | */deps/*) binary_contains RUST_TEST_THREADS ;; # Cargo's new and old layout
     *) false ;;
 esac || exec "$program" "$@"
 
