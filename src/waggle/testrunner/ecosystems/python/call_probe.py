@@ -59,7 +59,7 @@ def _import_modules(modules: set[str]) -> None:
     for module in modules:
         try:
             importlib.import_module(module)
-        except BaseException:  # noqa: BLE001, S112 - each call will report the error
+        except BaseException:  # noqa: BLE001, PERF203, S112 - each call will report the error
             continue
 
 
@@ -80,7 +80,7 @@ def main() -> None:
         import resource  # imported lazily, because waggle imports this module on Windows too
 
         resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES_MAX, MEMORY_BYTES_MAX))
-    except ValueError, OSError:  # macOS refuses this limit
+    except (ValueError, OSError):  # macOS refuses this limit
         pass
     if selected:
         number, *call = calls[int(selected[0])]
