@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 from tests.support.network.hosts import LINKS, ROOT, Host, Network, NetworkFactory, wait_until
-from tests.support.network.namespaces import TIMEOUT_S, processes_within
+from tests.support.network.namespaces import TIMEOUT_S, open_process, processes_within
 from tests.support.network.strays import begin_stray
 from tests.support.network.switch import CUT, DELAYED, FORWARDED, LOST
 
@@ -325,7 +325,7 @@ def test_killing_a_host_leaves_the_others_running(networks: NetworkFactory) -> N
 
 
 OWNER = """
-import json, os, signal
+import json, os, time
 from tests.support.network.hosts import network
 from tests.support.network.namespaces import processes_within
 from tests.support.network.strays import begin_stray
@@ -334,7 +334,8 @@ with network(2, seed=1) as net:
     inside = processes_within({net.hosts[0].namespace})
     held = [f"/proc/{os.getpid()}/fd/{host.handle}" for host in net.hosts]
     print(json.dumps([[net.switch.pid, *inside], held]), flush=True)
-    signal.pause()
+    while True:  # `signal.pause` would miss a signal that arrives just before it
+        time.sleep(0.1)
 """
 
 
@@ -352,7 +353,7 @@ def test_any_fatal_signal_leaves_nothing(
     owner.stdout.readline()  # the seed
     pids, namespace_paths = json.loads(owner.stdout.readline())
     assert len(pids) >= 3
-    running = [os.pidfd_open(pid) for pid in pids]
+    running = [open_process(pid) for pid in pids]
     for path in namespace_paths:
         watch.add(os.open(path, os.O_RDONLY))
     os.killpg(owner.pid, number)

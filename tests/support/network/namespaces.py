@@ -6,6 +6,7 @@ however the tests are killed, and networks with the same addresses can coexist.
 
 from __future__ import annotations
 
+import ctypes
 import fcntl
 import os
 import select
@@ -19,6 +20,8 @@ from contextlib import contextmanager, suppress
 TIMEOUT_S = 90
 """The timeout for anything that is certain to happen."""
 NETMASK = "255.255.255.0"
+_PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
+"""System calls that Python lacks if it was built for an old Linux, as conda-forge's is."""
 QUEUE_PACKETS_MAX = 10_000
 """How many of a host's packets the kernel queues while the switch is busy."""
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
@@ -143,15 +146,28 @@ def kill_namespace_processes(namespaces: Collection[int]) -> None:
             _kill_process(pid, namespaces)
 
 
+def open_process(pid: int) -> int:
+    """Return a descriptor that stays with the process, and becomes readable when it exits."""
+    return _call_kernel(_PIDFD_OPEN, pid, 0)
+
+
+def _call_kernel(*arguments: int) -> int:
+    result: int = ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, arguments))
+    if result < 0:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
+    return result
+
+
 def _kill_process(pid: int, namespaces: Collection[int]) -> None:
     try:
-        handle = os.pidfd_open(pid)
+        handle = open_process(pid)
     except ProcessLookupError:
         return  # it has already exited
     try:
         # Check only now: the pid may have been reused, but the pidfd stays with this process.
         if get_process_namespace(pid) in namespaces:
-            signal.pidfd_send_signal(handle, signal.SIGKILL)
+            _call_kernel(_PIDFD_SEND_SIGNAL, handle, signal.SIGKILL, 0, 0)
             select.select([handle], [], [], TIMEOUT_S)
     except ProcessLookupError:
         pass  # it has already exited

@@ -87,7 +87,7 @@ def test_workers_write_beside_the_sync_daemon(top: Path) -> None:
                 files = set(os.listdir(space.store_dir))
                 if (pid := os.fork()) == 0:
                     add("fork")
-                    sys.exit()  # leaves the block and shuts down the child's copy of the loop
+                    sys.exit()  # leaves the block
                 assert os.waitpid(pid, 0)[1] == 0
                 assert is_daemon_running(space.store_dir)
                 assert {name for name in files if name.startswith("node") and "-" not in name} <= {
@@ -95,7 +95,13 @@ def test_workers_write_beside_the_sync_daemon(top: Path) -> None:
                 }
             assert not is_daemon_running(".git/waggle")
 
-        asyncio.run(main())
+        async def run_until_exit():
+            try:
+                await main()
+            except SystemExit:  # asyncio cannot end a task in a forked child, and would hang
+                os._exit(0)
+
+        asyncio.run(run_until_exit())
         """,
     )
     assert list_titles(top) == [
