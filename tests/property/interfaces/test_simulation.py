@@ -44,7 +44,7 @@ def replay_history(text):
 
 @pytest.mark.slow
 def test_a_kill_during_a_shared_write_keeps_every_promise():
-    log = replay_history("ask b 74, chain b 18, chain b 6, kill b 42")
+    log = replay_history("chain b 45, kill b 42")
 
     assert "b: killed in a callback" in log
 

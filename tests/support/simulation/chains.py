@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from random import Random
 
 from waggle import DecidedStep, OpenQuestionError, Space, WaggleError
+from waggle.agents.steps.group_writes import join_write_group
 
 from .promises import LONG_PADDING, PROMPT_END
 from .world import World
@@ -126,8 +127,11 @@ class Chain:
             self._space.decide(question.prompt, agents=[agent], after=previous, **question.terms)
             for _ in range(calls)
         ]
+        # Identical calls wait for one another. Writes are shared only beside a step that works.
+        busy_step = join_write_group(self._space.stored) if calls > 1 else contextlib.nullcontext()
         try:
-            step, *_ = await asyncio.gather(*jobs)
+            with busy_step:
+                step, *_ = await asyncio.gather(*jobs)
         except OpenQuestionError as error:
             self._record_open_step(subject, error)
             raise

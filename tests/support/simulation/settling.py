@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+from unittest import mock
 
 from waggle import Space
+from waggle.core.ledger import effect_doubts
 from waggle.core.state.task_lists import add_all_dependents
 from waggle.interfaces.commands.states.question_state import read_question_states
 from waggle.interfaces.commands.states.queue_state import is_queue_used
@@ -59,6 +61,7 @@ def _list_differences(world: World, *, may_be_unknown: bool = False) -> list[str
             # This comes first, because reading an answer fetches a prompt that is missing.
             without_prompt = _list_tasks_without_prompt(space) if may_be_unknown else ()
             shown = read_shown_tasks(space) | dict.fromkeys(without_prompt, ("unknown",))
+            shown |= _read_as_others_must(world, space, shown)
             first, first_shown = views.setdefault(premises, (name, shown))
             for task in sorted(first_shown.keys() | shown.keys()):
                 one, other = first_shown.get(task, ()), shown.get(task, ())
@@ -67,6 +70,21 @@ def _list_differences(world: World, *, may_be_unknown: bool = False) -> list[str
                 elif one != other:
                     differences.append(f"{task[:8]}: {first} shows {one}, {name} {other}")
     return differences
+
+
+def _read_as_others_must(world: World, space: Space, shown: dict) -> dict:
+    """Return the tasks whose effect only this device has seen die, as the log alone shows them.
+
+    No entry tells of a kill, so on every other device such a task is still running.
+    """
+    with space.stored() as local:
+        has_seen_kill = any(doubt.is_killed for doubt in effect_doubts.list_doubts(local))
+    if not has_seen_kill:
+        return {}
+    world.oracle.count("a device sees that its effect was killed")
+    with mock.patch.object(effect_doubts, "observe_outcome", return_value=None):
+        from_log = read_shown_tasks(space)
+    return {task: from_log[task] for task, (stage, *_) in shown.items() if stage == "in doubt"}
 
 
 def _list_tasks_without_prompt(space: Space) -> set[str]:
