@@ -68,7 +68,7 @@ def parse_work_arguments(arguments: list[str]) -> None:
 def test_the_image_starts_a_valid_worker() -> None:
     text = (EXAMPLES / "Dockerfile").read_text()
     parse_work_arguments(json.loads(re.findall(r"^CMD (.*)", text, re.MULTILINE)[0]))
-    assert (ROOT / re.findall(r"^COPY (\S+)", text, re.MULTILINE)[0]).is_file()
+    assert (ROOT / re.findall(r"^COPY (?!--from)(\S+)", text, re.MULTILINE)[0]).is_file()
     assert int(re.findall(r"--stop-timeout (\d+)", text)[0]) > STOP_S_MAX
 
 
@@ -85,7 +85,7 @@ def test_the_ci_jobs_stop_a_valid_worker_before_their_time_limit() -> None:
     github = yaml.safe_load((EXAMPLES / "github-workflow.yml").read_text())["jobs"]["work"]
     gitlab = yaml.safe_load((EXAMPLES / "gitlab-ci.yml").read_text())["waggle"]
     for line, limit_minutes in (
-        (github["steps"][1]["run"], github["timeout-minutes"]),
+        (github["steps"][2]["run"], github["timeout-minutes"]),
         (gitlab["script"][1].partition(" ||")[0], int(gitlab["timeout"].removesuffix("m"))),
     ):
         match = re.search(r"--kill-after=(\d+) (\d+)m \S+ (.*)", line)

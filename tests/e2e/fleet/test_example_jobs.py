@@ -49,7 +49,7 @@ def read_github_variables(secrets: Secrets, server: str, scratch: Path) -> dict[
     def evaluate(match: re.Match[str]) -> str:
         return next(filter(None, (context[name] for name in match[1].split(" || "))), "")
 
-    variables = job["env"] | job["steps"][1]["env"]
+    variables = job["env"] | job["steps"][2]["env"]
     return {name: re.sub(r"\$\{\{ (.*?) }}", evaluate, text) for name, text in variables.items()}
 
 
