@@ -138,6 +138,7 @@ class RaceOptions(TypedDict, total=False):
     explain: bool
     vote_on: str | Sequence[str]
     rows: str | PathLike[str] | None
+    sheet: str | None
     out: str | PathLike[str] | None
     known: str | None
     limit: int | None

@@ -143,14 +143,21 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
     rows: Annotated[
         str | None,
         opt(
-            "ask the prompt once for each row of this CSV or JSON Lines file; {{COLUMN}} in the "
-            "prompt stands for the row's value in that column",
+            "ask the prompt once for each row of this CSV file, JSON Lines file or .xlsx "
+            "workbook; {{COLUMN}} in the prompt stands for the row's value in that column",
             "FILE",
         ),
     ] = None
+    sheet: Annotated[
+        str | None, opt("with --rows, the sheet of the workbook to read", "NAME")
+    ] = None
     out: Annotated[
         str | None,
-        opt("with --rows, write the rows and their answers to this .csv or .jsonl file", "FILE"),
+        opt(
+            "with --rows, write the rows and their answers to this .csv file, .jsonl file or "
+            ".xlsx workbook",
+            "FILE",
+        ),
     ] = None
     known: Annotated[
         str | None,
@@ -191,7 +198,7 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
 
 RACE_SCHEMA = RequestSchema("race", RaceRequest)
 """These options, for a caller that must not load the command."""
-TABLE_FIELDS = ("out", "known", "limit", "budget", "share", "labels_from")
+TABLE_FIELDS = ("sheet", "out", "known", "limit", "budget", "share", "labels_from")
 """The options that apply only with `--rows`."""
 _QUESTION_FIELDS = ("prompt", "agent", "lead", "attempts", "check", "schema", "explain", "vote_on")
 
