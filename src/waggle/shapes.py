@@ -27,6 +27,7 @@ from waggle.agents.tables.table_result import (
     AgentScore,
     ClassScore,
     RowProblem,
+    SpotChecks,
     TableSummary,
     TakenLabel,
 )
@@ -557,6 +558,7 @@ __all__ = [
     "SkippedFile",
     "SkippedTests",
     "SpaceSynced",
+    "SpotChecks",
     "Stats",
     "StatusShape",
     "StoppedRace",

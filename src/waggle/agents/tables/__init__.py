@@ -20,6 +20,7 @@ unusable_replies  the replies that cannot count, and when their model is asked a
 answer_classes    the classes of a schema and of an answer
 track_record      orders the agents by the known rows, and estimates the accuracy
 table_report      the state of each row, the scores, and the order of review
+spot_checks       bounds the wrong rows by a person's checks of random ones
 table_result      the types of that report
 table_reader      reads the report of a stored table
 output_rows       encodes the rows with their answers

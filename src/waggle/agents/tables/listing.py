@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from waggle.base.utils import local_files
 
-RULES_VERSION = 7
+RULES_VERSION = 8
 """Raise this when the same log and listing give other records of rows, or another summary."""
 
 

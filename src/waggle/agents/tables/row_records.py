@@ -10,7 +10,7 @@ from msgspec import Struct
 from waggle.agents.records.query_costs import sum_usage_by_agent
 from waggle.agents.steps.step_tasks import find_task_to_continue
 from waggle.agents.tables.listing import RULES_VERSION
-from waggle.agents.tables.unusable_replies import UnusableReply, read_uncounted
+from waggle.agents.tables.unusable_replies import UnusableReply, list_all_answers, read_uncounted
 from waggle.base.errors import NotFoundError
 from waggle.base.utils import local_files
 from waggle.base.utils.clock import SAMPLES_MAX
@@ -23,6 +23,7 @@ from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.answer_rule import QuestionAction
 from waggle.core.votes.answer_tally import Conclusion, find_self_agreeing_model
 from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.explanations import split_explanation
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.chosen_digests import read_mentioned_tasks
 from waggle.core.winners.ignored_order import explain_ignored_order
@@ -45,6 +46,7 @@ class RecordedAnswer(Struct, frozen=True, array_like=True, gc=False):
     confidences: tuple[int, ...]
     is_viable: bool
     """Whether it has neither failed the check nor been voted out."""
+    explanation: str = ""
 
 
 class RowRecord(Struct, frozen=True, array_like=True, gc=False):
@@ -67,6 +69,10 @@ class RowRecord(Struct, frozen=True, array_like=True, gc=False):
     """Whether several samples have reached the chosen answer, and all are from one model."""
     has_ignored_order: bool = False
     """Whether the votes for the chosen answer list its items in different orders."""
+    was_decided: bool = False
+    """Whether the agents have ever decided it, whatever a person has done since."""
+    is_overruled: bool = False
+    """Whether a person has replaced or rejected the first answer that they decided on."""
 
 
 def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRecord | None:
@@ -77,6 +83,7 @@ def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRe
     decision = reader.read_decision(task)
     uncounted = read_uncounted(space, reader, task, decision)
     usages = sum_usage_by_agent(space.view.db, task.id)
+    was_decided, is_overruled = _compare_with_first_choice(space, reader, task, decision)
     return RowRecord(
         task=task.id,
         authors=tuple(sorted(map(get_writer_name, decision.tally.authors - uncounted.people))),
@@ -91,7 +98,27 @@ def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRe
         dispute=decision.conflict if decision.approved_ms else "",
         has_self_agreement=bool(find_self_agreeing_model(decision.tally, decision.chosen)),
         has_ignored_order=bool(explain_ignored_order(space, task, decision)),
+        was_decided=was_decided,
+        is_overruled=is_overruled,
     )
+
+
+def _compare_with_first_choice(
+    space: LocalSpace, reader: AnswerReader, task: Task, decision: AnswerDecision
+) -> tuple[bool, bool]:
+    """Return `was_decided` and `is_overruled` for the row `task`."""
+    if not (decision.approved_ms or reader.list_past_decisions(task)):
+        return decision.chosen is not None, False
+    answers = list_all_answers(space, reader, task)
+    chosen_at, _ = reader.read_choices(task, [answer.id for answer in answers])
+    if not chosen_at:
+        return False, False
+    first = min(chosen_at, key=lambda answer: (chosen_at[answer], answer))
+    for conclusion in decision.tally.conclusions:
+        agreeing = {answer.id for answer in conclusion.answers}
+        if decision.chosen and agreeing.issuperset({first, decision.chosen.id}):
+            return True, bool(decision.correction)
+    return True, True
 
 
 def _count_attempts_needed(decision: AnswerDecision, rejected_people: int) -> int:
@@ -112,12 +139,17 @@ def _read_answer(
     shown = next((item for item in conclusion.answers if item.id == chosen_id), conclusion.first)
     counted = decision.tally.authors
     samples = [item for item in conclusion.answers if item.raced and item.author in counted]
+    explanation = ""
+    if task.body.wants_reasoning and samples:
+        author = shown if shown.raced else samples[0]  # a person gives no explanation
+        explanation, _ = split_explanation(read_answer_text(space, author), author.conclusion)
     return RecordedAnswer(
         candidate=shown.id,
         value=json_values.format_json(read_answer_value(space, task, shown)),
         authors=tuple(get_writer_name(sample.author) for sample in samples),
         confidences=tuple(item.confidence for item in samples if item.confidence is not None),
         is_viable=conclusion.has_passed is not False and not conclusion.is_voted_out,
+        explanation=explanation,
     )
 
 

@@ -16,6 +16,7 @@ from waggle.agents.tables.known_answers import is_same_answer
 from waggle.agents.tables.listing import ListedRow, TableListing
 from waggle.agents.tables.panel import count_attempts, find_agent_name
 from waggle.agents.tables.row_records import NEVER, RecordedAnswer, RowRecord
+from waggle.agents.tables.spot_checks import RowReview, summarize_spot_checks
 from waggle.agents.tables.table_result import (
     AgentScore,
     DecidedRow,
@@ -234,8 +235,29 @@ class TableStanding:
             earlier_inputs=tuple(self._describe_earlier_inputs()),
             self_agreed=sum(record.has_self_agreement for record in decided),
             agreed_without_order=sum(record.has_ignored_order for record in decided),
+            spot_checks=summarize_spot_checks(rows, list(map(self._get_review, listing.rows))),
             rows=rows,
         )
+
+    def _get_review(self, row: ListedRow) -> RowReview:
+        """Return what a person has said about the answer of `row`."""
+        record = self._records.get(row.step)
+        # A known answer for one field says nothing about the other fields that count.
+        is_known = row.known is not None and not self._listing.voted_fields
+        is_approved = record is not None and record.is_approved and not record.dispute
+        if record is None or not record.was_decided:
+            return RowReview.SETTLED if is_known or is_approved else RowReview.UNSETTLED
+        is_wrong = record.is_overruled
+        if row.known is not None:
+            # Errors that she fixes in the input must count, or the checks would show none.
+            right = self._list_right_answers(row.known, record)
+            is_wrong = is_wrong or all(answer.candidate != record.chosen for answer in right)
+        if is_known or is_approved:
+            return RowReview.CORRECTED if is_wrong else RowReview.CONFIRMED
+        if is_wrong or record.dispute:
+            return RowReview.REJECTED
+        # No list offers a known row for review, so it must not leave a gap in the checks.
+        return RowReview.UNCHECKED if row.known is None else RowReview.UNSETTLED
 
     def _list_disputes(self) -> list[str]:
         sentences: dict[str, str] = {}
@@ -330,6 +352,7 @@ class TableStanding:
                     candidate=item.candidate,
                     agents=tuple(map(self._get_name, item.authors)),
                     confidence=round(fmean(item.confidences)) if item.confidences else None,
+                    explanation=item.explanation,
                 )
         backers = {candidate: answer.agents for candidate, answer in answers.items()}
         first = record.chosen or track_record.find_leader(backers, self.order)

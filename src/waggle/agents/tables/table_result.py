@@ -19,6 +19,8 @@ class RowAnswer(Model, frozen=True, kw_only=True, gc=False):
     """Who has given it, once for each sample. It is empty if a person has typed it."""
     confidence: int | None
     """The mean of what those agents have stated, in percent, or None if none has."""
+    explanation: str = ""
+    """The reason that one of them has given, if the table asks for that. It is untrusted."""
 
 
 class DecidedRow(Model, frozen=True, kw_only=True, gc=False):
@@ -94,6 +96,23 @@ class AccuracyEstimate(Model, frozen=True, kw_only=True):
     high: float
 
 
+class SpotChecks(Model, frozen=True, kw_only=True):
+    """A person's checks of random rows among those that the models decided."""
+
+    checked: int = 0
+    """How far that person has come in the random order, without a gap."""
+    errors: int = 0
+    """How many of those rows they have corrected or rejected."""
+    unchecked: int = 0
+    """How many decided rows no person has looked at."""
+    unsettled: int = 0
+    """How many rows have no final answer. The next two numbers count them as wrong."""
+    wrong_about: int | None = None
+    """An estimate of the rows that are still wrong, or None after too few checks."""
+    wrong_at_most: int | None = None
+    """The most that are, with 95 % confidence. It holds whenever the person stops checking."""
+
+
 class RowProblem(Model, frozen=True, kw_only=True):
     """A problem that rows have."""
 
@@ -164,6 +183,7 @@ class TableSummary(Model, frozen=True, kw_only=True):
     """On how many decided rows one model has agreed with itself, and no other with it."""
     agreed_without_order: int = 0
     """On how many decided rows the winning votes list the same items in different orders."""
+    spot_checks: SpotChecks = SpotChecks()
 
 
 class DecidedTable(TableSummary, frozen=True, kw_only=True):

@@ -148,9 +148,9 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
             "FILE",
         ),
     ] = None
-    sheet: Annotated[
-        str | None, opt("with --rows, the sheet of the workbook to read", "NAME")
-    ] = None
+    sheet: Annotated[str | None, opt("with --rows, the sheet of the workbook to read", "NAME")] = (
+        None
+    )
     out: Annotated[
         str | None,
         opt(

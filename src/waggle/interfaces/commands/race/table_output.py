@@ -16,6 +16,7 @@ from waggle.base.utils.text import (
 from waggle.core.votes.json_values import format_json
 from waggle.core.winners.ignored_order import ORDER_ADVICE
 from waggle.interfaces.commands.output import table_status
+from waggle.interfaces.commands.output.spot_check_text import describe_spot_checks
 
 NAME_CHARS_MAX = 40
 LABELS_SHOWN_MAX = 10
@@ -58,6 +59,8 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
         width = max(len(name) for name, _ in classes)
         yield from (f"  {name:<{width}}  {result}" for name, result in classes)
     yield table_status.describe_accuracy(table)
+    if spot_checks := describe_spot_checks(table):
+        yield spot_checks
     if not table.has_schema and _has_poor_agreement(table):
         yield (
             "Many answers do not match, perhaps only because they are worded differently. Without "
