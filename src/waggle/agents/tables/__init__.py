@@ -18,6 +18,7 @@ agent_changes     says that the agents differ from those that gave the samples
 row_records       what the log says about each row
 unusable_replies  the replies that cannot count, and when their model is asked again
 answer_classes    the classes of a schema and of an answer
+near_misses       the rows whose answers differ only in free text, or in a list's order
 track_record      orders the agents by the known rows, and estimates the accuracy
 table_report      the state of each row, the scores, and the order of review
 spot_checks       bounds the wrong rows by a person's checks of random ones

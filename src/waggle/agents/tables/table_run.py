@@ -24,8 +24,9 @@ from waggle.agents.tables.listing import (
     remember_known_rows,
     save_listing,
 )
+from waggle.agents.tables.near_misses import FIRST_ROWS, describe_near_misses
 from waggle.agents.tables.panel import find_agent_name
-from waggle.agents.tables.row_records import RowRecords
+from waggle.agents.tables.row_records import RowRecord, RowRecords
 from waggle.agents.tables.row_sampler import NoAgentLeftError, RowRound, RowSampler
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.table_report import TableStanding
@@ -101,6 +102,10 @@ class TableRun:
         self._stopped = ""
         self._error: WaggleError | None = None
         self._outage_rows = 0
+        self._asked: set[str] = set()
+        """The steps that this run has finished asking about."""
+        self._near_misses_due: int | None = FIRST_ROWS - len(self._list_answered_rows())
+        """How many of those it takes to look for near misses, or None once it has looked."""
         self._running: set[str] = set()
         """The steps that are being asked."""
         self._row_cost_microusd: int | None = None
@@ -128,6 +133,11 @@ class TableRun:
             await asyncio.wait({ticker})
         if error := self._error or (None if ticker.cancelled() else ticker.exception()):
             raise error
+        # An early warning has long scrolled away, and a short table has had none.
+        if advice := self._describe_near_misses():
+            statuses = map(self._read_standing().get_status, self._listing.rows)
+            if not {"open", "pending"}.isdisjoint(statuses):
+                self._warn_once(advice)
 
     def build_report(self) -> DecidedTable:
         """Return the table as it is now, also after an error or a cancellation."""
@@ -215,6 +225,7 @@ class TableRun:
             self._stop_without_agents()
             if self._stopped or row_round.listing is not self._listing:
                 return
+            self._warn_early_about_near_misses()
             try:
                 self._require_countable_cost(row_round)
                 await self._ask_row(row_round, index)
@@ -245,6 +256,22 @@ class TableRun:
                 "get an estimate, fill in the right answers for more random rows, until every "
                 "possible answer occurs."
             )
+
+    def _warn_early_about_near_misses(self) -> None:
+        if self._near_misses_due is None or len(self._asked) < self._near_misses_due:
+            return
+        self._near_misses_due = None
+        if advice := self._describe_near_misses():
+            self._warn_once(f"{advice} This run continues unless you stop it with Ctrl-C.")
+
+    def _describe_near_misses(self) -> str:
+        self._refresh_records()
+        records = self._list_answered_rows()
+        return describe_near_misses(records, self._plan.body, self._listing.known_field)
+
+    def _list_answered_rows(self) -> list[RowRecord]:
+        records = map(self._records.by_step.get, {row.step for row in self._listing.rows})
+        return [record for record in records if record and record.authors]
 
     # --- replies that cannot count ---------------------------------------------------------------
 
@@ -308,6 +335,8 @@ class TableRun:
         self._drop_hopeless_agents(
             find_agent_name(item.author, agents) for item in sampler.unusable
         )
+        if not outage:
+            self._asked.add(step)
         self._progress.end_row(step, is_open=is_open)
         self._measure_row_cost(step)
 

@@ -84,6 +84,12 @@ def find_leader(backers: Mapping[str, Sequence[str]], order: Sequence[str]) -> s
     return min(backers, key=rank_answer, default=None)
 
 
+def has_lead(counts: Iterable[int], lead: int) -> bool:
+    """Return whether the highest of the vote `counts` is at least `lead` ahead of the next."""
+    leader, runner_up, *_ = sorted([*counts, 0, 0], reverse=True)
+    return leader - runner_up >= lead
+
+
 def replay_vote(
     samples: Mapping[str, Sequence[str]], order: Sequence[str], terms: Terms
 ) -> ReplayedVote:
