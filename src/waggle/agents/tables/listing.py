@@ -30,6 +30,16 @@ class EarlierInput(Struct, frozen=True):
     rows: list[ListedRow]
 
 
+class LeftOutAgent(Struct, frozen=True, kw_only=True):
+    """The known rows on which an earlier run found an agent clearly worse than the best."""
+
+    identity: str
+    """Its value in `TableListing.agents` at that time."""
+    source: str
+    steps: list[str]
+    right: int
+
+
 class TableListing(Struct, frozen=True, kw_only=True):
     """The rows of a run, and the terms on which they are decided."""
 
@@ -61,11 +71,17 @@ class TableListing(Struct, frozen=True, kw_only=True):
     out: str = ""
     """The real path of the output, which tells apart inputs with the same name."""
     earlier_inputs: list[EarlierInput] = []
+    left_out: dict[str, LeftOutAgent] = {}
+    """By name, also for the agents that this run was not given."""
 
     def list_steps(self) -> list[str]:
         """Return the steps whose records a report needs."""
         earlier = (row for item in self.earlier_inputs for row in item.rows)
         return [row.step for row in (*self.rows, *self.remembered, *earlier)]
+
+    def list_known_steps(self) -> list[str]:
+        """Return the steps that score the agents."""
+        return [row.step for row in (*self.rows, *self.remembered) if row.known is not None]
 
     def list_present_steps(self) -> set[str]:
         """Return the steps on which the agents of this run are judged."""

@@ -8,11 +8,14 @@ from functools import cache, partial
 from statistics import fmean, mode
 from typing import get_args
 
+from msgspec.structs import replace
+
 from waggle.agents.command_lines import resolve_logged_spec
 from waggle.agents.records.query_costs import AgentUsage
 from waggle.agents.tables import track_record
 from waggle.agents.tables.answer_classes import list_answer_classes, list_classes
 from waggle.agents.tables.known_answers import is_same_answer
+from waggle.agents.tables.left_out_agents import list_kept_out
 from waggle.agents.tables.listing import ListedRow, TableListing
 from waggle.agents.tables.panel import count_attempts, find_agent_name
 from waggle.agents.tables.row_records import NEVER, RecordedAnswer, RowRecord
@@ -54,16 +57,17 @@ class TableStanding:
         self.names = [name for name in listing.agents if name not in listing.dropped]
         """The agents that are asked about a known row."""
         self._get_name = cache(partial(find_agent_name, names=listing.agents))
-        self._outcomes = self._list_known_outcomes()
-        patterns = track_record.count_patterns(self._outcomes)
-        self.order = track_record.select_agents(self.names, patterns, listing.lead)
+        self.outcomes = self._list_known_outcomes()
+        self._kept_out = list_kept_out(listing, self.outcomes)
+        patterns = track_record.count_patterns(self.outcomes)
+        self.order = track_record.select_agents(self.names, patterns, listing.lead, self._kept_out)
         """The agents that are asked about any other row, best first."""
         self.attempts = self.count_attempts(self.order)
 
     @property
     def is_scored(self) -> bool:
         """Whether all agents have answered a known row."""
-        return bool(self._outcomes)
+        return bool(self.outcomes)
 
     def count_attempts(self, asked: Sequence[str]) -> int:
         """Return the most samples for a row on which the agents `asked` take turns."""
@@ -114,9 +118,8 @@ class TableStanding:
             return True
         if record is None or listing.has_other_evidence:  # only a choice has passed the check
             return False
-        counts = sorted(map(len, self._list_backers_of_other_fields(record).values()), reverse=True)
-        leader, runner_up = [*counts, 0, 0][:2]
-        return leader - runner_up >= listing.lead
+        backers = self._list_backers_of_other_fields(record)
+        return track_record.has_lead(map(len, backers.values()), listing.lead)
 
     def _list_backers_of_other_fields(self, record: RowRecord) -> dict[str, list[str]]:
         backers: dict[str, list[str]] = {}
@@ -158,10 +161,10 @@ class TableStanding:
                 continue
             # An agent that has yet to be asked must not count as wrong.
             if row.problem or set(map(self._get_name, record.authors)).issuperset(self.names):
-                outcomes[row.step, row.known] = self._build_outcome(row.known, record)
+                outcomes[row.step, row.known] = self._build_outcome(row.step, row.known, record)
         return list(outcomes.values())
 
-    def _build_outcome(self, known: str, record: RowRecord) -> KnownOutcome:
+    def _build_outcome(self, step: str, known: str, record: RowRecord) -> KnownOutcome:
         given = {author: item.candidate for item in record.answers for author in item.authors}
         unusable = {reply.author for reply in self._list_unusable(record)}
         outdated = {reply.author for reply in record.unusable} - unusable
@@ -173,6 +176,7 @@ class TableStanding:
             right=frozenset(item.candidate for item in self._list_right_answers(known, record)),
             unusable=frozenset(name for name, own in by_agent.items() if own[0] in unusable),
             classes=list_answer_classes(known),
+            step=step,
         )
 
     def _is_approval_overruled(self, row: ListedRow) -> bool:
@@ -198,10 +202,10 @@ class TableStanding:
         rows = tuple(self._build_row(number, row) for number, row in enumerate(listing.rows, 1))
         counts = Counter(row.status for row in rows)
         results = track_record.replay_known_rows(
-            self._outcomes, self.names, listing.lead, listing.attempts
+            self.outcomes, self.names, listing.lead, listing.attempts, self._kept_out
         )
         classes = list_classes(listing.schema, listing.compared_fields) if results else []
-        scores = track_record.score_classes(classes, self._outcomes, results)
+        scores = track_record.score_classes(classes, self.outcomes, results)
         scored_classes = {score.name for score in scores}
         missing = tuple(name for name in classes if name not in scored_classes)
         overruled = (n for n, row in enumerate(listing.rows, 1) if self._is_approval_overruled(row))
@@ -217,7 +221,7 @@ class TableStanding:
             question=listing.question,
             source=listing.source,
             counts={status: counts[status] for status in get_args(RowStatus)},
-            scored=len(self._outcomes),
+            scored=len(self.outcomes),
             agents=self._score_agents(rows, usages),
             estimate=estimate,
             decided_otherwise=off_order,
@@ -361,7 +365,7 @@ class TableStanding:
     def _score_agents(
         self, rows: Sequence[DecidedRow], usages: Sequence[AgentUsage]
     ) -> tuple[AgentScore, ...]:
-        right = Counter(name for item in self._outcomes for name in item.list_right_agents())
+        right = Counter(name for item in self.outcomes for name in item.list_right_agents())
         compared: Counter[str] = Counter()
         agreed: Counter[str] = Counter()
         for listed, row in zip(self._listing.rows, rows, strict=True):
@@ -384,15 +388,18 @@ class TableStanding:
                 name=name,
                 is_asked=name not in left_out,
                 right=right[name],
-                unanswered=sum(name not in item.samples for item in self._outcomes),
+                unanswered=sum(name not in item.samples for item in self.outcomes),
                 compared=compared[name],
                 agreed=agreed[name],
                 tokens=_sum_reported(usage.tokens for usage in own),
                 cost_microusd=_sum_reported(usage.cost_microusd for usage in own),
-                unusable=sum(name in item.unusable for item in self._outcomes),
+                unusable=sum(name in item.unusable for item in self.outcomes),
                 unusable_replies=len(reasons),
                 problem=explain_malformed(mode(sorted(reasons))) if reasons else "",
             )
+            if name in left_out and name in self._kept_out:
+                earlier = self._listing.left_out[name]
+                score = replace(score, left_out_on=len(earlier.steps), left_out_in=earlier.source)
             scores.append(score)
         return tuple(scores)
 

@@ -65,6 +65,10 @@ class AgentScore(Model, frozen=True, kw_only=True):
     """How many such replies it has given with its present options, on any row."""
     problem: str = ""
     """The commonest reason for them."""
+    left_out_on: int = 0
+    """On how many earlier known rows it was clearly worse, if it is not asked for that reason."""
+    left_out_in: str = ""
+    """The file that had those rows."""
 
 
 class ClassScore(Model, frozen=True, kw_only=True):

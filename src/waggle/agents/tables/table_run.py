@@ -16,6 +16,7 @@ from waggle.agents.steps.decide import RunPrograms
 from waggle.agents.steps.step_agents import is_program
 from waggle.agents.tables.agent_changes import describe_changed_agents
 from waggle.agents.tables.answer_classes import list_answer_classes, list_classes
+from waggle.agents.tables.left_out_agents import update_left_out
 from waggle.agents.tables.listing import (
     ListedRow,
     TableListing,
@@ -87,8 +88,13 @@ class TableRun:
         listing = remember_inputs(replace(plan.listing, out=hooks.out), self._earlier)
         self._listing = remember_known_rows(listing, self._earlier)
         self._now_ms = space.runtime.now_ms
-        self._records = RowRecords(space.store_dir, self._listing.list_steps())
+        known_before = self._earlier.list_known_steps() if self._earlier else []
+        self._records = RowRecords(space.store_dir, [*self._listing.list_steps(), *known_before])
         self._records.refresh(space)
+        if self._earlier:  # that run may have been killed before it could store its scores
+            before = TableStanding(self._earlier, self._records.by_step)
+            left_out = update_left_out(self._earlier, before.names, before.outcomes)
+            self._listing = replace(self._listing, left_out=left_out)
         self._usages = sum_usage_by_agent(space.view.db)
         self._records.added_cost_microusd = 0
         has_programs = any(map(is_program, plan.agents.values()))
@@ -242,8 +248,9 @@ class TableRun:
             self._warn_once(
                 "waggle cannot rank the models, because not all of them have answered the known "
                 f"rows of {sanitize_line(listing.remembered_source)}. It asks them in the order "
-                "in which you gave them. To have the best models asked first, run the command on "
-                "that file again, with `--known COLUMN`."
+                "in which you gave them, but a model that it has left out before stays out. To "
+                "have the best models asked first, run the command on that file again, with "
+                "`--known COLUMN`."
             )
         known = {row.known for row in listing.rows[: listing.limit] if row.known is not None}
         present = {name for answer in known for name in list_answer_classes(answer)}

@@ -31,6 +31,7 @@ class KnownOutcome(Struct, frozen=True):
     """The agents whose first sample was cut off, refused or unreadable."""
     classes: Sequence[str] = ()
     """Those of the known answer."""
+    step: str = ""
 
     def list_right_agents(self) -> frozenset[str]:
         """Return the agents whose first sample is right."""
@@ -47,11 +48,15 @@ class ReplayedVote(Struct, frozen=True):
 
 
 def select_agents(
-    names: Sequence[str], patterns: Mapping[frozenset[str], int], lead: int
+    names: Sequence[str],
+    patterns: Mapping[frozenset[str], int],
+    lead: int,
+    kept_out: Sequence[str] = (),
 ) -> list[str]:
     """Return those of `names` to ask, best first.
 
-    `patterns` counts the known rows by the set of agents that were right on them.
+    `patterns` counts the known rows by the set of agents that were right on them. The agents
+    in `kept_out` are asked only if the lead needs them, and then in that order.
     """
 
     def count_right(name: str, but_not: str = "") -> int:
@@ -64,8 +69,10 @@ def select_agents(
         wins = count_right(name, but_not=order[0])
         return losses - wins > SIGN_TEST_DEVIATIONS * math.sqrt(losses + wins)
 
-    order = sorted(names, key=lambda name: -count_right(name))
-    return order[:lead] + [name for name in order[lead:] if not is_clearly_worse(name)]
+    order = [name for name in names if name not in kept_out]
+    order.sort(key=lambda name: -count_right(name))
+    needed = [*order, *(name for name in kept_out if name in names)][:lead]
+    return needed + [name for name in order[lead:] if not is_clearly_worse(name)]
 
 
 def count_patterns(outcomes: Iterable[KnownOutcome]) -> Counter[frozenset[str]]:
@@ -115,13 +122,18 @@ def replay_vote(
 
 
 def replay_known_rows(
-    outcomes: Sequence[KnownOutcome], names: Sequence[str], lead: int, attempts: int | None
+    outcomes: Sequence[KnownOutcome],
+    names: Sequence[str],
+    lead: int,
+    attempts: int | None,
+    kept_out: Sequence[str] = (),
 ) -> list[bool | None]:
     """Return whether the vote is right on each of `outcomes`, or None where it stays open."""
     patterns = count_patterns(outcomes)
     # A row that has helped to order the agents would flatter them.
     orders = {
-        pattern: select_agents(names, patterns - Counter([pattern]), lead) for pattern in patterns
+        pattern: select_agents(names, patterns - Counter([pattern]), lead, kept_out)
+        for pattern in patterns
     }
     results: list[bool | None] = []
     for outcome in outcomes:

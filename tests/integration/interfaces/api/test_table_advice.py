@@ -7,6 +7,8 @@ import warnings
 import pytest
 from tests.support.tables import Panel, build_rows, decide
 
+from waggle.interfaces.commands.race.table_output import format_table_summary
+
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
 FIELDS = {"the team": {"enum": ["sales"]}, "reason": {"type": "string"}}
@@ -43,3 +45,27 @@ def test_the_order_of_tags_is_named_unless_it_affects_few_rows(space, count, is_
         warnings.simplefilter("always")
         decide(space, build_rows(count), panel.get_agents("ab"), schema={"type": "array"})
     assert sum("uniqueItems" in str(item.message) for item in caught) == is_warned
+
+
+def build_known_rows(first, known):
+    """Return so many `known` rows from the ticket `first` on, and one other."""
+    teams = {f"r{first + row}": "sales" for row in range(known)}
+    return build_rows(first + known + 1, **teams)[first:]
+
+
+def test_a_few_known_rows_do_not_bring_back_a_model_that_was_left_out(space):
+    panel = Panel(lambda name, row: "billing" if name == "w" and row < 10 else "sales")
+    agents = panel.get_agents("wab")
+    decide(space, build_known_rows(0, 8), agents, known="team")
+    # The first has deleted most of its known cells.
+    for first, known in ((0, 2), (10, 3), (20, 0), (30, 7)):
+        table = decide(space, build_known_rows(first, known), agents, known="team")
+        weak = table.agents[-1]
+        assert (weak.name, weak.is_asked, weak.left_out_on) == ("w", False, 8)
+        assert table.estimate.decided == table.scored
+        assert space.status().tables[0].agents == table.agents
+    assert "8 earlier known rows" in "".join(format_table_summary(table))
+    assert {("w", 13), ("w", 20), ("w", 37)}.isdisjoint(panel.asked)
+    for first, known in ((40, 8), (50, 1)):
+        decide(space, build_known_rows(first, known), agents, known="team")
+        assert ("w", first + known) in panel.asked

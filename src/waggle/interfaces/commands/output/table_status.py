@@ -98,7 +98,13 @@ def list_agent_notes(table: TableSummary, agent: AgentScore) -> list[str]:
         )
     if agent.is_asked:
         return notes
-    if table.scored and not (agent.unanswered or agent.unusable):
+    if agent.left_out_on:
+        notes.append(
+            "no longer asked because it was clearly worse than the best model on "
+            f"{agent.left_out_on:,} earlier known rows of {sanitize_line(agent.left_out_in)} (to "
+            f"come back, it must do well in one run with at least {agent.left_out_on:,} known rows)"
+        )
+    elif table.scored and not (agent.unanswered or agent.unusable):
         notes.append("no longer asked because it is clearly worse than the best model")
     elif agent.right + agent.unanswered + agent.unusable < table.scored:  # some were wrong
         notes.append("no longer asked because too few of its replies were both usable and right")
