@@ -368,8 +368,11 @@ class TableStanding:
         right = Counter(name for item in self.outcomes for name in item.list_right_agents())
         compared: Counter[str] = Counter()
         agreed: Counter[str] = Counter()
+        disputed: Counter[str] = Counter()
         for listed, row in zip(self._listing.rows, rows, strict=True):
-            if row.status in {"decided", "approved"}:
+            if row.status == "open" and len(row.answers) > 1:
+                disputed.update({name for answer in row.answers for name in answer.agents})
+            elif row.status in {"decided", "approved"}:
                 record = self._records[listed.step]
                 usable = set(record.authors).difference(item.author for item in record.unusable)
                 compared.update(set(map(self._get_name, usable)))
@@ -391,6 +394,7 @@ class TableStanding:
                 unanswered=sum(name not in item.samples for item in self.outcomes),
                 compared=compared[name],
                 agreed=agreed[name],
+                disputed=disputed[name],
                 tokens=_sum_reported(usage.tokens for usage in own),
                 cost_microusd=_sum_reported(usage.cost_microusd for usage in own),
                 unusable=sum(name in item.unusable for item in self.outcomes),

@@ -65,6 +65,8 @@ class AgentScore(Model, frozen=True, kw_only=True):
     """How many such replies it has given with its present options, on any row."""
     problem: str = ""
     """The commonest reason for them."""
+    disputed: int = 0
+    """How many open rows with different answers it has voted on. `compared` lacks those."""
     left_out_on: int = 0
     """On how many earlier known rows it was clearly worse, if it is not asked for that reason."""
     left_out_in: str = ""

@@ -7,6 +7,7 @@ import warnings
 import pytest
 from tests.support.tables import Panel, build_rows, decide
 
+from waggle.interfaces.commands.output.table_status import get_score
 from waggle.interfaces.commands.race.table_output import format_table_summary
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -69,3 +70,13 @@ def test_a_few_known_rows_do_not_bring_back_a_model_that_was_left_out(space):
     for first, known in ((40, 8), (50, 1)):
         decide(space, build_known_rows(first, known), agents, known="team")
         assert ("w", first + known) in panel.asked
+
+
+def test_an_open_row_counts_against_both_models_until_a_person_decides_it(space):
+    panel = Panel(lambda name, row: "billing" if name == "b" and row % 2 else "sales")
+    table = decide(space, build_rows(4), panel.get_agents("abc"))
+    assert [get_score(table, agent) for agent in table.agents] == [(2, 4), (2, 4), (0, 0)]
+    assert (table.agents[0].compared, table.agents[0].disputed) == (2, 2)
+    space.approve(table.rows[1].task, text="billing")
+    table = space.status().tables[0]
+    assert [get_score(table, agent) for agent in table.agents] == [(2, 4), (3, 4), (0, 0)]

@@ -82,7 +82,8 @@ def get_score(table: TableSummary, agent: AgentScore) -> tuple[int, int]:
     """Return on how many rows `agent` was right, or agreed with the choice, and of how many."""
     if table.scored:
         return agent.right, table.scored - agent.unanswered - agent.unusable
-    return agent.agreed, agent.compared
+    # Two models agree on every row that they have decided. An open row counts for neither.
+    return agent.agreed, agent.compared + agent.disputed
 
 
 def list_agent_notes(table: TableSummary, agent: AgentScore) -> list[str]:
@@ -128,10 +129,10 @@ def describe_scores(table: TableSummary) -> str:
         if table.scores_from:
             heading += f" from an earlier run on {sanitize_line(table.scores_from)}"
         return heading
-    return (
-        "How often each model agreed with the chosen answer (this does not show whether it was "
-        "right)"
-    )
+    caveat = "this does not show whether it was right"
+    if any(agent.disputed for agent in table.agents):
+        caveat += ", and an open row counts against every model that disagreed on it"
+    return f"How often each model agreed with the chosen answer ({caveat})"
 
 
 def describe_accuracy(table: TableSummary) -> str:
