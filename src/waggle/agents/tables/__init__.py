@@ -21,6 +21,7 @@ answer_classes    the classes of a schema and of an answer
 near_misses       the rows whose answers differ only in free text, or in a list's order
 track_record      orders the agents by the known rows, and estimates the accuracy
 left_out_agents   keeps out an agent that was clearly worse, until as many known rows clear it
+run_costs         what one run has cost, and what the remaining rows would
 table_report      the state of each row, the scores, and the order of review
 spot_checks       bounds the wrong rows by a person's checks of random ones
 table_result      the types of that report

@@ -40,10 +40,11 @@ def update_left_out(
                 steps=[outcome.step for outcome in answered],
                 right=sum(count for right, count in patterns.items() if name in right),
             )
-        elif name in left_out and left_out[name].identity == identity:
-            # To be asked only because the lead needs it does not clear an agent.
-            if name in select_agents(names, patterns, lead=1):
-                del left_out[name]
+            continue
+        # To be asked only because the lead needs it does not clear an agent.
+        is_cleared = name in select_agents(names, patterns, lead=1)
+        if is_cleared and name in left_out and left_out[name].identity == identity:
+            del left_out[name]
     return left_out
 
 

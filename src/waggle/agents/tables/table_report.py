@@ -19,6 +19,7 @@ from waggle.agents.tables.left_out_agents import list_kept_out
 from waggle.agents.tables.listing import ListedRow, TableListing
 from waggle.agents.tables.panel import count_attempts, find_agent_name
 from waggle.agents.tables.row_records import NEVER, RecordedAnswer, RowRecord
+from waggle.agents.tables.run_costs import sum_usages
 from waggle.agents.tables.spot_checks import RowReview, summarize_spot_checks
 from waggle.agents.tables.table_result import (
     AgentScore,
@@ -33,6 +34,7 @@ from waggle.agents.tables.unusable_replies import UnusableReply, list_unspent
 from waggle.base.errors import InvalidError
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.text import join_sentences, sanitize_line
+from waggle.core.votes.answer_rule import Terms
 from waggle.core.votes.conclusions import normalize_value
 from waggle.core.votes.json_values import decode_json
 from waggle.core.winners.malformed_reasons import explain_malformed
@@ -179,6 +181,12 @@ class TableStanding:
             step=step,
         )
 
+    def list_voters(self, outcome: KnownOutcome) -> set[str]:
+        """Return the agents that would vote on the row of `outcome` if it were not known."""
+        terms = Terms(lead=self._listing.lead, attempts=self.attempts)
+        vote = track_record.replay_vote(outcome.samples, self.order, terms)
+        return {name for names in vote.backers.values() for name in names}
+
     def _is_approval_overruled(self, row: ListedRow) -> bool:
         record = self._records.get(row.step)
         if row.known is None or record is None or not record.is_approved:
@@ -216,6 +224,7 @@ class TableStanding:
         # The vote may be wrong on every row of a missing class, however many there are.
         if missing or 0 < off_order == len(decided):
             estimate = None
+        total = sum_usages(usages)
         return DecidedTable(
             name=listing.name,
             question=listing.question,
@@ -228,8 +237,8 @@ class TableStanding:
             has_schema=bool(listing.schema),
             has_other_evidence=listing.has_other_evidence,
             problems=_list_commonest_problems(rows),
-            tokens=_sum_reported(usage.tokens for usage in usages),
-            cost_microusd=_sum_reported(usage.cost_microusd for usage in usages),
+            tokens=total.tokens,
+            cost_microusd=total.cost_microusd,
             is_complete=all(map(_is_settled, rows[: listing.limit])),
             classes=scores,
             missing_classes=missing,
@@ -385,7 +394,7 @@ class TableStanding:
         left_out.sort(key=lambda name: -right[name])
         scores = []
         for name in (*self.order, *left_out):
-            own = usages_by_name.get(name, [])
+            usage = sum_usages(usages_by_name.get(name, []))
             reasons = [reply.reason for reply in unusable.get(name, [])]
             score = AgentScore(
                 name=name,
@@ -395,8 +404,8 @@ class TableStanding:
                 compared=compared[name],
                 agreed=agreed[name],
                 disputed=disputed[name],
-                tokens=_sum_reported(usage.tokens for usage in own),
-                cost_microusd=_sum_reported(usage.cost_microusd for usage in own),
+                tokens=usage.tokens,
+                cost_microusd=usage.cost_microusd,
                 unusable=sum(name in item.unusable for item in self.outcomes),
                 unusable_replies=len(reasons),
                 problem=explain_malformed(mode(sorted(reasons))) if reasons else "",
@@ -414,12 +423,6 @@ def read_usage_name(usage: AgentUsage) -> str:
         return resolve_logged_spec(usage.command).name
     except InvalidError:  # another device can record anything
         return usage.command
-
-
-def _sum_reported(values: Iterable[int | None]) -> int | None:
-    """Return the sum of `values`, or None if none is known. Unknown is not zero."""
-    reported = [value for value in values if value is not None]
-    return sum(reported) if reported else None
 
 
 def _is_settled(row: DecidedRow) -> bool:

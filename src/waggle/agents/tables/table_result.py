@@ -119,6 +119,28 @@ class SpotChecks(Model, frozen=True, kw_only=True):
     """The most that are, with 95 % confidence. It holds whenever the person stops checking."""
 
 
+class RunCost(Model, frozen=True, kw_only=True):
+    """What one run has added to the cost of its table."""
+
+    rows: int
+    """How many different rows it has asked about."""
+    tokens: int | None
+    cost_microusd: int | None
+    """Without the agents that report no price, or None if none has reported one."""
+
+
+class CostEstimate(Model, frozen=True, kw_only=True):
+    """What the rows that still need asking would cost, if they are like the measured ones."""
+
+    rows: int
+    """How many different rows those are."""
+    tokens: int | None
+    cost_microusd: int | None
+    measured_rows: int
+    unmeasured_known_rows: int
+    """How many of `rows` are known, but count as others because no known row was measured."""
+
+
 class RowProblem(Model, frozen=True, kw_only=True):
     """A problem that rows have."""
 
@@ -175,7 +197,7 @@ class TableSummary(Model, frozen=True, kw_only=True):
     overruled_approvals: tuple[int, ...] = ()
     """The numbers of the rows on which a known answer takes the place of another approved one."""
     kept_copies: tuple[str, ...] = ()
-    """The files that keep what somebody had changed in `out`."""
+    """The files that keep what somebody had changed in `out`, or another table had written."""
     guarded_cells: int = 0
     """How many cells of `out` got an apostrophe, so that no spreadsheet runs them as a formula."""
     labels_offered: str = ""
@@ -190,6 +212,10 @@ class TableSummary(Model, frozen=True, kw_only=True):
     agreed_without_order: int = 0
     """On how many decided rows the winning votes list the same items in different orders."""
     spot_checks: SpotChecks = SpotChecks()
+    this_run: RunCost | None = None
+    """None unless this is the result of a run."""
+    remaining: CostEstimate | None = None
+    """Given after a run with a limit or an early stop, if the agents report what they use."""
 
 
 class DecidedTable(TableSummary, frozen=True, kw_only=True):

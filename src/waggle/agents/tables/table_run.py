@@ -6,12 +6,13 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
+from itertools import islice
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.command_lines import resolve_logged_spec
-from waggle.agents.records.query_costs import sum_usage_by_agent
+from waggle.agents.records.query_costs import AgentUsage, sum_usage_by_agent
 from waggle.agents.steps.decide import RunPrograms
 from waggle.agents.steps.step_agents import is_program
 from waggle.agents.tables.agent_changes import describe_changed_agents
@@ -29,9 +30,10 @@ from waggle.agents.tables.near_misses import FIRST_ROWS, describe_near_misses
 from waggle.agents.tables.panel import find_agent_name
 from waggle.agents.tables.row_records import RowRecord, RowRecords
 from waggle.agents.tables.row_sampler import NoAgentLeftError, RowRound, RowSampler
+from waggle.agents.tables.run_costs import ROWS_MEASURED_MAX, estimate_remaining, measure_run
 from waggle.agents.tables.table_plan import TablePlan
-from waggle.agents.tables.table_report import TableStanding
-from waggle.agents.tables.table_result import DecidedTable
+from waggle.agents.tables.table_report import TableStanding, read_usage_name
+from waggle.agents.tables.table_result import CostEstimate, DecidedTable
 from waggle.agents.tables.unusable_replies import FIRST_REPLIES, count_first_replies
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import (
@@ -108,8 +110,10 @@ class TableRun:
         self._stopped = ""
         self._error: WaggleError | None = None
         self._outage_rows = 0
+        self._started: set[str] = set()
+        """The steps that this run has begun to ask about."""
         self._asked: set[str] = set()
-        """The steps that this run has finished asking about."""
+        """Those that it has finished without an outage."""
         self._near_misses_due: int | None = FIRST_ROWS - len(self._list_answered_rows())
         """How many of those it takes to look for near misses, or None once it has looked."""
         self._running: set[str] = set()
@@ -153,7 +157,12 @@ class TableRun:
         self._records.save()
         usages = sum_usage_by_agent(self._hooks.space.view.db)
         ignored = describe_ignored_decisions(self._hooks.space)
-        return replace(standing.build_report(usages, ignored), stopped=self._stopped)
+        return replace(
+            standing.build_report(usages, ignored),
+            stopped=self._stopped,
+            this_run=measure_run(self._usages, usages, len(self._started)),
+            remaining=self._estimate_remaining(standing),
+        )
 
     def _add_problems(self) -> TableListing:
         rows = list(self._listing.rows)
@@ -348,6 +357,7 @@ class TableRun:
         self._measure_row_cost(step)
 
     async def _run_sampler(self, sampler: RowSampler, step: str) -> None:
+        self._started.add(step)
         self._running.add(step)
         try:
             await sampler.run()
@@ -444,6 +454,35 @@ class TableRun:
                 f"{format_dollars(self._spent_microusd)}. To ask about the remaining rows, run "
                 "the command again with a higher `--budget`."
             )
+
+    def _estimate_remaining(self, standing: TableStanding) -> CostEstimate | None:
+        """Return what the rows would cost that a limit or a stop has left."""
+        if self._listing.limit is None and not self._stopped:
+            return None
+        rows = {row.step: row for row in self._listing.rows if row.step}
+        known = {step for step, row in rows.items() if standing.needs_scoring(row)}
+        left = known | {step for step, row in rows.items() if standing.get_status(row) == "pending"}
+        if not left:
+            return None
+        # Earlier runs may have had other models or prices.
+        measured = (self._asked or rows.keys()) - left
+        outcomes = [item for item in standing.outcomes if item.step in measured]
+        scorings = []
+        votes = []
+        for outcome in outcomes[:ROWS_MEASURED_MAX]:
+            usages = self._read_row_usages(outcome.step)
+            scorings.append(usages)
+            # Every agent has answered a known row, but another row needs only some of them.
+            voters = standing.list_voters(outcome)
+            votes.append([usage for usage in usages if read_usage_name(usage) in voters])
+        others = (step for step, row in rows.items() if step in measured and row.known is None)
+        records = self._records.by_step
+        answered = (step for step in others if step in records and records[step].authors)
+        votes += map(self._read_row_usages, islice(answered, ROWS_MEASURED_MAX))
+        return estimate_remaining(votes, scorings, len(left), len(known))
+
+    def _read_row_usages(self, step: str) -> list[AgentUsage]:
+        return sum_usage_by_agent(self._hooks.space.view.db, self._records.by_step[step].task)
 
     async def _report_regularly(self) -> None:
         while True:

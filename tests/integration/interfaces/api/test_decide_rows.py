@@ -304,6 +304,22 @@ def test_the_budget_holds_over_all_runs_although_many_rows_can_run_at_once(space
     assert sum(agent.cost_microusd or 0 for agent in table.agents) == table.cost_microusd
 
 
+@pytest.mark.parametrize("limit", [2, 3])
+def test_a_limited_run_foretells_the_cost_of_the_rest(space, server, limit):
+    agents = [f"{spec} --price 1000/1000" for spec in ENDPOINTS]
+    rows = build_rows(9, r0="sales", r1="sales", r8="sales")
+    trial = decide(space, rows * 2, agents, known="team", limit=limit)
+    again = decide(space, rows * 2, agents, known="team", limit=limit)
+    assert (again.this_run.rows, again.this_run.tokens) == (0, None)
+    assert again.remaining == trial.remaining
+    assert "asked no model" in "".join(format_table_summary(again))
+    rest = decide(space, rows * 2, agents, known="team")
+    for name in ("rows", "tokens", "cost_microusd"):
+        assert getattr(rest.this_run, name) == getattr(trial.remaining, name)
+    assert rest.cost_microusd == trial.this_run.cost_microusd + rest.this_run.cost_microusd
+    assert (rest.remaining, len(server.requests)) == (None, 3 * 3 + 6 * 2)
+
+
 def test_changed_agents_are_announced_and_a_key_asks_again(space, server):
     decide(space, build_rows(1), ENDPOINTS[:2])
     changed = ["openai:one --system terse", "openai:three"]

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterator
 
 from waggle.agents.races.running import format_usage
-from waggle.agents.tables.table_result import AgentScore, TableSummary
+from waggle.agents.tables.table_result import AgentScore, CostEstimate, TableSummary
 from waggle.base.utils.text import (
     format_count,
     format_truncated_list,
@@ -126,15 +126,50 @@ def _format_agent(table: TableSummary, agent: AgentScore) -> str:
     return ", ".join(filter(None, details))
 
 
+def _describe_costs(table: TableSummary) -> Iterator[str]:
+    """Yield the sentences about what this run and all runs of `table` have cost."""
+    if run := table.this_run:
+        if usage := format_usage(run.tokens, run.cost_microusd):
+            yield f"This run cost {usage}."
+        elif run.rows:
+            yield "No model reported any cost or tokens in this run."
+        else:
+            yield "This run asked no model."
+    if total := format_usage(table.tokens, table.cost_microusd):
+        yield f"All runs of this table together have cost {total}."
+    if not any(agent.tokens and agent.cost_microusd is None for agent in table.agents):
+        return
+    if table.cost_microusd:
+        yield "Dollar amounts leave out the models that report no price, so they may be too low."
+    elif table.cost_microusd is None:
+        yield "The models report no price, so waggle can count only tokens."
+
+
+def _describe_remaining_cost(estimate: CostEstimate) -> str:
+    # More than two digits would suggest a precision that a few rows cannot give.
+    tokens, cost = (
+        value and round(value, 2 - len(str(value)))
+        for value in (estimate.tokens, estimate.cost_microusd)
+    )
+    text = (
+        f"Asking about the remaining {format_count(estimate.rows, 'row')} would cost about "
+        f"{format_usage(tokens, cost)}, judging by "
+        f"{format_count(estimate.measured_rows, 'answered row')}."
+    )
+    if estimate.unmeasured_known_rows:
+        text += (
+            " It may cost more, because that includes "
+            f"{format_count(estimate.unmeasured_known_rows, 'known row')}, which every model "
+            "answers."
+        )
+    return text
+
+
 def _format_next_steps(table: TableSummary) -> Iterator[str]:
-    if usage := format_usage(table.tokens, table.cost_microusd):
-        has_unpriced = any(item.tokens and item.cost_microusd is None for item in table.agents)
-        cost = f"All runs of this table together have cost {usage}."
-        if table.cost_microusd and has_unpriced:
-            cost += (
-                " That leaves out the models that report no price, so the real cost may be higher."
-            )
-        yield cost
+    if costs := " ".join(_describe_costs(table)):
+        yield costs
+    if table.remaining:
+        yield _describe_remaining_cost(table.remaining)
     yield from _describe_files(table)
     has_answers = table.counts["open"] or table.counts["decided"]
     if table.labels_offered:
@@ -181,6 +216,6 @@ def _describe_files(table: TableSummary) -> Iterator[str]:
         )
     for name in table.kept_copies:
         yield (
-            "The earlier output file had content that waggle did not write, so waggle kept a "
-            f"copy of it as {sanitize_line(name)}."
+            "The earlier output file had content that waggle did not write for this table, so "
+            f"waggle kept a copy of it as {sanitize_line(name)}."
         )
