@@ -9,6 +9,7 @@ import json
 import shlex
 from collections import Counter
 from collections.abc import Collection, Sequence
+from functools import cache
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -52,17 +53,18 @@ def find_near_misses(
     counted = vote_on or list_record_fields(schema)
     unordered = _declare_sets(schema)
 
-    def count_won(ignored: Collection[str], schema: str) -> int:
+    @cache
+    def count_won(ignored: tuple[str, ...], schema: str) -> int:
         fields = [name for name in counted if name not in ignored] if ignored else vote_on
         if ignored and not fields:  # nothing would be left to differ
             return len(split_rows)
         return sum(_has_winner(votes, lead, fields, schema) for votes in split_rows)
 
-    free = [name for name in counted if name != known_field and _is_free_text(schema, name)]
+    free = tuple(name for name in counted if name != known_field and _is_free_text(schema, name))
     fixable = count_won(free, unordered)
     # A string on which the models mostly agree, such as a name, is a part of the answer.
-    for name in tuple(free):
-        others = [other for other in free if other != name]
+    for name in free:
+        others = tuple(other for other in free if other != name)
         if 2 * count_won(others, unordered) > fixable:
             free = others
     kept = tuple(name for name in counted if name not in free)
@@ -70,7 +72,7 @@ def find_near_misses(
     if not rows or (free and not kept):
         return None
     found = NearMisses(rows=rows, ignores_order=count_won(free, schema) < rows)
-    return replace(found, vote_on=kept, free_fields=tuple(free)) if free else found
+    return replace(found, vote_on=kept, free_fields=free) if free else found
 
 
 def _has_winner(votes: Votes, lead: int, fields: Collection[str], schema: str) -> bool:
@@ -89,7 +91,7 @@ def _is_free_text(schema: str, field: str) -> bool:
 def _declare_sets(schema: str) -> str:
     """Return `schema` with `uniqueItems` on each of its arrays."""
     root = json.loads(schema)
-    if not isinstance(root, dict):
+    if not isinstance(root, dict) or '"array"' not in schema:
         return schema
     for part in tree.list_subschemas(root):
         if tree.declares_type([part], "array"):
