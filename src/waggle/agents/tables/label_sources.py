@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from waggle.agents.tables import output_history
 from waggle.agents.tables.input_rows import InputTable, read_cell_text
+from waggle.agents.tables.known_cells import KnownCells
 from waggle.agents.tables.labels import (
     TO_OVERRULE,
     RefusedLabel,
@@ -165,10 +166,12 @@ class SavedOutput:
                 self._steps_by_task = steps
                 break
 
-    def iter_answers(self, steps: Sequence[str]) -> Iterator[tuple[int, str, TypedAnswer | str]]:
+    def iter_answers(
+        self, steps: Sequence[str], known: KnownCells | None = None
+    ) -> Iterator[tuple[int, str, TypedAnswer | str]]:
         """Yield the index and the step of a row with a person's answer, or with a doubt about it.
 
-        `steps` are those of the rows' cells.
+        `steps` are those of the rows' cells. With `known`, an answer can also be in that column.
         """
         written = self.writer.written if self.writer else {}
         records = self.writer.records if self.writer else {}
@@ -177,14 +180,17 @@ class SavedOutput:
         for index, (row, step_of_cells) in enumerate(zip(self.rows, steps, strict=True)):
             # A spreadsheet changes cells such as 007, but leaves an id alone.
             step = self._steps_by_task.get(row.task, step_of_cells)
+            shown = written.get(step, ())
             try:
-                answer = find_typed_answer(
-                    row, written.get(step, ()), records.get(step), has_gaps=has_gaps
-                )
+                answer = find_typed_answer(row, shown, records.get(step), has_gaps=has_gaps)
+                if answer and row.status != "approved" and answer.is_respelled(schema):
+                    answer = None
+                if known:
+                    answer = known.merge_answer(row, step, shown, answer)
             except NoLabelError as error:
                 yield index, step, str(error)
                 continue
-            if answer is None or (row.status != "approved" and answer.is_respelled(schema)):
+            if answer is None:
                 continue
             if step != step_of_cells and step_of_cells in records:
                 yield index, step, _MIXED_ROWS
@@ -216,9 +222,16 @@ class LabelFinder:
     def __init__(self, plan: TablePlan, stored: StoredTable | None) -> None:
         self._plan = plan
         self._stored = stored
-        steps = stored.list_steps(plan.table) if stored else [row.step for row in plan.listing.rows]
-        self._rows_by_step = group_pairs((step, index) for index, step in enumerate(steps) if step)
         self._found = FoundLabels()
+
+    @cached_property
+    def _rows_by_step(self) -> Mapping[str, Sequence[int]]:
+        # This hashes every row, which a table without labels does not need.
+        if self._stored:
+            steps = self._stored.list_steps(self._plan.table)
+        else:
+            steps = [row.step for row in self._plan.listing.rows]
+        return group_pairs((step, index) for index, step in enumerate(steps) if step)
 
     def _is_own_table(self) -> bool:
         return self._stored is not None and self._stored.name == self._plan.listing.name
@@ -251,7 +264,8 @@ class LabelFinder:
         else:
             steps = _list_steps(plan.body, plan.template, output.table, is_output=True)
         from_file = []
-        answers = list(output.iter_answers(steps))
+        known = KnownCells(plan, output.table, self._rows_by_step)
+        answers = list(output.iter_answers(steps, known))
         self._refuse_withdrawals(output, source, {step for _, step, _ in answers})
         for index, step, answer in answers:
             row = output.rows[index]

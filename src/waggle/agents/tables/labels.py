@@ -6,7 +6,7 @@ An approval gets the time at which its label was made, so it undoes no later dec
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
@@ -19,7 +19,7 @@ from waggle.agents.tables.row_records import read_answer_value
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.unusable_replies import list_all_answers
 from waggle.base.errors import WaggleError
-from waggle.base.utils.grouping import group_by
+from waggle.base.utils.grouping import group_by, group_pairs
 from waggle.base.utils.text import end_sentence, quote_untrusted, sanitize_line, shorten_id
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
@@ -61,10 +61,10 @@ class RowLabel(Struct, frozen=True, kw_only=True):
     is_marked: bool = False
     """Whether its row in a file has the status `approved`."""
 
-    def refuse(self, reason: str) -> RefusedLabel:
+    def refuse(self, reason: str, *, is_overruled: bool = False) -> RefusedLabel:
         """Return the record of not taking it."""
         shown = quote_untrusted(format_cell(self.value), 60)
-        return RefusedLabel(f"{self.place} ({shown})", reason)
+        return RefusedLabel(f"{self.place} ({shown})", reason, self.made_ms, is_overruled)
 
 
 class RowDecisions(Struct, frozen=True):
@@ -84,6 +84,10 @@ class RefusedLabel(Struct, frozen=True):
 
     place: str
     reason: str
+    made_ms: int = 0
+    """That of its label, if it has one."""
+    is_overruled: bool = False
+    """Whether a person has decided otherwise about the row."""
 
 
 class SortedLabels(Struct):
@@ -97,6 +101,11 @@ class SortedLabels(Struct):
     def refuse(self, label: RowLabel, reason: str) -> None:
         """Note that `label` is not taken."""
         self.refused.append(label.refuse(reason))
+
+    def withhold(self, rows: Container[int], reason: str) -> None:
+        """Refuse the new labels of `rows`."""
+        self.refused += [label.refuse(reason) for label in self.new if label.row in rows]
+        self.new = [label for label in self.new if label.row not in rows]
 
 
 def identify_file(path: str, replica: str) -> str:
@@ -203,11 +212,19 @@ def sort_labels(space: LocalSpace, plan: TablePlan, labels: Iterable[RowLabel]) 
                 "command again.",
             )
         elif objection := find_objection(label, decisions, written.get(step, ())):
-            result.refuse(label, objection)
+            result.refused.append(label.refuse(objection, is_overruled=True))
         else:
             result.new.append(label)
     result.new.sort(key=lambda label: label.row)
     return result
+
+
+def find_disputed_rows(sources: Iterable[SortedLabels]) -> set[int]:
+    """Return the rows for which two of `sources` have different new labels."""
+    answers = group_pairs(
+        (label.row, encode_json(label.value)) for labels in sources for label in labels.new
+    )
+    return {row for row, values in answers.items() if len(set(values)) > 1}
 
 
 def _agrees_with_known(plan: TablePlan, known: str, answer: str) -> bool:

@@ -8,7 +8,6 @@ import shutil
 import tempfile
 from collections.abc import Callable
 
-from waggle.agents.tables.output_history import hash_content
 from waggle.agents.tables.output_rows import OUTPUT_SUFFIXES
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import fsync_directory, open_atomic_write, read_file
@@ -91,15 +90,15 @@ def keep_copy(path: str, data: bytes) -> str:
     return copy_name
 
 
-def replace_output(path: str, data: bytes, was_written: Callable[[str], bool]) -> str:
+def replace_output(path: str, data: bytes, needs_copy: Callable[[bytes], bool]) -> str:
     """Atomically replace `path` with `data`, and return the name of the copy that this has needed.
 
-    `was_written` says whether a digest is that of an output. Raise `environment`.
+    `needs_copy` says whether the content that is replaced must be kept. Raise `environment`.
     """
     with open_atomic_write(path) as file:
         file.write(data)
         # A person can save the file at any time during a run, so this comes last.
         present = read_output(path)
-        if present in (b"", data) or was_written(hash_content(present)):
+        if present in (b"", data) or not needs_copy(present):
             return ""
         return keep_copy(path, present)

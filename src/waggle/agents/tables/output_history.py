@@ -45,6 +45,8 @@ class WrittenAnswer(Struct, frozen=True, array_like=True, gc=False):
     samples: int
     since_ms: int
     """When an output first had it."""
+    is_known: bool = False
+    """Whether the input had a known answer for the row, perhaps of only one field."""
 
 
 def hash_content(data: bytes) -> str:

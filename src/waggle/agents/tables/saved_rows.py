@@ -26,7 +26,7 @@ from waggle.agents.tables.template import normalize_column
 from waggle.core.votes import answer_schemas, conclusions
 from waggle.core.votes.json_values import decode_json, encode_json
 
-_ANSWERLESS_STATUSES = frozenset({"pending", "failed"})
+ANSWERLESS_STATUSES = frozenset({"pending", "failed"})
 _VOTES = re.compile(r"([0-9]{1,9}) of ([0-9]{1,9})")
 
 
@@ -158,7 +158,7 @@ def find_typed_answer(
     """
     if row.row.problem:
         raise NoLabelError(row.row.problem)
-    if row.is_blank and row.status in _ANSWERLESS_STATUSES:
+    if row.is_blank and row.status in ANSWERLESS_STATUSES:
         return None
     alike = _list_alike(row, written)
     if any(_is_shown(row, value) for value in alike) and row.status != "approved":
@@ -173,8 +173,8 @@ def find_typed_answer(
         return None
     given = [answer.value for answer in record.answers] if record else []
     possible = alike or [*given, *(item.value for item in written)]
-    answer = _compare_with_closest(row, possible)
-    if row.status == "approved" or row.status in _ANSWERLESS_STATUSES:
+    answer = compare_with_closest(row, possible)
+    if row.status == "approved" or row.status in ANSWERLESS_STATUSES:
         return answer
     is_edited = bool(alike or (possible and answer.edits))
     if is_edited and not _may_be_unrecorded(row, record, has_gaps=has_gaps):
@@ -234,7 +234,7 @@ def _is_shown(row: SavedRow, answer: str) -> bool:
     return not _list_changes(row, answer)
 
 
-def _compare_with_closest(row: SavedRow, answers: Sequence[str]) -> TypedAnswer:
+def compare_with_closest(row: SavedRow, answers: Sequence[str]) -> TypedAnswer:
     """Return `row` as an edit of the one of the JSON `answers` from which it differs least."""
 
     def count_changes(answer: str) -> tuple[int, int]:

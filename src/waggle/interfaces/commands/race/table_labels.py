@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 
 from msgspec import Struct
@@ -17,12 +17,13 @@ from waggle.agents.tables.labels import (
     RefusedLabel,
     SortedLabels,
     approve_labels,
+    find_disputed_rows,
     identify_file,
     sort_labels,
 )
 from waggle.agents.tables.output_history import WrittenAnswer, WrittenFile
 from waggle.agents.tables.output_rows import STATUS_COLUMN, encode_rows
-from waggle.agents.tables.saved_rows import find_output_prefix
+from waggle.agents.tables.saved_rows import ANSWERLESS_STATUSES, find_output_prefix, iter_saved_rows
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.table_result import DecidedTable, TakenLabel
 from waggle.base.errors import WaggleError
@@ -42,6 +43,10 @@ from waggle.interfaces.commands.race.table_output import LABELS_SHOWN_MAX
 from waggle.interfaces.commands.table_lookup import find_table_stores, require_table
 
 PROMPT_BYTES_MAX = 600
+_DISPUTED = (
+    "Another file or table has a different label for the row. To choose one of the two, run the "
+    f"command again with only its file or table as the source of labels. {TO_OVERRULE}"
+)
 
 
 class LabelSource(Struct, frozen=True):
@@ -51,8 +56,8 @@ class LabelSource(Struct, frozen=True):
     found: FoundLabels
     other_question: str = ""
     """The prompt of its table, if that is another one."""
-    is_own: bool = False
-    """Whether the table of this run has written it."""
+    table: str = ""
+    """The table that it is, or that has written it. `found` includes that table's approvals."""
 
 
 @contextmanager
@@ -73,6 +78,10 @@ def _iter_readable(
             yield open_table(name)
         except WaggleError:  # `status` names a damaged table, which must not stop the others
             continue
+
+
+def _parse_output(path: str, data: bytes) -> InputTable:
+    return input_rows.parse_table(os.path.basename(path), data, [STATUS_COLUMN])
 
 
 def drop_agents_answers(
@@ -111,8 +120,12 @@ class TableOutput:
         self._handled = b""
         """What the output had when its labels were last taken or offered."""
         self._copies: list[str] = []
-        self._offered = ""
-        self._offered_answers: set[tuple[int, str]] = set()
+        self._offered: list[str] = []
+        """The sources whose labels were offered, and are not taken."""
+        self._answers: dict[int, str] = {}
+        """The first label that was asked for or offered for each row, as JSON."""
+        self._read_tables: set[str] = set()
+        """The tables whose approvals are among those labels."""
         self._taken: list[TakenLabel] = []
         self._refused: list[str] = []
 
@@ -121,19 +134,23 @@ class TableOutput:
     def find_labels(self, labels_from: str | None, rows_path: str | None) -> None:
         """Read the labels of `labels_from`, and offer those that the output would lack."""
         if labels_from is not None:
-            self._sources.append(self._read_source(labels_from))
-        unread = []
-        if self._has_ignored_answers():
-            if rows_path:
-                unread.append(rows_path)
-            else:
-                self._warn_about_edited_rows()
+            source = self._read_source(labels_from)
+            self._sources.append(source)
+            self._note_labels(source, self._sort(source.found))
+        has_ignored_answers = self._has_ignored_answers()
+        if has_ignored_answers and not rows_path:
+            self._warn_about_edited_rows()
+        writers = {}
         if self._out is not None:
-            copies = reversed(output_file.list_copies(self._path).values())
-            unread += [os.path.join(os.path.dirname(self._out), name) for name in copies]
-            self._offer_replaced_labels()
-        for name in unread:
-            self._offer_own_file(name)
+            present = output_file.read_output(self._path)
+            writers = self._find_writers(present, os.path.realpath(self._path))
+            self._offer_files(self._out, present, [self._name, *writers])
+        if has_ignored_answers and rows_path:
+            self._offer_old_file(rows_path, [self._name])
+        # The files come first, because they have the approvals of their tables too.
+        for name in writers:
+            if name != self._name and name not in self._read_tables:
+                self._offer_earlier_table(name, writers.get(self._name, 0))
 
     def _has_ignored_answers(self) -> bool:
         """Return whether the input is an output whose answers are not the known ones."""
@@ -144,7 +161,7 @@ class TableOutput:
         """Say so if the rows that a program has passed are this table's output, with labels."""
         table = self._plan.table
         source = self._read_output(table, table.source, self._context.runtime.now_ms())
-        if source.is_own and (count := len(self._sort(source.found).new)):
+        if source.table == self._name and (count := len(self._sort(source.found).new)):
             self._warn(
                 f"The rows that you passed contain {format_count(count, 'label')} (answers that a "
                 "person typed or approved) that this table does not have yet. waggle does not "
@@ -152,44 +169,51 @@ class TableOutput:
                 f"the table again with `{self._format_option('FILE')}`."
             )
 
-    def _offer_replaced_labels(self) -> None:
-        present = output_file.read_output(self._path)
-        writers = self._find_writers(output_history.hash_content(present))
-        if self._name in writers:
-            return
-        is_edited = bool(present) and not writers
-        if not (is_edited and self._offer_file(present)):
-            self._offer_earlier_table(present)
+    def _offer_files(self, out: str, present: bytes, tables: Sequence[str]) -> None:
+        """Offer what a person has typed into the output, which has `present`, or into a copy."""
+        copies = reversed(output_file.list_copies(self._path).values())
+        if present and not self._find_writers(present):
+            self._offer_edited_output(present)
+        for name in copies:
+            self._offer_old_file(os.path.join(os.path.dirname(out), name), tables)
 
-    def _offer_own_file(self, name: str) -> None:
-        """Offer the labels that this table lacks, if it has once written the file `name`."""
+    def _offer_old_file(self, name: str, tables: Sequence[str]) -> None:
+        """Offer the typed labels that this table lacks, if one of `tables` has written `name`."""
         try:
+            if self._find_writers(self._context.read_file(name, input_rows.TABLE_BYTES_MAX)):
+                return  # nobody has edited it
             source = self._read_source(name)
         except WaggleError:  # a person may have made anything of it
             return
-        if source.is_own:
+        if source.table not in tables:
+            return
+        labels = self._sort(source.found)
+        if not all(label.is_from_log for label in labels.new):
             # Its other rows were reported when it was kept.
-            self._offer(source, replace(self._sort(source.found), refused=[]))
+            self._offer(source, replace(labels, refused=[]))
 
     @property
     def _name(self) -> str:
         return self._plan.listing.name
 
-    def _find_writers(self, digest: str, path: str = "") -> list[str]:
-        """Return the tables whose last output has `digest` or is at `path`, the latest first."""
-        times = {}
+    def _find_writers(self, data: bytes, path: str = "") -> dict[str, int]:
+        """Return the tables whose last output has `data` or is at `path`, the latest first.
+
+        Each comes with the time at which it wrote that output.
+        """
+        digest = output_history.hash_content(data)
+        times: dict[str, int] = {}
         for name, store_dir in find_table_stores(self._context).items():
             for written_path, file in output_history.load_places(store_dir).files.items():
                 if file.digest == digest or written_path == path:
-                    times[name] = file.at_ms
-        return sorted(times, key=lambda name: -times[name])
+                    times[name] = max(file.at_ms, times.get(name, 0))
+        return dict(sorted(times.items(), key=lambda item: -item[1]))
 
-    def _offer_file(self, present: bytes) -> bool:
-        """Offer the labels of the edited output, and return whether it has new ones."""
+    def _offer_edited_output(self, present: bytes) -> None:
         try:
             source = self._read_file(self._path, present)
         except WaggleError:  # it is no output; it is kept when it is replaced
-            return False
+            return
         labels = self._sort(source.found)
         # Otherwise the run may write the same content, and then there is nothing to report.
         if labels.new or self._is_taken(source):
@@ -198,33 +222,39 @@ class TableOutput:
             self._offer(source, labels)
             if not self._is_taken(source):
                 self._warn_about_absent(source)
-        return bool(labels.new)
 
-    def _offer_earlier_table(self, present: bytes) -> None:
-        """Offer the labels of the latest table that has any, and has written the output before."""
-        digest = output_history.hash_content(present)
-        for name in self._find_writers(digest, os.path.realpath(self._path)):
-            if name == self._name:
-                return
-            source = self._read_source(name)
-            if source.found.labels or source.found.refused:
-                self._offer(source, self._sort(source.found))
-                return
+    def _offer_earlier_table(self, name: str, written_ms: int) -> None:
+        """Offer the labels of the table `name`. This one last wrote the output at `written_ms`."""
+        try:
+            source = self._read_table(name)
+        except WaggleError as error:  # it must not stop a table that replaces it
+            problem = (
+                f"waggle could not look for your labels in the table {name}, which wrote "
+                f"{self._out} earlier: {end_sentence(error.message)}"
+            )
+            self._warn(join_sentences(problem, error.next_step))
+            return
+        labels = self._sort(source.found)
+        # A label that cannot be taken is reported once, unless a person has overruled it here.
+        unreported = [
+            item for item in labels.refused if item.made_ms > written_ms and not item.is_overruled
+        ]
+        self._offer(source, replace(labels, refused=unreported))
+
+    def _note_labels(self, source: LabelSource, labels: SortedLabels) -> int:
+        """Return how many new `labels` no source before `source` has. Refuse those that differ."""
+        self._read_tables.add(source.table)
+        before = len(self._answers)
+        disputed = set()
+        for label in labels.new:
+            answer = encode_json(label.value)
+            if self._answers.setdefault(label.row, answer) != answer:
+                disputed.add(label.row)
+        labels.withhold(disputed, _DISPUTED)
+        return len(self._answers) - before
 
     def _offer(self, source: LabelSource, labels: SortedLabels) -> None:
-        planned = {label.row: label.value for item in self._sources for label in item.found.labels}
-        answers = set()
-        for label in labels.new:
-            if label.row not in planned:
-                answers.add((label.row, encode_json(label.value)))
-            elif label.value != planned[label.row]:
-                labels.refuse(
-                    label,
-                    "waggle is already taking a different label for the row from another file or "
-                    f"table. {TO_OVERRULE}",
-                )
-        count = len(answers - self._offered_answers)
-        self._offered_answers |= answers
+        count = self._note_labels(source, labels)
         finding = (
             f"{sanitize_line(source.name)} has {format_count(count, 'label')} that this table "
             "does not have yet. A label is an answer that a person typed or approved."
@@ -232,7 +262,7 @@ class TableOutput:
         if count and self._context.confirm(self._format_question(finding, source)):
             self._sources.append(source)
         elif count:
-            self._offered = self._offered or source.name
+            self._offered.append(source.name)
             self._warn(f"{finding} {self._describe_how_to_take(source)}")
         if not self._is_taken(source):  # otherwise they are reported when they are taken
             self._warn_about_refused(source.name, labels.refused)
@@ -246,12 +276,18 @@ class TableOutput:
             return (
                 "This run does not use those labels, which were made with a different prompt or "
                 "different settings. If both prompts ask the same thing, run the command again "
-                f"with `{option}` to use them."
+                f"with `{option}` to use them. If they do not, give this table an output file of "
+                "its own."
             )
         return (
             "This run does not use those labels. To use them, run the command again with "
             f"`{option}`."
         )
+
+    def _format_all_offered(self) -> str:
+        if self._context.is_command_line:
+            return " ".join(map(self._format_option, self._offered))
+        return f"labels_from={self._offered!r}"
 
     def _format_question(self, finding: str, source: LabelSource) -> str:
         if not source.other_question:
@@ -266,14 +302,16 @@ class TableOutput:
             "thing."
         )
 
-    def _keep(self, copy_name: str) -> str:
+    def _keep(self, copy_name: str, *, is_edited: bool = True) -> str:
         name = os.path.join(os.path.dirname(self._out or ""), copy_name)
         if name not in self._copies:
             self._copies.append(name)
+            content = "the answers to a different prompt or different settings"
+            if is_edited:
+                content = "content that waggle did not write, such as your edits"
             self._warn(
-                f"waggle saved a copy of {self._out} as {name}, because the file has content that "
-                f"waggle did not write, such as your edits. This run overwrites {self._out}, but "
-                "the copy keeps that content."
+                f"waggle saved a copy of {self._out} as {name}, because the file has {content}. "
+                f"This run overwrites {self._out}, but the copy keeps that content."
             )
         return name
 
@@ -285,13 +323,16 @@ class TableOutput:
             data = context.read_file(name, input_rows.TABLE_BYTES_MAX)
             return replace(self._read_file(os.path.join(context.cwd, name), data), name=name)
         require_table(context, name)
-        with _open_tables(context) as open_table:
+        return self._read_table(name)
+
+    def _read_table(self, name: str) -> LabelSource:
+        with _open_tables(self._context) as open_table:
             stored = open_table(name)
             found = LabelFinder(self._plan, stored).read_table()
-            return LabelSource(name, found, self._find_other_question(stored))
+            return LabelSource(name, found, self._find_other_question(stored), name)
 
     def _read_file(self, path: str, data: bytes) -> LabelSource:
-        table = input_rows.parse_table(os.path.basename(path), data, [STATUS_COLUMN])
+        table = _parse_output(path, data)
         saved_ms = min(os.stat(path).st_mtime_ns // 1_000_000, self._context.runtime.now_ms())
         return self._read_output(table, path, saved_ms)
 
@@ -301,8 +342,8 @@ class TableOutput:
             stored = output.writer or open_table(self._name)
             source = identify_file(path, stored.space.replica)
             found = LabelFinder(self._plan, output.writer).read_file(output, source, saved_ms)
-            is_own = output.writer is not None and output.writer.name == self._name
-            return LabelSource(path, found, self._find_other_question(output.writer), is_own)
+            writer = output.writer.name if output.writer else ""
+            return LabelSource(path, found, self._find_other_question(output.writer), writer)
 
     def _find_other_question(self, stored: StoredTable | None) -> str:
         return stored.listing.question if stored and stored.name != self._name else ""
@@ -316,12 +357,18 @@ class TableOutput:
 
     def take_labels(self, context: Context) -> None:
         """Approve the labels that were asked for, in the table of `context`."""
+        disputed = set()
+        if len(self._sources) > 1:
+            disputed = find_disputed_rows(self._sort(source.found) for source in self._sources)
         for source in self._sources:
-            labels = self._sort(source.found)
+            labels = self._sort(source.found)  # again, since the one before may have had the same
+            labels.withhold(disputed, _DISPUTED)
             taken = approve_labels(
                 context.space, self._plan, labels, context.agent, context.load_operator_key
             )
-            self._taken += [TakenLabel(row=label.row + 1, value=label.value) for label in taken]
+            for label in taken:
+                self._taken.append(TakenLabel(row=label.row + 1, value=label.value))
+                self._answers.pop(label.row, None)  # a save during the run may correct it
             self._warn_about_refused(source.name, labels.refused)
             self._warn_about_absent(source)
             if not (taken or labels.refused or labels.present or source.found.absent):
@@ -363,10 +410,16 @@ class TableOutput:
         """Write `table`, whose store is at `store_dir`, and return it with what this has done."""
         if self._out is not None:
             table = self._replace_output(table, store_dir)
+        if len(self._offered) > 1:
+            self._warn(
+                f"{len(self._offered)} files or tables have labels that this table does not have "
+                "yet. To use the labels of all of them, run the command again with "
+                f"`{self._format_all_offered()}`."
+            )
         return replace(
             table,
             kept_copies=tuple(self._copies),
-            labels_offered=self._offered,
+            labels_offered=next(iter(self._offered), ""),
             labels_taken=tuple(self._taken),
             labels_not_taken=tuple(dict.fromkeys(self._refused)),
         )
@@ -377,26 +430,48 @@ class TableOutput:
         now_ms = self._context.runtime.now_ms()
         shown = []
         for listed, row in zip(plan.listing.rows, table.rows, strict=True):
-            if listed.step and (row.value is not None or row.answers):
+            is_known = listed.known is not None
+            if listed.step and (row.value is not None or row.answers or is_known):
                 value = encode_json(row.value)
-                answer = WrittenAnswer(row.status, value, row.votes, row.samples, now_ms)
+                answer = WrittenAnswer(row.status, value, row.votes, row.samples, now_ms, is_known)
                 shown.append((listed.step, answer))
         # After a kill in between, an answer that is not on record would count as a person's.
         output_history.record_answers(store_dir, shown)
         copy_name = output_file.replace_output(
-            self._path, encoded.data, lambda digest: bool(self._find_writers(digest))
+            self._path, encoded.data, lambda present: self._needs_copy(present, table)
         )
+        is_edited = bool(copy_name) and not self._find_writers(self._read_copy(copy_name))
         digest = output_history.hash_content(encoded.data)
         written = WrittenFile(digest, now_ms)
         output_history.record_file(store_dir, self._path, written)
         if copy_name:
-            self._offer_late_copy(self._keep(copy_name))
+            name = self._keep(copy_name, is_edited=is_edited)
+            # An edited output may have been offered before the run.
+            if is_edited and self._read_copy(copy_name) != self._handled:
+                self._offer_late_copy(name)
         return replace(table, out=self._out or "", guarded_cells=encoded.guarded_cells)
 
+    def _needs_copy(self, present: bytes, table: DecidedTable) -> bool:
+        """Return whether the output's content `present` must be kept when `table` replaces it."""
+        writers = self._find_writers(present)
+        if not writers:
+            return True
+        if self._name in writers:
+            return False
+        try:
+            statuses = [row.status for row in iter_saved_rows(_parse_output(self._path, present))]
+        except WaggleError:  # it can exceed a limit that its input did not
+            return True
+        # Trying one prompt after another on the first rows must not leave a copy of each trial.
+        answered = sum(status not in ANSWERLESS_STATUSES for status in statuses)
+        answered_now = sum(row.status not in ANSWERLESS_STATUSES for row in table.rows)
+        return "pending" not in statuses or answered > answered_now
+
+    def _read_copy(self, copy_name: str) -> bytes:
+        return output_file.read_output(os.path.join(os.path.dirname(self._path), copy_name))
+
     def _offer_late_copy(self, name: str) -> None:
-        """Offer the labels of the copy `name`, unless that was done before the run."""
-        if output_file.read_output(os.path.join(self._context.cwd, name)) == self._handled:
-            return
+        """Offer the labels of the copy `name`, which was kept after the run."""
         try:
             source = self._read_source(name)
         except WaggleError as error:

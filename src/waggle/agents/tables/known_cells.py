@@ -1,0 +1,101 @@
+"""Finds the labels that a person has typed into the `--known` column of an output. Pure.
+
+No log may have a known answer, so a cell that the input has filled never becomes a label.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from waggle.agents.tables.input_rows import InputTable, read_cell_text
+from waggle.agents.tables.known_answers import find_known_format, is_same_answer
+from waggle.agents.tables.output_history import WrittenAnswer
+from waggle.agents.tables.output_rows import ANSWER_COLUMN, RENAMED_PREFIX
+from waggle.agents.tables.saved_cells import CellChange, compare_cells
+from waggle.agents.tables.saved_rows import (
+    NoLabelError,
+    SavedRow,
+    TypedAnswer,
+    compare_with_closest,
+    find_output_prefix,
+)
+from waggle.agents.tables.table_plan import TablePlan
+from waggle.core.votes.json_values import encode_json
+
+
+class KnownCells:
+    """The known column of `plan`, in its input and in `output`."""
+
+    def __init__(
+        self, plan: TablePlan, output: InputTable, rows_by_step: Mapping[str, Sequence[int]]
+    ) -> None:
+        """`rows_by_step` has the input's rows, by their steps in the table that wrote `output`."""
+        self._plan = plan
+        self._rows_by_step = rows_by_step
+        self._column = plan.request.known or ""
+        self._input_index = 0
+        self._output_index: int | None = None
+        # The answers of an input that is itself an output are renamed in ways that can be confused.
+        if self._column and find_output_prefix(plan.table, self._column) is None:
+            self._input_index = plan.table.find_column(self._column)
+            name = plan.table.columns[self._input_index]
+            if name.partition(".")[0] == ANSWER_COLUMN:  # that one has the models' answers
+                name = RENAMED_PREFIX + name
+            if name in output.columns:
+                self._output_index = output.columns.index(name)
+
+    def merge_answer(
+        self, row: SavedRow, step: str, written: Sequence[WrittenAnswer], answer: TypedAnswer | None
+    ) -> TypedAnswer | None:
+        """Return a person's answer in `row`, whose answer columns have given `answer`.
+
+        `written` is what this device has ever written for the row. Raise NoLabelError.
+        """
+        alike = [item for item in written if item.status == row.status]
+        text = self._read_typed_cell(row, step, alike)
+        if not text:
+            return answer
+        body = self._plan.body
+        field = find_known_format(body.schema, body.vote_on, self._column, text).field
+        if answer is None:
+            shown = compare_with_closest(row, [item.value for item in alike])
+            return TypedAnswer(shown.written, shown.edits | {field: text})
+        merged = TypedAnswer(answer.written, answer.edits | {field: text})
+        if self._agree(answer, merged):
+            return answer
+        is_same_part_edited = field in answer.edits or (not field and bool(answer.edits))
+        is_marked_by_person = row.status == "approved" and not alike
+        if is_same_part_edited or is_marked_by_person:
+            raise NoLabelError(
+                "You gave the row one answer in its answer column, and a different one in its "
+                "`--known` column, so waggle took neither. Make the two cells agree in that file, "
+                "and run the command again."
+            )
+        return merged
+
+    def _read_typed_cell(self, row: SavedRow, step: str, alike: Sequence[WrittenAnswer]) -> str:
+        """Return the known cell of `row`, or "" if it is empty or has come from an input."""
+        if self._output_index is None:
+            return ""
+        text = read_cell_text(row.row.cells[self._output_index])
+        inputs = (self._plan.table.rows[index] for index in self._rows_by_step.get(step, ()))
+        given = [cell for item in inputs if (cell := read_cell_text(item.cells[self._input_index]))]
+        if not text or any(compare_cells(cell, text) is not CellChange.EDITED for cell in given):
+            return ""
+        if given:
+            raise NoLabelError(
+                "The row's cell in the `--known` column differs from that in the input file. "
+                "waggle takes a label from that column only if the input's cell is empty. If the "
+                "input is wrong, correct it there, and run the command again."
+            )
+        # The input may have lost the value since the output was written.
+        was_known = row.status == "known" or any(item.is_known for item in alike)
+        return "" if was_known else text
+
+    def _agree(self, first: TypedAnswer, second: TypedAnswer) -> bool:
+        schema = self._plan.body.schema
+        try:
+            values = [encode_json(answer.read_value(schema)) for answer in (first, second)]
+        except ValueError:  # one of them does not fit the schema
+            return first == second
+        return is_same_answer(values[0], values[1], (), schema=schema)

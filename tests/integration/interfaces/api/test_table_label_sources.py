@@ -1,0 +1,171 @@
+"""Every label that a person gave for an output is named, wherever they gave it."""
+
+import json
+import os
+import warnings
+
+import pytest
+from tests.integration.interfaces.api.test_table_labels import (
+    REWORDED,
+    TEAMS,
+    Labeller,
+    read_labels,
+)
+from tests.support.tables import build_rows, edit_output
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+THIRD = "Whose is it? {{text}}"
+
+
+@pytest.fixture
+def labeller(space, top):
+    return Labeller(space, top)
+
+
+def run_and_listen(labeller, *rows, **options):
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        table = labeller.run(*rows, **options)
+    return table, [str(item.message) for item in caught if item.category is UserWarning]
+
+
+def list_copies(top):
+    return sorted(path.name for path in top.glob("out.kept-*"))
+
+
+# --- earlier tables ------------------------------------------------------------------------------
+
+
+def test_an_overruled_label_is_not_named_but_a_later_one_is(labeller, space):
+    first = labeller.run()
+    second = labeller.run(prompt=REWORDED)
+    space.approve(first.rows[0].task, text="sales")
+    space.approve(second.rows[0].task, text="support")
+    assert run_and_listen(labeller, prompt=REWORDED)[1] == []
+    space.approve(first.rows[0].task, text="billing")
+    assert labeller.run(prompt=REWORDED).labels_offered == first.name
+
+
+def test_a_label_that_does_not_fit_the_new_schema_is_reported_once(labeller, space):
+    first = labeller.run()
+    schema = {"enum": ["billing", "sales"]}
+    labeller.run(schema=schema)
+    space.approve(first.rows[0].task, text="support")
+    assert [len(labeller.run(schema=schema).labels_not_taken) for _ in range(2)] == [1, 0]
+
+
+def test_following_the_offers_ends_with_the_latest_correction(labeller, space):
+    first = labeller.run()
+    space.approve(first.rows[0].task, text="sales")
+    second = labeller.run(prompt=REWORDED, labels_from=first.name)
+    space.approve(second.rows[0].task, text="support")
+    table = labeller.run(prompt=THIRD)
+    assert [text.split(",")[0] for text in table.labels_not_taken] == [first.name]
+    table = labeller.run(prompt=THIRD, labels_from=table.labels_offered)
+    assert read_labels(table) == {0: "support"}
+    assert run_and_listen(labeller, prompt=THIRD)[1] == []
+
+
+def test_what_was_typed_under_an_earlier_prompt_is_offered_by_every_run(labeller, space):
+    first = labeller.run()
+    space.approve(first.rows[1].task, text="support")
+    labeller.edit(r0="sales")
+    labeller.run(prompt=REWORDED)
+    table, said = run_and_listen(labeller, prompt=REWORDED)
+    assert (table.labels_offered, len(said)) == ("out.kept-1.csv", 1)
+    table = labeller.run(prompt=REWORDED, labels_from=table.labels_offered)
+    assert read_labels(table) == {0: "sales", 1: "support"}
+    assert run_and_listen(labeller, prompt=REWORDED)[1] == []
+
+
+def test_an_earlier_table_that_cannot_be_read_stops_no_run(labeller, top):
+    first = labeller.run()
+    labeller.run(prompt=REWORDED)
+    [listing] = top.glob(f".git/waggle/tables/{first.name}*/**/listing.json")
+    listing.unlink()
+    [warning] = run_and_listen(labeller, prompt=REWORDED)[1]
+    assert first.name in warning
+
+
+# --- the known column ----------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("column", "in_output"), [("team", "team"), ("answer", "input.answer")])
+def test_labels_in_the_known_column_are_offered_and_taken_only_when_asked(
+    labeller, column, in_output
+):
+    rows = [{"text": f"ticket {row}", column: "" if row else "billing"} for row in range(4)]
+    labeller.run(rows, known=column)
+    edit_output(labeller.out, {1: {in_output: "Support"}, 2: {in_output: "billing"}})
+    table = labeller.run(rows, known=column)
+    assert (table.labels_offered, read_labels(table)) == ("out.kept-1.csv", {})
+    table = labeller.run(rows, known=column, labels_from=table.labels_offered)
+    assert (read_labels(table), table.labels_not_taken) == ({1: "support", 2: "billing"}, ())
+    assert [item.row for item in table.labels_taken] == [2, 3]
+    edit_output(labeller.out, {1: {in_output: "sales"}})
+    os.utime(labeller.out)
+    assert read_labels(labeller.run(rows, known=column, labels_from="out.csv"))[1] == "sales"
+
+
+def test_a_known_column_that_the_output_lacks_gives_no_labels(labeller):
+    labeller.run()
+    rows = [{"text": f"ticket {row}", "answer": ""} for row in range(4)]
+    assert labeller.run(rows, known="answer", labels_from="out.csv").labels_taken == ()
+
+
+def test_a_known_cell_that_the_input_had_filled_is_no_label(labeller):
+    labeller.run(build_rows(4, r0="sales", r1="sales", r2="sales"), known="team")
+    edit_output(labeller.out, {0: {"team": "support"}})
+    table = labeller.run(build_rows(4, r0="sales", r1="sales"), known="team", labels_from="out.csv")
+    assert table.labels_taken == ()
+    assert [text.partition(":")[0] for text in table.labels_not_taken] == ["out.csv, line 2"]
+
+
+def test_a_known_cell_and_an_answer_that_disagree_give_no_label(labeller):
+    labeller.run(known="team")
+    changes = {
+        0: {"team": "sales", "answer": "support"},
+        1: {"team": "Sales", "answer": "sales"},
+        2: {"team": "sales", "answer_status": "approved"},
+        3: {"team": "legal"},
+    }
+    edit_output(labeller.out, changes)
+    table = labeller.run(known="team", labels_from="out.csv")
+    assert (read_labels(table), len(table.labels_not_taken)) == ({1: "sales"}, 3)
+
+
+def test_a_known_field_is_a_label_only_where_it_was_typed(labeller):
+    fields = {"team": TEAMS, "code": {"type": "string"}}
+    schema = {"type": "object", "properties": fields, "required": list(fields)}
+    labeller.panel.reply = lambda name, row: {"team": "sales", "code": "x" if row else name}
+    options = {"schema": schema, "known": "team", "out": "out.jsonl"}
+    assert labeller.run(build_rows(4, r0="billing"), **options).rows[0].status == "open"
+    out = labeller.out.with_suffix(".jsonl")
+    rows = list(map(json.loads, out.read_text().splitlines()))
+    rows[1] |= {"team": "support"}
+    rows[2] |= {"team": "support", "answer.code": "y"}
+    out.write_text("\n".join(map(json.dumps, rows)))
+    assert read_labels(labeller.run(labels_from=out, **options)) == {
+        1: {"team": "support", "code": "x"},
+        2: {"team": "support", "code": "y"},
+    }
+
+
+# --- copies --------------------------------------------------------------------------------------
+
+
+def test_a_finished_output_is_kept_once_and_trials_are_not(labeller, space, top):
+    first = labeller.run()
+    space.approve(first.rows[0].task, text="sales")
+    labeller.run()
+    finished = labeller.out.read_bytes()
+    table, said = run_and_listen(labeller, prompt=REWORDED, limit=2)
+    assert (table.kept_copies, table.labels_offered) == (("out.kept-1.csv",), first.name)
+    assert (top / "out.kept-1.csv").read_bytes() == finished
+    assert ["did not write" in text for text in said] == [False, False]
+    table, said = run_and_listen(labeller, prompt=THIRD, limit=2)
+    assert (table.kept_copies, table.labels_offered, len(said)) == ((), first.name, 1)
+    assert run_and_listen(labeller)[1] == []
+    labeller.run(prompt=THIRD, limit=3)
+    assert list_copies(top) == ["out.kept-1.csv"]
+    assert labeller.run(prompt=REWORDED, limit=2).kept_copies == ("out.kept-2.csv",)
