@@ -61,18 +61,24 @@ def order_at_random(rows: Iterable[DecidedRow]) -> list[DecidedRow]:
 def list_rows_to_check(rows: Iterable[DecidedRow]) -> list[DecidedRow]:
     """Return the rows that a person should check next, in their order. Equal rows appear once."""
     by_task: dict[str, DecidedRow] = {}
-    for row in order_at_random(row for row in rows if row.status == "decided"):
-        by_task.setdefault(row.task, row)
+    # Leaving rows out before ordering them could give an equal row another place than it counts at.
+    for row in order_at_random(rows):
+        if row.status == "decided":
+            by_task.setdefault(row.task, row)
     return list(by_task.values())
 
 
 def summarize_spot_checks(rows: Sequence[DecidedRow], reviews: Sequence[RowReview]) -> SpotChecks:
     """Return what the `reviews`, of which each of `rows` has one, say about the whole table."""
     counts = Counter(reviews)
-    drawable = [row for row, review in zip(rows, reviews, strict=True) if _is_drawable(review)]
+    drawable = {
+        row.number: review
+        for row, review in zip(rows, reviews, strict=True)
+        if review is RowReview.UNCHECKED or review in _CHECKED
+    }
     checks = []
     if not _CHECKED.isdisjoint(counts):  # most reports are spared the hashing
-        in_order = (reviews[row.number - 1] for row in order_at_random(drawable))
+        in_order = (drawable[row.number] for row in order_at_random(rows) if row.number in drawable)
         checks = list(takewhile(_CHECKED.__contains__, in_order))
     errors = len(checks) - checks.count(RowReview.CONFIRMED)
     estimate = None
@@ -87,10 +93,6 @@ def summarize_spot_checks(rows: Sequence[DecidedRow], reviews: Sequence[RowRevie
         wrong_about=estimate,
         wrong_at_most=bound,
     )
-
-
-def _is_drawable(review: RowReview) -> bool:
-    return review is RowReview.UNCHECKED or review in _CHECKED
 
 
 def _count_wrong_rows_left(
