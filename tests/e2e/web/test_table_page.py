@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from pathlib import Path
 
 from axe_playwright_python.sync_playwright import Axe
@@ -10,6 +11,7 @@ from tests.support.web.fixtures import PASSPHRASE, WAIT_TIMEOUT_MS, WebProject, 
 from tests.support.web.public import find_free_port, run_caddy, start_public_web_ui
 from tests.support.web.tables import decide_table, list_tickets, map_approved_values
 
+from waggle.agents.tables.spot_checks import CHECKS_MIN, bound_wrong_rows, list_rows_to_check
 from waggle.interfaces.web.table_page import ROWS_PER_PAGE
 
 MARKUP = "<b id=injected>bold</b>"
@@ -113,6 +115,78 @@ def test_typed_answers_untrusted_text_and_errors_at_their_rows(
     expect(page.locator("#row-4")).to_contain_text("secret")
     assert secret not in page.content()
     assert web_project.get("table/table-000000000000").status == 404
+
+
+def test_random_checks_follow_the_open_rows_and_bound_the_wrong_ones(
+    web_project: WebProject, page: Page
+) -> None:
+    decided = ROWS_PER_PAGE + 9
+    table = decide_table(web_project, ["ticket 1", *(f"ticket {n} easy" for n in range(decided))])
+    order = [row.number for row in list_rows_to_check(table.rows)]
+    page.goto(f"{web_project.start_web_ui()}table/{table.name}")
+    offer = page.get_by_role("link", name="Check rows at random")
+    expect(page.locator("#row-1")).to_have_attribute("aria-current", "true")
+    expect(offer).to_be_hidden()
+    page.keyboard.press("a")
+    enter_passphrase(page, PASSPHRASE)
+    expect(page.locator("#progress")).to_have_text("1 saved")
+    page.keyboard.type("j" * 8)
+    expect(offer).to_be_in_viewport()
+    assert Axe().run(page).violations_count == 0
+
+    offer.click()
+    page.set_viewport_size({"width": PHONE_WIDTH_PX, "height": 844})
+    expect(page.locator(f"#row-{order[0]}")).to_have_attribute("aria-current", "true")
+    expect(page.locator("#order-rule")).to_contain_text("a skipped row stops the count")
+    page.keyboard.press("2")
+    enter_passphrase(page, PASSPHRASE)
+    expect(page.locator("#progress")).to_have_text("1 saved")
+    page.keyboard.type("ajaaaaa")
+    expect(page.locator("#progress")).to_have_text("7 saved")
+    expect(page.locator("[data-number^=table-counts]")).to_contain_text("8 approved")
+    checks = page.locator("#checks")
+    expect(checks).to_contain_text("You checked 2 random rows and corrected 1.")
+    page.keyboard.type("kkkkkkajjjjj" + "a" * (CHECKS_MIN - 8))
+    percent = math.ceil(100 * (bound_wrong_rows(decided, CHECKS_MIN, 1) - 1) / (decided + 1))
+    expect(checks).to_have_text(
+        "You checked 20 random rows and corrected 1. About 2 % of the 50 rows are still wrong. "
+        f"With 95 % confidence it is at most {percent} %, if you noticed every error."
+    )
+    expect(checks).to_be_in_viewport(ratio=1)
+    # The rest was loaded while checked rows were leaving the list.
+    expect(page.locator("#rows h3")).to_have_text([f"Row {number}" for number in order])
+    assert page.evaluate("document.documentElement.scrollWidth") <= PHONE_WIDTH_PX
+    assert Axe().run(page).violations_count == 0
+
+
+def test_an_open_page_says_that_a_later_table_has_replaced_its_output(
+    web_project: WebProject, page: Page, tmp_path: Path
+) -> None:
+    texts = list_tickets(12)
+    out = tmp_path / "labels.csv"
+    table = decide_table(web_project, texts, out=out)
+    decide_table(web_project, texts, prompt="Elsewhere? {{text}}", out=tmp_path / "other.csv")
+    url = f"{web_project.start_web_ui()}table/{table.name}"
+    page.goto(url)
+    expect(page.locator("#live")).to_have_attribute("data-connected", "")
+    page.keyboard.type("j" * 8)
+    notice = page.locator("#replaced")
+    expect(notice).to_be_hidden()
+
+    later = decide_table(web_project, texts, prompt="Who? {{text}}", out=out)
+    expect(notice).to_be_in_viewport()
+    expect(notice).to_contain_text("another table has since written its output, labels.csv")
+    expect(notice).to_contain_text(f"--labels-from {table.name}")
+    expect(page.locator("#to-output")).to_be_hidden()
+    assert Axe().run(page).violations_count == 0
+    page.get_by_role("link", name="Open the later table").click()
+    expect(page.locator("blockquote")).to_have_text(later.question)
+    expect(notice).to_be_hidden()
+    assert f'<a href="{later.name}"' in web_project.get(f"table/{table.name}").text
+
+    decide_table(web_project, texts, out=out)
+    expect(notice).to_contain_text(f"--labels-from {later.name}")
+    expect(notice).to_be_visible()
 
 
 def test_rows_are_plain_forms_without_scripts(web_project: WebProject, chromium: Browser) -> None:

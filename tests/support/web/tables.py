@@ -6,6 +6,7 @@ import asyncio
 import re
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 from tests.support.web.fixtures import WebProject
@@ -32,14 +33,19 @@ def list_tickets(count: int) -> list[str]:
 
 
 def decide_table(
-    project: WebProject, texts: Sequence[str], schema: Mapping[str, Any] | None = TEAMS
+    project: WebProject,
+    texts: Sequence[str],
+    schema: Mapping[str, Any] | None = TEAMS,
+    *,
+    prompt: str = "Team? {{text}}",
+    out: Path | None = None,
 ) -> DecidedTable:
     """Run the table of `texts`. A second call asks nothing, and returns the decisions so far."""
 
     async def decide_rows() -> DecidedTable:
         rows = [{"text": text} for text in texts]
         with waggle.open(project.repo_root) as space:
-            return await space.decide_rows("Team? {{text}}", rows, agents=[ant, bee], schema=schema)
+            return await space.decide_rows(prompt, rows, agents=[ant, bee], schema=schema, out=out)
 
     # Playwright's event loop counts as running in this thread.
     with ThreadPoolExecutor(1) as pool:

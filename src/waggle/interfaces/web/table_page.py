@@ -1,26 +1,30 @@
-"""The page of a table, on which a person settles its doubtful rows."""
+"""The page of a table, on which a person settles its doubtful rows and checks random ones."""
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from contextlib import closing
 
 from msgspec import Struct
 
 from waggle.agents.races.running import format_usage
+from waggle.agents.tables.output_history import load_places
+from waggle.agents.tables.spot_checks import list_rows_to_check
 from waggle.agents.tables.table_reader import read_table, read_table_summary
 from waggle.agents.tables.table_report import list_rows_to_review
 from waggle.agents.tables.table_result import AgentScore, DecidedRow, TableSummary
 from waggle.agents.tables.template import RowTemplate
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import format_count, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.prompts import load_full_prompt
 from waggle.core.state.tasks import find_task
 from waggle.core.votes.typed_answers import list_allowed_values
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output import table_status
-from waggle.interfaces.commands.table_lookup import require_table
+from waggle.interfaces.commands.output.spot_check_text import describe_spot_checks
+from waggle.interfaces.commands.table_lookup import find_table_stores, require_table
 from waggle.interfaces.web import shown, table_rows
 from waggle.interfaces.web.site import PageRequest, PageView
 
@@ -53,7 +57,7 @@ class ScoreBar(Struct, frozen=True, kw_only=True):
 
 
 def build_table_page(context: Context, request: PageRequest) -> PageView:
-    """Build one page of a table's rows: those to review, the approved or the unasked ones."""
+    """Build one page of a list of a table's rows."""
     name = request.path["name"]
     require_table(context, name)
     # With one snapshot, each form is bound to the state that its row shows.
@@ -85,7 +89,7 @@ def build_table_page(context: Context, request: PageRequest) -> PageView:
         live=f"?table={name}",
         values={
             "table": table,
-            "numbers": _format_numbers(table),
+            "numbers": _format_numbers(context, table),
             "bars": [_build_bar(table, agent) for agent in table.agents],
             "scores_heading": table_status.describe_scores(table),
             "classes": table_status.list_class_scores(table),
@@ -110,6 +114,7 @@ def _group_rows(rows: Sequence[DecidedRow]) -> dict[str, list[DecidedRow]]:
             approved.setdefault(row.task, row)  # equal rows share a decision
     return {
         "review": list_rows_to_review(rows),
+        "random": list_rows_to_check(rows),
         "approved": list(approved.values()),
         "unasked": [row for row in rows if row.status == "failed" and not row.task],
     }
@@ -149,14 +154,47 @@ def describe_open_rows(count: int) -> str:
     return f"{count:,} row{'s are' if count != 1 else ' is'} open."
 
 
-def _format_numbers(table: TableSummary) -> dict[str, str]:
+def _offer_spot_checks(table: TableSummary) -> str:
+    """Return why to check random rows now, or "" if open rows come first or none is left."""
+    if table.counts["open"] or not table.counts["decided"]:
+        return ""
+    return "No row is open. Random checks show how many rows are still wrong."
+
+
+def _find_later_table(context: Context, name: str) -> tuple[str, str]:
+    """Return the table that has replaced the latest output of `name` and its path, or twice ""."""
+    files = {table: load_places(store).files for table, store in find_table_stores(context).items()}
+    own = files.get(name)
+    if not own:
+        return "", ""
+    path = max(own, key=lambda path: own[path].at_ms)
+    times = {table: written[path].at_ms for table, written in files.items() if path in written}
+    latest = max(times, key=lambda table: times[table])
+    if times[latest] == times[name]:
+        return "", ""
+    return latest, path
+
+
+def _format_numbers(context: Context, table: TableSummary) -> dict[str, str]:
     """Return the texts that live updates replace. The rows stay as they were loaded."""
     rows = format_count(sum(table.counts.values()), "row")
+    checks = describe_spot_checks(table).replace(" %", "\N{NO-BREAK SPACE}%")
+    later_table, path = _find_later_table(context, table.name)
+    replaced = ""
+    if later_table:
+        replaced = (
+            "This table was replaced: another table has since written its output, "
+            f"{sanitize_line(os.path.basename(path))}."
+        )
     # A page that shows the rows of one file must not get the numbers of the next.
     return {
         f"table-headline {table.source}": describe_open_rows(table.counts["open"]),
         f"table-counts {table.source}": f"{rows}: {table_status.format_row_counts(table)}",
+        f"table-checks {table.source}": checks,
+        f"table-offer {table.source}": _offer_spot_checks(table),
         "table-earlier": " ".join(table.earlier_inputs),
+        "table-replaced": replaced,
+        "table-later": later_table,
     }
 
 
@@ -168,4 +206,4 @@ def collect_live_values(context: Context, name: str) -> dict[str, str]:
             table = read_table_summary(child.space)
     except WaggleError:  # it was deleted, which the next decision or reload reports
         return {}
-    return _format_numbers(table) if table else {}
+    return _format_numbers(context, table) if table else {}

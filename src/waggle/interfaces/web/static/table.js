@@ -70,7 +70,8 @@ async function loadMoreRows() {
   const more = document.getElementById("more");
   if (!more || isLoading || list.querySelector("button:disabled")) return;
   isLoading = true;
-  const staying = [...list.children].filter((row) => list.dataset.list !== "review" || row.dataset.state !== "saved");
+  const keepsSavedRows = list.dataset.list === "approved";
+  const staying = [...list.children].filter((row) => keepsSavedRows || row.dataset.state !== "saved");
   const page = await fetchNewRows(new URL(more.href), staying.length - OVERLAP_ROWS);
   isLoading = false;
   const extent = document.getElementById("extent");
@@ -310,5 +311,5 @@ new ResizeObserver(() => {
   introHeight = intro.offsetHeight;
 }).observe(intro);
 
-dock.hidden = false;
+document.getElementById("controls").hidden = false;
 setCurrent(list.firstElementChild);
