@@ -131,7 +131,7 @@ def bound_wrong_rows(rows: int, checked: int, errors: int) -> int:
         return mean >= _EVIDENCE_RATIO * _ROUNDING_MARGIN * math.exp(own - largest)
 
     possible = range(errors + 1, errors + rows - checked + 1)
-    return errors + bisect_left(possible, True, key=is_ruled_out)
+    return errors + bisect_left(possible, x=True, key=is_ruled_out)
 
 
 def _log_choose(total: int, chosen: int) -> float:
