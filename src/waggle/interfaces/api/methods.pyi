@@ -144,7 +144,7 @@ class RaceOptions(TypedDict, total=False):
     limit: int | None
     budget: float | None
     share: str | None
-    labels_from: str | None
+    labels_from: str | Sequence[str]
 
 class _Effects:
     def __call__(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import warnings
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from typing import Any, cast
 
@@ -45,17 +45,21 @@ def convert_paths(
     )
 
 
-def convert_label_source(source: object) -> str | None:
-    """Return `labels_from` as an option. Raise `usage` if it is neither a path nor a name."""
-    if source is None:
-        return None
-    if not isinstance(source, str | os.PathLike):
-        raise WaggleError(
-            "usage",
-            f"labels cannot be taken from a {type(source).__name__}, so nothing was asked",
-            "Pass the path of an edited output, or the name of a table.",
-        )
-    return os.fspath(source)
+def convert_label_sources(given: object) -> list[str]:
+    """Return `labels_from` as an option. Raise `usage` unless it has only paths and names."""
+    if given is None:
+        return []
+    is_several = isinstance(given, Sequence) and not isinstance(given, str | bytes)
+    names = []
+    for source in cast("Sequence[object]", given) if is_several else [given]:
+        if not isinstance(source, str | os.PathLike):
+            raise WaggleError(
+                "usage",
+                f"labels cannot be taken from a {type(source).__name__}, so nothing was asked",
+                "Pass the path of an edited output, the name of a table, or a list of those.",
+            )
+        names.append(os.fspath(source))
+    return names
 
 
 def prepare_job(

@@ -13,6 +13,8 @@ from tests.integration.interfaces.api.test_table_labels import (
 )
 from tests.support.tables import build_rows, edit_output
 
+import waggle
+
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 THIRD = "Whose is it? {{text}}"
 
@@ -34,6 +36,25 @@ def list_copies(top):
 
 
 # --- earlier tables ------------------------------------------------------------------------------
+
+
+def test_every_run_names_the_labels_of_all_earlier_tables_until_they_are_taken(labeller, space):
+    first = labeller.run()
+    second = labeller.run(prompt=REWORDED)
+    labeller.run(prompt=THIRD)
+    space.approve(first.rows[0].task, text="sales")
+    space.approve(second.rows[1].task, text="support")
+    sources = [second.name, first.name]
+    for _ in range(2):
+        table, said = run_and_listen(labeller, prompt=THIRD)
+        assert (table.labels_offered, read_labels(table)) == (second.name, {})
+        assert len(said) == 3
+        assert f"`labels_from={sources!r}`" in said[-1]
+    assert read_labels(labeller.run(prompt=THIRD, labels_from=sources)) == {
+        0: "sales",
+        1: "support",
+    }
+    assert run_and_listen(labeller, prompt=THIRD)[1] == []
 
 
 def test_an_overruled_label_is_not_named_but_a_later_one_is(labeller, space):
@@ -85,6 +106,33 @@ def test_an_earlier_table_that_cannot_be_read_stops_no_run(labeller, top):
     listing.unlink()
     [warning] = run_and_listen(labeller, prompt=REWORDED)[1]
     assert first.name in warning
+
+
+# --- several sources -----------------------------------------------------------------------------
+
+
+def test_two_sources_that_disagree_on_a_row_give_it_no_label(labeller, top):
+    for changes in (
+        {"r0": "sales", "r1": "sales"},
+        {"r0": "support", "r1": "sales", "r2": "sales"},
+    ):
+        labeller.run()
+        labeller.edit(**changes)
+    table = labeller.run(labels_from=(top / "out.kept-1.csv", "out.csv", "out.csv"))
+    assert read_labels(table) == {1: "sales", 2: "sales"}
+    assert [item.row for item in table.labels_taken] == [2, 3]
+    assert [text.partition(", ")[2].partition(":")[0] for text in table.labels_not_taken] == [
+        'line 2 ("sales")',
+        'line 2 ("support")',
+    ]
+    assert read_labels(labeller.run(labels_from="out.kept-2.csv"))[0] == "support"
+
+
+@pytest.mark.parametrize("source", [7, b"out.csv", ["out.csv", None], [{"text": "ticket 0"}]])
+def test_a_source_that_is_neither_a_path_nor_a_name_is_refused(labeller, source):
+    with pytest.raises(waggle.WaggleError) as raised:
+        labeller.run(labels_from=source)
+    assert (raised.value.code, labeller.panel.asked) == ("usage", [])
 
 
 # --- the known column ----------------------------------------------------------------------------

@@ -187,13 +187,13 @@ class RaceRequest(Struct, frozen=True, kw_only=True):
         ),
     ] = None
     labels_from: Annotated[
-        str | None,
+        tuple[str, ...],
         opt(
             "with --rows, reuse the labels that you gave in an earlier table or typed into an "
-            "output file; give the table's name or the file",
+            "output file; give the table's name or the file (repeatable)",
             "SOURCE",
         ),
-    ] = None
+    ] = ()
 
 
 RACE_SCHEMA = RequestSchema("race", RaceRequest)

@@ -131,10 +131,10 @@ class TableOutput:
 
     # --- before anything is paid -----------------------------------------------------------------
 
-    def find_labels(self, labels_from: str | None, rows_path: str | None) -> None:
+    def find_labels(self, labels_from: Sequence[str], rows_path: str | None) -> None:
         """Read the labels of `labels_from`, and offer those that the output would lack."""
-        if labels_from is not None:
-            source = self._read_source(labels_from)
+        for name in dict.fromkeys(labels_from):
+            source = self._read_source(name)
             self._sources.append(source)
             self._note_labels(source, self._sort(source.found))
         has_ignored_answers = self._has_ignored_answers()
