@@ -1,4 +1,4 @@
-"""Replay tables on recorded answers of language models, and update the page."""
+"""Replay tables on recorded answers of language models, or check seeded ones. Update the page."""
 
 from __future__ import annotations
 
@@ -20,18 +20,28 @@ from bench.table_accuracy.recordings import (
     load_recordings,
 )
 from bench.table_accuracy.scores import format_scores, score_panel
+from bench.table_accuracy.seeded_checks import report_spot_checks
 
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench table-accuracy", description=__doc__)
-    parser.add_argument("data", type=Path, metavar="DATA_DIR", help=f"contains {DATA_FILE}")
+    source = parser.add_mutually_exclusive_group(required=True)
+    source.add_argument(
+        "data", nargs="?", type=Path, metavar="DATA_DIR", help=f"contains {DATA_FILE}"
+    )
+    source.add_argument(
+        "--spot-checks", action="store_true", help="measure the bound on wrong rows instead"
+    )
+    parser.add_argument("--tables", type=int, help="of each kind, with --spot-checks")
     parser.add_argument("--panels", type=int, default=100, help="of each kind (default: 100)")
     parser.add_argument("--known", type=int, default=100, help="known rows (default: 100)")
     parser.add_argument("--others", type=int, default=700, help="other rows (default: 700)")
     parser.add_argument("--seed", type=int, default=1, help="default: 1")
     parser.add_argument("--out", type=Path, default=get_page("table-accuracy"))
     options = parser.parse_args()
-    if not (options.data / DATA_FILE).is_file():
+    if options.tables is not None and not (options.spot_checks and options.tables > 0):
+        parser.error("--tables needs --spot-checks, and must be at least 1")
+    if options.data and not (options.data / DATA_FILE).is_file():
         parser.error(f"{options.data / DATA_FILE} does not exist")
     if options.panels < 2:
         parser.error("--panels must be at least 2, for a standard error")
@@ -65,9 +75,8 @@ def report_panels(recordings: Recordings, sizes: Sizes, seed: int) -> str:
     )
 
 
-def main() -> None:
-    """Check the replay against real tables, print its results, and write the page."""
-    options = parse_options()
+def replay_recordings(options: argparse.Namespace) -> str:
+    """Check the replay against real tables, and return the page's section with its results."""
     sizes = Sizes(panels=options.panels, known=options.known, others=options.others)
     recordings = load_recordings(options.data)
     if sizes.known + sizes.others > len(recordings.replies):
@@ -75,7 +84,16 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="waggle-") as directory:
         isolate_environment(Path(directory))
         verify_replay(recordings, sizes, options.seed)
-    section = report_panels(recordings, sizes, options.seed)
+    return report_panels(recordings, sizes, options.seed)
+
+
+def main() -> None:
+    """Print the results, and write the page."""
+    options = parse_options()
+    if options.spot_checks:
+        section = report_spot_checks(options.seed, options.tables)
+    else:
+        section = replay_recordings(options)
     print(section)
     write_results_section(options.out, section)
 
