@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from pathlib import Path
 
+import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, Route, expect
 from tests.support.web.fixtures import PASSPHRASE, WAIT_TIMEOUT_MS, WebProject, expect_action_result
@@ -159,6 +160,7 @@ def test_random_checks_follow_the_open_rows_and_bound_the_wrong_ones(
     assert Axe().run(page).violations_count == 0
 
 
+@pytest.mark.filterwarnings("ignore:waggle saved a copy")
 def test_an_open_page_says_that_a_later_table_has_replaced_its_output(
     web_project: WebProject, page: Page, tmp_path: Path
 ) -> None:
