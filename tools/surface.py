@@ -267,7 +267,9 @@ def find_breaking_changes(saved: Iterable[str], current: Iterable[str]) -> list[
 
 
 def _has_equivalent_line(line: str, current_lines: set[str]) -> bool:
-    """Return whether a type was `any` and is specific now."""
+    """Return whether an option can now be repeated, or a type was `any` and is specific now."""
+    if f"{line} many times" in current_lines:
+        return True
     return line.endswith(": any") and _has_subject(line.removesuffix(": any"), current_lines)
 
 

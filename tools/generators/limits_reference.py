@@ -30,6 +30,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
             "A task file": "workqueue.taskfile.limits:FILE_BYTES_MAX",
             "Tasks in a task file": "workqueue.taskfile.limits:TASKS_MAX",
             "The file of a table": "agents.tables.input_rows:TABLE_BYTES_MAX",
+            "A workbook, unpacked": "agents.tables.workbooks.package:UNPACKED_BYTES_MAX",
             "Rows of a table": "agents.tables.input_rows:TABLE_ROWS_MAX",
             "Cells of a table": "agents.tables.input_rows:TABLE_CELLS_MAX",
         },

@@ -23,6 +23,7 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -30,6 +31,7 @@ from tests.support import model_server
 from tests.support.docs.console_examples import (
     BLOCK,
     DOCUMENTS,
+    EXAMPLES,
     FORGE_TUTORIAL,
     PLATFORM_TUTORIAL,
     ShellSession,
@@ -38,6 +40,10 @@ from tests.support.docs.console_examples import (
     shell_session,
 )
 from tests.support.hints import list_unexplained_ids
+from tests.support.workbooks import edit_workbook, read_records
+
+from waggle.agents.tables.spot_checks import list_rows_to_check
+from waggle.agents.tables.table_result import DecidedRow
 
 __all__ = ["shell_session"]
 
@@ -78,11 +84,41 @@ def test_table_tutorial_output_matches(shell_session: ShellSession) -> None:
             team = "billing"
         return model_server.text(json.dumps({"value": team, "confidence": 80}))
 
+    text = DOCUMENTS[TABLE_TUTORIAL].read_text()
+    first_run, review, correction = re.split(
+        "## Settle the open rows|## Correct the workbook", text
+    )
+    directory = shell_session.directory
+    shutil.copy(EXAMPLES / "tickets.xlsx", directory)
     models = model_server.Ollama(["smollm2", "llama3.2", "qwen2.5:1.5b"])
     with model_server.run_model_server(models, reply) as server:
         shell_session.env["OLLAMA_HOST"] = server.url
-        run_examples(shell_session, TABLE_TUTORIAL, DOCUMENTS[TABLE_TUTORIAL].read_text())
-    assert len(server.chat_requests) == (6 * 3 + 4 * 2) + (6 * 3 + 2 * 2)
+        run_examples(shell_session, TABLE_TUTORIAL, first_run)
+        review_as_in_the_tutorial(shell_session)
+        run_examples(shell_session, TABLE_TUTORIAL, review)
+        assert len(server.chat_requests) == 6 * 3 + 34 * 2
+        edit_workbook(directory / "labelled.xlsx", "Tickets", {"E8": "billing"})
+        run_examples(shell_session, TABLE_TUTORIAL, correction)
+    answers = [row["answer"] for row in read_records(directory / "labelled.xlsx", "Tickets")]
+    assert answers[6:9] == ["billing", "sales", "support"]
+
+
+def review_as_in_the_tutorial(shell_session: ShellSession) -> None:
+    """Give the approvals that the page gives. tests/e2e/web follows its lists in a browser."""
+    records = read_records(shell_session.directory / "labelled.xlsx", "Tickets")
+    rows = [
+        DecidedRow(
+            number=n, status=row["answer_status"], value=row["answer"], task=row["answer_task"]
+        )
+        for n, row in enumerate(records, 2)
+    ]
+    checked = list_rows_to_check(rows)[:20]
+    answers = {row.task: row.value for row in checked} | {rows[8].task: "support"}
+    wrong = next(row for row in checked if row.value == "support" and row.number != 8)
+    answers[wrong.task] = "sales"
+    commands = [f"waggle approve {task} --text {answer}" for task, answer in answers.items()]
+    printed = shell_session.run(" && ".join(commands))
+    assert shell_session.status == 0, printed
 
 
 def test_expected_documents_exist() -> None:

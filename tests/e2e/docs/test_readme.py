@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -19,12 +20,14 @@ import pytest
 from tests.support import model_server, model_vendors
 from tests.support.docs.console_examples import (
     DOCS,
+    EXAMPLES,
     ShellSession,
     run_examples,
     run_until_command,
     shell_session,
 )
 from tests.support.race.workspace import wait_until
+from tests.support.workbooks import read_records
 
 __all__ = ["shell_session"]
 
@@ -155,8 +158,7 @@ def run_table(shell: ShellSession, block: str) -> None:
         team = "billing" if "invoice" in request.prompt else "support"
         return model_server.text(json.dumps({"value": team, "confidence": 80}))
 
-    tickets = "text,team\nMy invoice is wrong,billing\nIt crashes,support\nSend an invoice,\n"
-    create_repository(shell, {"tickets.csv": tickets})
+    shutil.copy(EXAMPLES / "tickets.xlsx", shell.cwd)
     *commands, web = split_commands(block)
     with (
         pytest.MonkeyPatch.context() as patch,
@@ -170,7 +172,8 @@ def run_table(shell: ShellSession, block: str) -> None:
             run_successfully(shell, command)
     for server in (vendors.servers["anthropic"], vendors.servers["google"], ollama):
         assert len(server.chat_requests) >= 2, "each model answers the known rows"
-    assert "billing" in (shell.cwd / "labels.csv").read_text().splitlines()[-1]
+    rows = read_records(shell.cwd / "labelled.xlsx", "Tickets")
+    assert {row["answer"] for row in rows[6:] if "invoice" in row["text"]} == {"billing"}
     run_until_output(shell, web, "http://")
 
 

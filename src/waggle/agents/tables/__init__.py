@@ -1,5 +1,7 @@
 """One question for each row of a table. Each row is a step (agents/steps).
 
+table_file        reads the rows from a file in any format
+workbooks/        reads a sheet of an Excel workbook, and copies the workbook with the answers
 input_rows        reads the rows from CSV, JSON Lines or mappings
 template          the question, with its `{{column}}` placeholders
 known_answers     reads the answers that the user already has, and compares samples with them
@@ -10,6 +12,7 @@ table_store       creates and deletes the repository of a table
 labels            turns a person's labels into approvals
 label_sources     finds those labels in another table, or in an edited output
 saved_rows        tells a person's answers in an output from waggle's
+known_cells       finds labels in the known column of an output
 saved_cells       tells an edit from what a spreadsheet does to a cell
 renamed_agents    the samples that a model has given under another name
 row_sampler       asks the agents about one row

@@ -10,19 +10,23 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from decimal import Decimal
 from functools import partial
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.agents.tables.template import normalize_column
 from waggle.base.errors import InvalidError, WaggleError
 from waggle.base.utils import csv_records
 from waggle.base.utils.csv_records import CsvQuoteError, CsvRecord
 from waggle.base.utils.parsing import parse_nested
-from waggle.base.utils.text import format_truncated_list, sanitize_line
+from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.base.utils.text_encodings import decode_saved_text, list_decoding_warnings
 from waggle.core.votes.json_values import format_json
+
+if TYPE_CHECKING:
+    from waggle.agents.tables.workbooks.sheet_table import SheetOrigin
 
 TABLE_BYTES_MAX = 64 * 1024 * 1024
 TABLE_ROWS_MAX = 200_000
@@ -52,6 +56,8 @@ class InputRow(Struct, frozen=True, gc=False):
     """Where it is, such as `line 7`."""
     problem: str = ""
     """Why it cannot be asked."""
+    blank_rows_above: int = 0
+    """How many lie between it and the row before. An output keeps them, so that rows line up."""
 
 
 class InputTable(Struct, frozen=True):
@@ -63,6 +69,8 @@ class InputTable(Struct, frozen=True):
     rows: Sequence[InputRow]
     warnings: Sequence[str] = ()
     """What was guessed in reading them."""
+    origin: SheetOrigin | None = None
+    """Where they are in their workbook, if they come from one."""
 
     def find_column(self, name: str) -> int:
         """Return the index of the column `name`. Raise `invalid` unless exactly one has it."""
@@ -92,15 +100,15 @@ def read_cell_text(value: object) -> str:
 
 
 def parse_table(name: str, data: bytes, needed: Sequence[str]) -> InputTable:
-    """Return the rows in the `data` of the file `name`, which has the columns `needed`.
+    """Return the rows in the `data` of the text file `name`, which has the columns `needed`.
 
     Raise `invalid` or `limit`.
     """
-    hint = "Save it as CSV or JSON Lines."
+    hint = "Save it as CSV or JSON Lines, or as a workbook whose name ends in .xlsx."
     text, encoding = decode_saved_text(name, data, binary_hint=hint, has_raw_cells=True)
     table = _parse_text(name, text.removeprefix("\ufeff"), needed)
     warnings = (*list_decoding_warnings(name, text, encoding), *table.warnings)
-    return msgspec.structs.replace(table, warnings=warnings)
+    return replace(table, warnings=warnings)
 
 
 def _parse_text(name: str, text: str, needed: Sequence[str]) -> InputTable:
@@ -126,6 +134,12 @@ def convert_mappings(rows: Iterable[object]) -> InputTable:
     return _collect_mappings("Python input", numbered, converts_values=True)
 
 
+def format_columns(columns: Sequence[str]) -> str:
+    """Return the names among `columns` for a message."""
+    names = [repr(sanitize_line(column, 40)) for column in columns if column.strip()]
+    return format_truncated_list(names, COLUMNS_SHOWN_MAX, 600)
+
+
 def _refuse(source: str, problem: str, next_step: str) -> WaggleError:
     return UnreadableRowsError(f"{source} {problem}", next_step)
 
@@ -133,15 +147,15 @@ def _refuse(source: str, problem: str, next_step: str) -> WaggleError:
 def _build_column_error(
     source: str, name: str, columns: Sequence[str], advice: str = ""
 ) -> WaggleError:
-    names = [repr(sanitize_line(column, 40)) for column in columns if column.strip()]
-    listed = format_truncated_list(names, COLUMNS_SHOWN_MAX, 600)
+    listed = format_columns(columns)
     next_step = "Give it a header with the names of the columns, and some rows."
-    if names:
+    if listed:
         next_step = f"Its columns are {listed}. Use one of those, or add the column.{advice}"
     return _refuse(source, f"has no column {name!r}", next_step)
 
 
-def _require_size(source: str, rows: int, columns: int) -> None:
+def require_size(source: str, rows: int, columns: int) -> None:
+    """Raise `limit` if a table with so many `rows` and `columns` is too large."""
     for count, limit, unit in (
         (rows, TABLE_ROWS_MAX, "rows"),
         (rows * columns, TABLE_CELLS_MAX, "cells"),
@@ -191,7 +205,7 @@ def _collect_mappings(
             problem = f"has a value of type {type(item).__name__} as {place}, where a row should be"
             raise _refuse(source, problem, "Give each row as an object with named fields.")
         indexes = [columns.setdefault(str(name), len(columns)) for name in item]
-        _require_size(source, len(partial_rows) + 1, len(columns))
+        require_size(source, len(partial_rows) + 1, len(columns))
         cells: list[object] = [None] * len(columns)
         for index, value in zip(indexes, item.values(), strict=True):
             cells[index] = convert_to_json(value) if converts_values else value
@@ -204,7 +218,7 @@ def _collect_mappings(
 
 
 def _convert_frame(source: str, frame: Any) -> InputTable:  # noqa: ANN401 - pandas or Polars
-    _require_size(source, *frame.shape)
+    require_size(source, *frame.shape)
     if hasattr(frame, "iter_rows"):
         tuples = frame.iter_rows()
     else:
@@ -247,12 +261,23 @@ def _convert_foreign_value(value: object) -> object:
 def _parse_csv(source: str, text: str, needed: Sequence[str]) -> InputTable:
     header = _find_header(source, text, needed)
     records, warnings = _read_records(source, text, header)
-    _require_size(source, len(records), len(header.cells))
+    require_size(source, len(records), len(header.cells))
     names = [name.strip() for name in header.cells]
-    # Exports that were joined repeat the header. In a single column, that can be an ordinary row.
-    if len(names) > 1:
-        records = [record for record in records if record.cells != header.cells]
-    rows = [_read_record(record, len(names)) for record in records]
+    blank_rows = csv_records.count_blank_rows(text, header, records)
+    rows = []
+    repeated_lines = []
+    for record, blank_rows_above in zip(records, blank_rows, strict=True):
+        # Exports that were joined repeat the header. In a single column, that can be a row.
+        if len(names) > 1 and record.cells == header.cells:
+            repeated_lines.append(record.line)
+        else:
+            rows.append(_read_record(record, len(names), blank_rows_above))
+    if repeated_lines:
+        warnings.append(
+            f"waggle skipped {format_count(len(repeated_lines), 'repetition')} of the header in "
+            f"{source}, starting on line {repeated_lines[0]}. The output lacks those lines, so do "
+            "not paste its columns beside the rows of the input."
+        )
     if csv_records.has_titles(text, header):
         warnings.append(
             f"waggle found the column names of {source} on line {header.line}, and skipped the "
@@ -264,7 +289,7 @@ def _parse_csv(source: str, text: str, needed: Sequence[str]) -> InputTable:
         if name or any(str(row.cells[index]).strip() for row in rows)
     ]
     if len(kept) < len(names):  # a spreadsheet saves the empty columns around a table
-        rows = [InputRow([row.cells[i] for i in kept], row.place, row.problem) for row in rows]
+        rows = [replace(row, cells=[row.cells[index] for index in kept]) for row in rows]
     return InputTable(source, [names[index] for index in kept], rows, warnings)
 
 
@@ -304,7 +329,7 @@ def _read_records(source: str, text: str, header: CsvRecord) -> tuple[list[CsvRe
 def _read_quoted_records(source: str, text: str, header: CsvRecord) -> list[CsvRecord]:
     if len(header.cells) == 1:
         header = _choose_absent_separator(text, header)
-    _require_size(source, 1, text.count(header.separator))
+    require_size(source, 1, text.count(header.separator))
     found = csv_records.iter_records(text, header.separator, header.last_line)
     return list(islice(found, TABLE_ROWS_MAX + 1))
 
@@ -412,11 +437,11 @@ def _choose_absent_separator(text: str, header: CsvRecord) -> CsvRecord:
     for separator in csv_records.SEPARATORS:
         records = csv_records.iter_records(text, separator, header.last_line)
         if all(len(record.cells) == 1 for record in records):
-            return msgspec.structs.replace(header, separator=separator)
+            return replace(header, separator=separator)
     return header
 
 
-def _read_record(record: CsvRecord, width: int) -> InputRow:
+def _read_record(record: CsvRecord, width: int, blank_rows_above: int) -> InputRow:
     cells = record.cells
     problem = ""
     if any(map(str.strip, cells[width:])):
@@ -428,4 +453,4 @@ def _read_record(record: CsvRecord, width: int) -> InputRow:
         cells = [*cells[: width - 1], record.separator.join(cells[width - 1 :])]
     cells = [csv_records.remove_formula_guard(cell) for cell in cells[:width]]
     cells += [""] * (width - len(cells))
-    return InputRow(cells, f"line {record.line}", problem)
+    return InputRow(cells, f"line {record.line}", problem, blank_rows_above)

@@ -39,7 +39,9 @@ class KnownCells:
         if self._column and find_output_prefix(plan.table, self._column) is None:
             self._input_index = plan.table.find_column(self._column)
             name = plan.table.columns[self._input_index]
-            if name.partition(".")[0] == ANSWER_COLUMN:  # that one has the models' answers
+            # A column with that name has the models' answers. A workbook also ignores its case.
+            is_renamed = RENAMED_PREFIX + name in output.columns and name not in output.columns
+            if is_renamed or name.partition(".")[0] == ANSWER_COLUMN:
                 name = RENAMED_PREFIX + name
             if name in output.columns:
                 self._output_index = output.columns.index(name)

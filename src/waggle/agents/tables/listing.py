@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from waggle.base.utils import local_files
 
-RULES_VERSION = 8
+RULES_VERSION = 9
 """Raise this when the same log and listing give other records of rows, or another summary."""
 
 
@@ -20,6 +20,8 @@ class ListedRow(Struct, frozen=True, array_like=True, gc=False):
     """Its known answer, as JSON."""
     problem: str = ""
     """Why the last run could not ask about it, or not every agent."""
+    sheet_row: int = 0
+    """Its number in its workbook, if it comes from one."""
 
 
 class EarlierInput(Struct, frozen=True):
@@ -73,6 +75,10 @@ class TableListing(Struct, frozen=True, kw_only=True):
     earlier_inputs: list[EarlierInput] = []
     left_out: dict[str, LeftOutAgent] = {}
     """By name, also for the agents that this run was not given."""
+
+    def get_shown_number(self, index: int) -> int:
+        """Return the number by which messages name the row with `index`."""
+        return self.rows[index].sheet_row or index + 1
 
     def list_steps(self) -> list[str]:
         """Return the steps whose records a report needs."""

@@ -8,7 +8,6 @@ import shutil
 import tempfile
 from collections.abc import Callable
 
-from waggle.agents.tables.output_rows import OUTPUT_SUFFIXES
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import fsync_directory, open_atomic_write, read_file
 
@@ -16,13 +15,6 @@ from waggle.base.utils.files import fsync_directory, open_atomic_write, read_fil
 def require_writable_output(path: str, source_path: str | None) -> None:
     """Raise `usage` or `environment` unless `replace_output` can replace the file at `path`."""
     name = os.path.basename(path)
-    if not name.lower().endswith(OUTPUT_SUFFIXES):
-        raise WaggleError(
-            "usage",
-            f"waggle cannot tell from the name {name} in which format to write the output; no "
-            "model was asked",
-            f"Give the output a name that ends in one of {', '.join(OUTPUT_SUFFIXES)}.",
-        )
     exists = os.path.exists(path)
     if exists and source_path and os.path.samefile(path, source_path):
         raise WaggleError(

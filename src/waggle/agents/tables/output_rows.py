@@ -1,4 +1,4 @@
-"""Encodes the rows of a table with their answers, as CSV or JSON Lines. Pure."""
+"""Encodes the rows of a table with their answers, as CSV, JSON Lines or a workbook. Pure."""
 
 from __future__ import annotations
 
@@ -6,23 +6,32 @@ import codecs
 import csv
 import io
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import repeat
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
 from waggle.agents.tables.input_rows import JSON_LINES_SUFFIXES, InputTable, format_cell
+from waggle.agents.tables.table_file import WORKBOOK_SUFFIXES
 from waggle.agents.tables.table_result import DecidedRow
+from waggle.base.errors import WaggleError
 from waggle.base.utils.csv_records import add_formula_guard
 from waggle.core.votes.json_values import format_json
 from waggle.core.votes.record_fields import list_record_fields
+
+if TYPE_CHECKING:
+    from waggle.agents.tables.workbooks.answer_copy import AnswerCopy
+    from waggle.agents.tables.workbooks.sheet_table import SheetOrigin
 
 ANSWER_COLUMN = "answer"
 STATUS_COLUMN = "answer_status"
 VOTES_COLUMN = "answer_votes"
 TASK_COLUMN = "answer_task"
+EXPLANATION_COLUMN = "answer_explanation"
 RENAMED_PREFIX = "input."
 _SEPARATORS_BY_SUFFIX = {".csv": ",", ".tsv": "\t"}
-OUTPUT_SUFFIXES = (*_SEPARATORS_BY_SUFFIX, *JSON_LINES_SUFFIXES)
+_TEXT_SUFFIXES = (*_SEPARATORS_BY_SUFFIX, *JSON_LINES_SUFFIXES)
 _STATE_COLUMNS = (STATUS_COLUMN, VOTES_COLUMN, TASK_COLUMN)
 
 
@@ -32,35 +41,104 @@ class EncodedRows(Struct, frozen=True):
     data: bytes
     guarded_cells: int = 0
     """How many cells have got an apostrophe against formulas."""
+    place: str = ""
+    """Where the answers are, if it is a workbook."""
+    warnings: Sequence[str] = ()
+
+
+class _AnswerColumns:
+    """The columns that an output adds for `rows`."""
+
+    def __init__(self, rows: Sequence[DecidedRow], schema: str, *, explains: bool) -> None:
+        self._fields = _list_fields(rows, schema)
+        self._explains = explains
+        has_plain_values = any(not isinstance(row.value, dict | None) for row in rows)
+        self._has_answer_column = has_plain_values or not self._fields
+        self.names = [f"{ANSWER_COLUMN}.{field}" for field in self._fields]
+        if self._has_answer_column:
+            self.names.insert(0, ANSWER_COLUMN)
+        self.names += _STATE_COLUMNS
+        if explains:
+            self.names.append(EXPLANATION_COLUMN)
+
+    def list_cells(self, row: DecidedRow) -> list[object]:
+        """Return the JSON value of each column for `row`."""
+        is_spread = bool(self._fields) and isinstance(row.value, dict)
+        cells = [row.value.get(field) if is_spread else None for field in self._fields]
+        if self._has_answer_column:
+            cells.insert(0, None if is_spread else row.value)
+        # A spreadsheet would read 2/3 or 2:1 as a date or a time.
+        votes = f"{row.votes} of {row.samples}" if row.samples else ""
+        cells += [row.status, votes, row.task]
+        if self._explains:
+            # The reason for another answer would mislead, as on a row that a person has corrected.
+            own = (answer.explanation for answer in row.answers if answer.value == row.value)
+            cells.append(next(own, ""))
+        return cells
+
+
+def check_output_format(path: str, table: InputTable, schema: str, *, explains: bool) -> list[str]:
+    """Return the warnings about writing `table` to `path`. Raise if that cannot be done."""
+    name = os.path.basename(path)
+    suffix = _get_suffix(name)
+    if suffix in _TEXT_SUFFIXES:
+        return []
+    # Macros, for example, are valid only in a workbook whose name allows them.
+    if table.origin and suffix == _get_suffix(table.origin.file_name):
+        columns = _AnswerColumns((), schema, explains=explains)
+        return _prepare_copy(table, table.origin, columns.names).warnings
+    problem = f"waggle cannot tell from the name {name} in which format to write the output"
+    if suffix in WORKBOOK_SUFFIXES:
+        problem = (
+            f"waggle cannot write {name}, because it writes a workbook only as a copy of the "
+            f"input, and the input is not an {suffix} workbook"
+        )
+    suffixes = list(_TEXT_SUFFIXES)
+    if table.origin:
+        suffixes.insert(0, _get_suffix(table.origin.file_name))
+    next_step = f"Give the output a name that ends in one of {', '.join(suffixes)}."
+    raise WaggleError("usage", f"{problem}; no model was asked", next_step)
 
 
 def encode_rows(
-    path: str, table: InputTable, rows: Sequence[DecidedRow], schema: str
+    path: str, table: InputTable, rows: Sequence[DecidedRow], schema: str, *, explains: bool = False
 ) -> EncodedRows:
     """Return `table` with the answers in `rows`, in the format that the name of `path` gives."""
-    fields = _list_fields(rows, schema)
-    added = [f"{ANSWER_COLUMN}.{field}" for field in fields]
-    has_plain_values = any(not isinstance(row.value, dict | None) for row in rows)
-    has_answer_column = has_plain_values or not fields
-    if has_answer_column:
-        added.insert(0, ANSWER_COLUMN)
-    added += _STATE_COLUMNS
-    header = [*_rename_columns(table.columns, added), *added]
+    columns = _AnswerColumns(rows, schema, explains=explains)
+    suffix = _get_suffix(path)
+    if table.origin and suffix in WORKBOOK_SUFFIXES:
+        copy = _prepare_copy(table, table.origin, columns.names)
+        data = copy.encode(map(columns.list_cells, rows))
+        return EncodedRows(data, place=copy.describe_place(), warnings=copy.warnings)
+    header = [*_rename_columns(table.columns, columns.names), *columns.names]
 
-    def iter_lines() -> Iterator[list[object]]:
+    def iter_lines(*, keeps_blank_rows: bool) -> Iterator[list[object]]:
         for given, row in zip(table.rows, rows, strict=True):
-            is_spread = bool(fields) and isinstance(row.value, dict)
-            answer = [row.value.get(field) if is_spread else None for field in fields]
-            if has_answer_column:
-                answer.insert(0, None if is_spread else row.value)
-            # A spreadsheet would read 2/3 or 2:1 as a date or a time.
-            votes = f"{row.votes} of {row.samples}" if row.samples else ""
-            yield [*given.cells, *answer, row.status, votes, row.task]
+            if keeps_blank_rows and given.blank_rows_above:
+                yield from repeat([""] * len(header), given.blank_rows_above)
+            yield [*given.cells, *columns.list_cells(row)]
 
-    suffix = os.path.splitext(path)[1].lower()
     if suffix in _SEPARATORS_BY_SUFFIX:
-        return _encode_csv(header, iter_lines(), _SEPARATORS_BY_SUFFIX[suffix])
-    return EncodedRows(_encode_json_lines(header, iter_lines()))
+        return _encode_csv(header, iter_lines(keeps_blank_rows=True), _SEPARATORS_BY_SUFFIX[suffix])
+    return EncodedRows(_encode_json_lines(header, iter_lines(keeps_blank_rows=False)))
+
+
+def _get_suffix(path: str) -> str:
+    return os.path.splitext(path)[1].lower()
+
+
+def _prepare_copy(table: InputTable, origin: SheetOrigin, added: Sequence[str]) -> AnswerCopy:
+    from waggle.agents.tables.workbooks.answer_copy import AnswerCopy  # few runs need it
+
+    # Excel takes names that differ only in case for the same. No other column of hers is renamed.
+    clashing = set(map(str.casefold, added))
+    taken = clashing.union(map(str.casefold, table.columns))
+    renamed = {}
+    for column, name in zip(origin.columns, table.columns, strict=True):
+        # When the output is read again, any such column would pass for a part of the answer.
+        if name.casefold() in clashing or name.casefold().partition(".")[0] == ANSWER_COLUMN:
+            renamed[column] = _find_free_name(name, taken, str.casefold)
+    return AnswerCopy(origin, added, renamed)
 
 
 def _list_fields(rows: Sequence[DecidedRow], schema: str) -> list[str]:
@@ -75,14 +153,15 @@ def _list_fields(rows: Sequence[DecidedRow], schema: str) -> list[str]:
 def _rename_columns(columns: Sequence[str], added: Sequence[str]) -> list[str]:
     """Return the input's `columns`, with a prefix on each whose name is taken."""
     taken = set(added)
-    names = []
-    for column in columns:
-        name = column
-        while name in taken:
-            name = RENAMED_PREFIX + name
-        taken.add(name)
-        names.append(name)
-    return names
+    return [_find_free_name(column, taken, str) for column in columns]
+
+
+def _find_free_name(name: str, taken: set[str], normalize: Callable[[str], str]) -> str:
+    """Return `name` with as many prefixes as it needs, and add that to those that are `taken`."""
+    while normalize(name) in taken:
+        name = RENAMED_PREFIX + name
+    taken.add(normalize(name))
+    return name
 
 
 def _encode_csv(

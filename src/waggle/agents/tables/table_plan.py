@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import cache
+from itertools import islice
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -33,6 +34,11 @@ from waggle.core.votes.record_fields import list_record_fields
 
 FUNCTION_IDENTITY = "function"
 """Stands for what shapes the answers of a function, of which waggle knows only the name."""
+CELLS_EXAMINED_MAX = 100
+_PICTURE_SUFFIXES = (
+    ".avif", ".bmp", ".gif", ".heic", ".jpeg", ".jpg", ".pdf", ".png", ".svg", ".tif", ".tiff",
+    ".webp",
+)  # fmt: skip
 
 
 class TableRequest(Struct, frozen=True, kw_only=True):
@@ -91,6 +97,24 @@ class TablePlan:
         title = " ".join(self.template.extract_row_text(prompt)[:1000].split())
         return set_step_text(replace(self.body, attempts=attempts), prompt, title)
 
+    def list_warnings(self) -> list[str]:
+        """Return why the models may not get from the rows what the user expects."""
+        warnings = []
+        for index in self._indexes.values():
+            cells = filter(None, (read_cell_text(row.cells[index]) for row in self.table.rows))
+            first = list(islice(cells, CELLS_EXAMINED_MAX))
+            names = [cell for cell in first if _is_picture_name(cell)]
+            if 2 * len(names) > len(first):
+                warnings.append(
+                    f"The column {sanitize_line(self.table.columns[index], 40)!r} seems to hold "
+                    f"the names of images or PDF files, such as {quote_untrusted(names[0], 80)}. "
+                    "waggle sends the models only the text of a cell, so a model that it calls "
+                    "directly sees that name, and not the file. If the prompt asks about what is "
+                    "in those files, stop this run with Ctrl-C, and put their text or a "
+                    "description into a column."
+                )
+        return warnings
+
     def _read_cells(self, row: InputRow) -> dict[str, str]:
         return {name: read_cell_text(row.cells[index]) for name, index in self._indexes.items()}
 
@@ -101,6 +125,10 @@ class TablePlan:
         counted_fields = []
         if field:
             counted_fields = list(self.body.vote_on) or list_record_fields(self.body.schema)
+        rows = _settle_equal_rows(list(map(self._list_row, self.table.rows, known, strict=True)))
+        if origin := self.table.origin:
+            pairs = zip(rows, origin.rows, strict=True)
+            rows = [replace(row, sheet_row=place.number) for row, place in pairs]
         return TableListing(
             name=TABLE_PREFIX + identity[:TABLE_HASH_CHARS],
             question=request.step.prompt,
@@ -112,7 +140,7 @@ class TablePlan:
             compared_fields=(field,) if field else self.body.vote_on,
             has_other_evidence=request.step.check is not None or request.step.has_judge,
             agents=_identify_agents(self.agents),
-            rows=_settle_equal_rows(list(map(self._list_row, self.table.rows, known, strict=True))),
+            rows=rows,
             options=_identify_endpoints(self.agents),
             known_field=field,
             voted_fields=tuple(name for name in counted_fields if name != field),
@@ -154,6 +182,12 @@ class TablePlan:
                     "Correct that cell, or leave it empty.",
                 ) from error
         return answers, known_format.field
+
+
+def _is_picture_name(cell: str) -> bool:
+    """Return whether `cell` is the path or the address of an image or a PDF file."""
+    path = cell.partition("?")[0] if "://" in cell else cell
+    return "\n" not in cell and path.lower().endswith(_PICTURE_SUFFIXES)
 
 
 def _settle_equal_rows(rows: list[ListedRow]) -> list[ListedRow]:

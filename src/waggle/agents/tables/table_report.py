@@ -216,7 +216,7 @@ class TableStanding:
         scores = track_record.score_classes(classes, self.outcomes, results)
         scored_classes = {score.name for score in scores}
         missing = tuple(name for name in classes if name not in scored_classes)
-        overruled = (n for n, row in enumerate(listing.rows, 1) if self._is_approval_overruled(row))
+        overruled = (n for n, row in enumerate(listing.rows) if self._is_approval_overruled(row))
         estimate = track_record.estimate_accuracy(results)
         steps = (listing.rows[row.number - 1].step for row in rows if row.status == "decided")
         decided = [self._records[step] for step in steps]
@@ -236,14 +236,14 @@ class TableStanding:
             decided_otherwise=off_order,
             has_schema=bool(listing.schema),
             has_other_evidence=listing.has_other_evidence,
-            problems=_list_commonest_problems(rows),
+            problems=_list_commonest_problems(listing, rows),
             tokens=total.tokens,
             cost_microusd=total.cost_microusd,
             is_complete=all(map(_is_settled, rows[: listing.limit])),
             classes=scores,
             missing_classes=missing,
             scores_from=listing.remembered_source,
-            overruled_approvals=tuple(overruled),
+            overruled_approvals=tuple(map(listing.get_shown_number, overruled)),
             ignored_decisions=(*ignored, *self._list_disputes()),
             earlier_inputs=tuple(self._describe_earlier_inputs()),
             self_agreed=sum(record.has_self_agreement for record in decided),
@@ -274,9 +274,10 @@ class TableStanding:
 
     def _list_disputes(self) -> list[str]:
         sentences: dict[str, str] = {}
-        for number, row in enumerate(self._listing.rows, 1):
+        for index, row in enumerate(self._listing.rows):
             record = self._records.get(row.step)
             if record and record.dispute:
+                number = self._listing.get_shown_number(index)
                 sentences.setdefault(
                     row.step,
                     f"The approved answer of row {number} is in question. {record.dispute}",
@@ -328,6 +329,7 @@ class TableStanding:
             answers=answers,
             task=record.task if record else "",
             problem=self._explain_problem(status, row, record),
+            sheet_row=row.sheet_row,
         )
 
     def _explain_problem(self, status: RowStatus, row: ListedRow, record: RowRecord | None) -> str:
@@ -429,10 +431,14 @@ def _is_settled(row: DecidedRow) -> bool:
     return row.status in SETTLED_STATUSES and not row.problem
 
 
-def _list_commonest_problems(rows: Sequence[DecidedRow]) -> tuple[RowProblem, ...]:
+def _list_commonest_problems(
+    listing: TableListing, rows: Sequence[DecidedRow]
+) -> tuple[RowProblem, ...]:
     failed = group_by((row for row in rows if row.problem), lambda row: row.problem)
     problems = [
-        RowProblem(problem=problem, rows=len(group), first=group[0].number)
+        RowProblem(
+            problem=problem, rows=len(group), first=listing.get_shown_number(group[0].number - 1)
+        )
         for problem, group in failed.items()
     ]
     problems.sort(key=lambda item: -item.rows)

@@ -40,6 +40,8 @@ class DecidedRow(Model, frozen=True, kw_only=True, gc=False):
     """The row's question, which commands such as `choose` and `approve` take."""
     problem: str = ""
     """Why it has failed, has not scored every agent, or has no `value` of the requested type."""
+    sheet_row: int = 0
+    """Its number in its workbook, or 0. Messages and a summary then name it by that number."""
 
 
 class AgentScore(Model, frozen=True, kw_only=True):
@@ -180,6 +182,8 @@ class TableSummary(Model, frozen=True, kw_only=True):
     """Why the run did not ask about all rows, with the next step."""
     out: str = ""
     """The file that the run has written."""
+    answers_in: str = ""
+    """Where the answers are in that file if it is a workbook, with the columns and the sheet."""
     shared_with: str = ""
     """The remote that has received the table in this run."""
     not_shared: str = ""

@@ -5,8 +5,8 @@ from __future__ import annotations
 import csv
 import io
 import re
-from collections.abc import Iterator
-from itertools import islice
+from collections.abc import Iterator, Sequence
+from itertools import islice, pairwise
 
 from msgspec import Struct
 
@@ -87,6 +87,16 @@ def split_at_tabs(text: str, skipped_lines: int) -> Iterator[CsvRecord]:
         if line.strip():
             cells = [cell.lstrip(" ") for cell in line.rstrip("\r\n").split("\t")]
             yield CsvRecord(number, number, "\t", cells)
+
+
+def count_blank_rows(text: str, header: CsvRecord, records: Sequence[CsvRecord]) -> list[int]:
+    """Return how many blank rows of `text` are directly above each of its `records`."""
+    gaps = [record.line - above.last_line - 1 for above, record in pairwise([header, *records])]
+    # A program that doubles its line endings puts an empty line after every row, also a blank one.
+    after_header = "".join(list_first_lines(text)[header.last_line :][:1])
+    if not after_header.strip("\r\n") and all(gap % 2 for gap in gaps):
+        return [gap // 2 for gap in gaps]
+    return gaps
 
 
 def add_formula_guard(cell: str) -> str:

@@ -126,22 +126,24 @@ class OptionGroup(Struct, frozen=True):
 
 _TABLE_EXAMPLE = (
     'waggle race "Which team handles this ticket? {{text}}" \\\n'
-    "    --rows tickets.csv --out labels.csv \\\n"
+    "    --rows tickets.xlsx --out labelled.xlsx \\\n"
     "    --agent anthropic:MODEL --agent ollama:MODEL"
 )
 GUIDES = {
     "tables": Guide(
         (
             (
-                "`waggle race --rows FILE` asks models the same question about each row of a CSV "
-                "or JSON Lines file. In the prompt, {{COLUMN}} stands for the row's cell in that "
-                "column. A row is decided when one answer is 2 votes ahead (`--lead 2`). "
-                "Otherwise it stays open for you to decide."
+                "`waggle race --rows FILE` asks models the same question about each row of an "
+                "Excel workbook, or of a CSV or JSON Lines file. In the prompt, {{COLUMN}} stands "
+                "for the row's cell in that column. A row is decided when one answer is 2 votes "
+                "ahead (`--lead 2`). Otherwise it stays open for you to decide. With `--out "
+                "labelled.xlsx`, you get a copy of your workbook with the answers beside the rows."
             ),
             (
                 "If some rows already have the right answer, name that column with --known, and "
                 "waggle measures each model on them. Run `waggle web` to review the most doubtful "
-                "rows. The same command continues an interrupted table, and pays only for new or "
+                "rows. If you also check random rows there, waggle says how many rows are still "
+                "wrong. The same command continues an interrupted table, and pays only for new or "
                 "changed rows. `waggle help race` lists all options."
             ),
         ),
@@ -199,7 +201,7 @@ OPTION_GROUPS = {
         OptionGroup(
             "Options for tables",
             _TABLE_EXAMPLE,
-            ("rows", "out", "known", "limit", "budget", "share", "labels_from"),
+            ("rows", "sheet", "out", "known", "limit", "budget", "share", "labels_from"),
         ),
         OptionGroup(
             "Options for the sandbox",

@@ -64,7 +64,6 @@ def test_the_output_reads_back_as_the_same_rows(tmp_path):
     [
         ("no/out.csv", "No such file"),
         ("in.csv", "overwrite the input"),
-        ("out.xlsx", "in which format"),
     ],
 )
 def test_an_unusable_output_is_refused(tmp_path, name, message):

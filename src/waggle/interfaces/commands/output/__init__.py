@@ -11,6 +11,7 @@ untrusted_candidates  candidates that do not land because their device is not tr
 goal_text             how each goal stands
 routine_text          the recent periods of each routine, and its next one
 table_status          each table as one line, and the sentences about its scores
+spot_check_text       what a person's checks of random rows show
 agent_text            an agent that has joined
 last_sync             when this device last synced
 """

@@ -16,9 +16,10 @@ from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.races.preflight import list_endpoint_warnings
 from waggle.agents.steps.step_agents import is_program
 from waggle.agents.steps.step_request import StepRequest
-from waggle.agents.tables import input_rows, output_file, output_history, table_store
+from waggle.agents.tables import input_rows, output_file, output_history, output_rows, table_store
 from waggle.agents.tables.input_rows import InputTable
 from waggle.agents.tables.listing import load_listing, save_listing
+from waggle.agents.tables.table_file import parse_file
 from waggle.agents.tables.table_plan import TablePlan, TableRequest
 from waggle.agents.tables.table_result import DecidedTable
 from waggle.agents.tables.table_run import TableHooks, TableRun
@@ -80,11 +81,10 @@ class TableJob:
         self._race_warnings = 0
         self._uncounted: list[str] = []
         context.may_use_personal_store = True
-        self.plan = self._build_plan(request)
+        self.plan = self._build_plan(request, options.sheet)
         self.name = self.plan.listing.name
         if files.out is not None:
-            source = os.path.join(context.cwd, files.rows) if isinstance(files.rows, str) else None
-            output_file.require_writable_output(os.path.join(context.cwd, files.out), source)
+            self._check_output(os.path.join(context.cwd, files.out))
         homes = list_table_homes(context.cwd, context.environ)
         self._project = homes[0]
         table_store.ensure_private_repository(self._project.git_dir)  # the user's own may be new
@@ -102,8 +102,15 @@ class TableJob:
         self.repository = table_store.ensure_table_store(home, self.name, context.runtime)
         output_history.record_directory(self.repository.store_dir, context.cwd)
 
-    def _build_plan(self, request: TableRequest) -> TablePlan:
-        table = _load_rows(self._context, self._files, request.list_needed_columns())
+    def _build_plan(self, request: TableRequest, sheet: str | None) -> TablePlan:
+        table = _load_rows(self._context, self._files, request.list_needed_columns(), sheet)
+        if sheet is not None and table.origin is None:
+            raise WaggleError(
+                "usage",
+                "--sheet chooses a sheet of an Excel workbook, but the rows do not come from an "
+                ".xlsx or .xlsm workbook; no model was asked",
+                "Run the command without --sheet.",
+            )
         for warning in table.warnings:
             self._warn(warning)
         known_rows, dropped = drop_agents_answers(self._context, table, request.known)
@@ -115,7 +122,21 @@ class TableJob:
                 "count as known rows. To use an ignored answer, check it, write `approved` in "
                 "its row's answer_status column, and run the command again."
             )
-        return TablePlan(request, table, known_rows)
+        plan = TablePlan(request, table, known_rows)
+        for warning in plan.list_warnings():
+            self._warn(warning)
+        return plan
+
+    def _check_output(self, path: str) -> None:
+        rows = self._files.rows
+        body = self.plan.body
+        warnings = output_rows.check_output_format(
+            path, self.plan.table, body.schema, explains=body.wants_reasoning
+        )
+        source = os.path.join(self._context.cwd, rows) if isinstance(rows, str) else None
+        output_file.require_writable_output(path, source)
+        for warning in warnings:
+            self._warn(warning)
 
     def _check_agents(self) -> None:
         context = self._context
@@ -288,8 +309,10 @@ def _build_table_request(step: StepRequest, options: RaceRequest) -> TableReques
     return replace(request, budget_microusd=round(options.budget * 1_000_000))
 
 
-def _load_rows(context: Context, files: TableFiles, needed: Sequence[str]) -> InputTable:
+def _load_rows(
+    context: Context, files: TableFiles, needed: Sequence[str], sheet: str | None
+) -> InputTable:
     if not isinstance(files.rows, str):
         return input_rows.convert_mappings(files.rows)
     data = context.read_file(files.rows, input_rows.TABLE_BYTES_MAX)
-    return input_rows.parse_table(os.path.basename(files.rows), data, needed)
+    return parse_file(os.path.basename(files.rows), data, needed, sheet)

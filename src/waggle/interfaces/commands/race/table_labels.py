@@ -24,6 +24,7 @@ from waggle.agents.tables.labels import (
 from waggle.agents.tables.output_history import WrittenAnswer, WrittenFile
 from waggle.agents.tables.output_rows import STATUS_COLUMN, encode_rows
 from waggle.agents.tables.saved_rows import ANSWERLESS_STATUSES, find_output_prefix, iter_saved_rows
+from waggle.agents.tables.table_file import parse_file
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.table_result import DecidedTable, TakenLabel
 from waggle.base.errors import WaggleError
@@ -78,10 +79,6 @@ def _iter_readable(
             yield open_table(name)
         except WaggleError:  # `status` names a damaged table, which must not stop the others
             continue
-
-
-def _parse_output(path: str, data: bytes) -> InputTable:
-    return input_rows.parse_table(os.path.basename(path), data, [STATUS_COLUMN])
 
 
 def drop_agents_answers(
@@ -331,8 +328,14 @@ class TableOutput:
             found = LabelFinder(self._plan, stored).read_table()
             return LabelSource(name, found, self._find_other_question(stored), name)
 
+    def _parse_output(self, path: str, data: bytes) -> InputTable:
+        # Other sheets can have answers too, and she may have renamed this one in the output.
+        origin = self._plan.table.origin
+        sheet = origin.sheet.tab.name if origin else ""
+        return parse_file(os.path.basename(path), data, [STATUS_COLUMN], likely_sheet=sheet)
+
     def _read_file(self, path: str, data: bytes) -> LabelSource:
-        table = _parse_output(path, data)
+        table = self._parse_output(path, data)
         saved_ms = min(os.stat(path).st_mtime_ns // 1_000_000, self._context.runtime.now_ms())
         return self._read_output(table, path, saved_ms)
 
@@ -367,7 +370,8 @@ class TableOutput:
                 context.space, self._plan, labels, context.agent, context.load_operator_key
             )
             for label in taken:
-                self._taken.append(TakenLabel(row=label.row + 1, value=label.value))
+                number = self._plan.listing.get_shown_number(label.row)
+                self._taken.append(TakenLabel(row=number, value=label.value))
                 self._answers.pop(label.row, None)  # a save during the run may correct it
             self._warn_about_refused(source.name, labels.refused)
             self._warn_about_absent(source)
@@ -426,7 +430,11 @@ class TableOutput:
 
     def _replace_output(self, table: DecidedTable, store_dir: str) -> DecidedTable:
         plan = self._plan
-        encoded = encode_rows(self._path, plan.table, table.rows, plan.body.schema)
+        encoded = encode_rows(
+            self._path, plan.table, table.rows, plan.body.schema, explains=plan.body.wants_reasoning
+        )
+        for warning in encoded.warnings:
+            self._warn(warning)
         now_ms = self._context.runtime.now_ms()
         shown = []
         for listed, row in zip(plan.listing.rows, table.rows, strict=True):
@@ -449,7 +457,12 @@ class TableOutput:
             # An edited output may have been offered before the run.
             if is_edited and self._read_copy(copy_name) != self._handled:
                 self._offer_late_copy(name)
-        return replace(table, out=self._out or "", guarded_cells=encoded.guarded_cells)
+        return replace(
+            table,
+            out=self._out or "",
+            answers_in=encoded.place,
+            guarded_cells=encoded.guarded_cells,
+        )
 
     def _needs_copy(self, present: bytes, table: DecidedTable) -> bool:
         """Return whether the output's content `present` must be kept when `table` replaces it."""
@@ -459,7 +472,9 @@ class TableOutput:
         if self._name in writers:
             return False
         try:
-            statuses = [row.status for row in iter_saved_rows(_parse_output(self._path, present))]
+            statuses = [
+                row.status for row in iter_saved_rows(self._parse_output(self._path, present))
+            ]
         except WaggleError:  # it can exceed a limit that its input did not
             return True
         # Trying one prompt after another on the first rows must not leave a copy of each trial.

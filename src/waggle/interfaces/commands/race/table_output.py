@@ -200,7 +200,12 @@ def _format_next_steps(table: TableSummary) -> Iterator[str]:
 
 
 def _describe_files(table: TableSummary) -> Iterator[str]:
-    if table.out:
+    if table.answers_in:
+        yield (
+            f"Wrote a copy of your workbook to {sanitize_line(table.out)}, with the answers in "
+            f"{table.answers_in}."
+        )
+    elif table.out:
         yield f"Wrote the rows with their answers to {sanitize_line(table.out)}."
     else:
         yield (

@@ -1,0 +1,196 @@
+"""Copies a workbook, with the answers in new columns of one sheet. Pure.
+
+A library that loads and saves a workbook writes all of it again, and loses what it does not know.
+openpyxl drops the saved results of formulas, shapes and slicers. So this inserts the new cells
+into the sheet's XML, and every part that does not describe those cells keeps its bytes.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from decimal import Decimal
+from xml.sax.saxutils import escape
+
+from waggle.agents.tables.input_rows import UnreadableRowsError, format_cell
+from waggle.agents.tables.workbooks import package
+from waggle.agents.tables.workbooks.addresses import COLUMNS_MAX, Area, name_column
+from waggle.agents.tables.workbooks.cell_text import DIGITS_MAX, escape_string
+from waggle.agents.tables.workbooks.package import Edit
+from waggle.agents.tables.workbooks.ranges import RangeEditor
+from waggle.agents.tables.workbooks.sheet_table import (
+    SheetOrigin,
+    quote_sheet,
+    translate_read_errors,
+)
+from waggle.agents.tables.workbooks.sheets import SheetRow
+from waggle.base.utils.text import sanitize_line
+
+CELL_CHARS_MAX = 32_767
+"""Excel takes a workbook with a longer text for damaged."""
+COLUMN_WIDTH_CHARS = 18
+_PLAIN_NUMBER = re.compile(rf"-?[0-9.]{{1,{DIGITS_MAX}}}")
+_SPANS = re.compile(rb"""\sspans\s*=\s*["'][^"']*["']""")
+_STYLE = re.compile(rb"""<[^>]*?\ss\s*=\s*["']([0-9]+)""")
+
+
+class AnswerCopy:
+    """A copy of the workbook of `origin` with the columns `names`. Creating it raises `invalid`."""
+
+    def __init__(
+        self, origin: SheetOrigin, names: Sequence[str], renamed: Mapping[int, str]
+    ) -> None:
+        """Prepare the copy, in which some of the sheet's own columns are `renamed`."""
+        self._origin = origin
+        self._tab = origin.sheet.tab
+        self._subject = f"the sheet {quote_sheet(self._tab)} of {origin.file_name}"
+        self._names = names
+        self._renamed = renamed
+        self._columns = range(origin.last_column + 1, origin.last_column + 1 + len(names))
+        self._xml = origin.book.package.read(self._tab.part)
+        self.warnings: list[str] = []
+        self._require_room()
+        with translate_read_errors(origin.file_name, self._tab):
+            self._require_unused_names()
+            self._prefix = origin.sheet.list_layout("sheetData")[0].prefix
+            ranges = RangeEditor(origin, names, renamed)
+            self._edits = ranges.list_edits()
+            self._edits[self._tab.part] += [*self._widen_dimension(), *self._show_columns()]
+        if ranges.leaves_answers_behind():
+            self.warnings.append(
+                "Sorting the output may separate the answers from their rows. The answers go into "
+                f"{self.describe_place()}, and waggle cannot make those columns a part of your "
+                "table, usually because other columns lie in between. Before you sort, select the "
+                "whole rows. To avoid that, move whatever is to the right of the table in "
+                f"{origin.file_name} to another sheet."
+            )
+
+    def describe_place(self) -> str:
+        """Return where the new columns are."""
+        first = name_column(self._columns[0])
+        last = name_column(self._columns[-1])
+        return f"columns {first} to {last} of the sheet {quote_sheet(self._tab)}"
+
+    def _require_room(self) -> None:
+        is_taken = not set(self._origin.columns).isdisjoint(self._columns)
+        if is_taken or self._columns[-1] > COLUMNS_MAX:
+            raise UnreadableRowsError(
+                f"{self._subject} has no room for the answers, because it is in use up to column "
+                f"{name_column(self._origin.last_column)}",
+                "Clear or unmerge the cells at its right edge, or give the output a name that "
+                "ends in .csv.",
+            )
+
+    def _require_unused_names(self) -> None:
+        """Raise `invalid` if renaming a column would break a formula or a pivot table."""
+        book = self._origin.book
+        for column in self._renamed:
+            name = self._origin.header.cells[column]
+            escaped = re.escape(escape(name).encode())
+            reference = re.compile(
+                rb'\[%s\]|cacheField name="%s"' % (escaped, escaped), re.IGNORECASE
+            )
+            parts = (part for part in book.package.list_parts() if "sharedStrings" not in part)
+            if any(reference.search(book.package.read(part)) for part in parts):
+                raise UnreadableRowsError(
+                    f"cell {name_column(column)}{self._origin.header.number} on {self._subject} "
+                    f"names a column {sanitize_line(name, 40)!r}, and the output needs that name "
+                    "for a column of its own. waggle cannot rename your column, because a formula "
+                    "or a pivot table refers to that name",
+                    "Rename the column in your spreadsheet program, which also updates what "
+                    "refers to it. Or give the output a name that ends in .csv.",
+                )
+
+    def encode(self, lines: Iterable[Sequence[object]]) -> bytes:
+        """Return the copy, in which each row has the JSON values of its one of `lines`."""
+        origin = self._origin
+        header = dict(zip(self._columns, self._names, strict=True)) | dict(self._renamed)
+        edits = [*self._edits[self._tab.part], *self._edit_row(origin.header, header)]
+        for row, line in zip(origin.rows, lines, strict=True):
+            edits += self._edit_row(row, dict(zip(self._columns, line, strict=True)))
+        return origin.book.package.copy({**self._edits, self._tab.part: edits})
+
+    # --- cells -----------------------------------------------------------------------------------
+
+    def _edit_row(self, row: SheetRow, values: Mapping[int, object]) -> Iterator[Edit]:
+        """Yield the edits that put `values` into their columns of `row`."""
+        starts = row.places[1::2]
+        # The hint about the row's columns is optional, and would be too narrow.
+        if spans := _SPANS.search(self._xml, row.start, starts[0]):
+            yield Edit(spans.start(), spans.end(), b"")
+        ends = [*starts[1:], row.end]
+        places = zip(row.places[::2], starts, ends, strict=True)
+        cells = {column: self._xml[start:end] for column, start, end in places}
+        for column, value in values.items():
+            if value is None or value == "":
+                continue
+            # An empty cell can have a border or a colour. A new name looks like the last one.
+            model = cells.get(column, b"")
+            if row is self._origin.header and column not in row.cells:
+                model = cells[max(row.cells)]
+            style = _STYLE.match(model)
+            address = f"{name_column(column)}{row.number}"
+            cells[column] = self._encode_cell(address, value, int(style[1]) if style else 0)
+        yield Edit(starts[0], row.end, b"".join(cells[column] for column in sorted(cells)))
+
+    def _encode_cell(self, address: str, value: object, style: int) -> bytes:
+        prefix = self._prefix
+        text = format_cell(value)
+        if isinstance(value, bool):
+            rest = f' t="b"><{prefix}v>{int(value)}</{prefix}v>'
+        elif isinstance(value, int | float | Decimal) and _PLAIN_NUMBER.fullmatch(text):
+            rest = f"><{prefix}v>{text}</{prefix}v>"  # the cell's style might make it a date
+        else:
+            # An inline string is never a formula, whatever it starts with.
+            content = escape(escape_string(self._fit_text(text)))
+            string = f'<{prefix}t xml:space="preserve">{content}</{prefix}t>'
+            rest = f' t="inlineStr"><{prefix}is>{string}</{prefix}is>'
+            if style:
+                rest = f' s="{style}"{rest}'
+        return package.encode_xml(f'<{prefix}c r="{address}"{rest}</{prefix}c>')
+
+    def _fit_text(self, text: str) -> str:
+        if len(text.encode("utf-16-le", errors="replace")) <= 2 * CELL_CHARS_MAX:
+            return text
+        warning = (
+            f"Some cells of the output are empty, because their text has more than "
+            f"{CELL_CHARS_MAX:,} characters, which is the most that Excel allows. To get that "
+            "text, give the output a name that ends in .csv or .jsonl."
+        )
+        if warning not in self.warnings:
+            self.warnings.append(warning)
+        # A shortened answer would later look like a person's correction.
+        return ""
+
+    # --- columns ---------------------------------------------------------------------------------
+
+    def _widen_dimension(self) -> Iterator[Edit]:
+        """Declare the new range of the sheet, beyond which some programs read no cells."""
+        sheet = self._origin.sheet
+        right = max(self._columns[-1], *sheet.last_rows)
+        area = Area(1, 1, right, max(sheet.last_rows.values()))
+        for element in sheet.list_layout("dimension"):
+            yield package.set_attributes(self._xml, element, ref=area.format())
+
+    def _show_columns(self) -> Iterator[Edit]:
+        """Make the new columns wide enough to read. People often hide all the unused ones."""
+        sheet = self._origin.sheet
+        first = self._columns[0]
+        last = self._columns[-1]
+        tag = f"{self._prefix}col"
+        ours = {"min": first, "max": last, "width": COLUMN_WIDTH_CHARS, "customWidth": 1}
+        settings: list[Mapping[str, object]] = [ours]
+        for element in sheet.list_layout("col"):
+            start = int(element.attributes["min"])
+            end = int(element.attributes["max"])
+            if start < first:
+                settings.append({**element.attributes, "max": min(end, first - 1)})
+            if end > last:
+                settings.append({**element.attributes, "min": max(start, last + 1)})
+        settings.sort(key=lambda attributes: int(str(attributes["min"])))
+        for element in sheet.list_layout("cols"):
+            yield package.replace_element(self._xml, element, b"")
+        children = b"".join(package.format_tag(tag, attributes) for attributes in settings)
+        parent = f"{self._prefix}cols".encode()
+        cells_start = sheet.list_layout("sheetData")[0].start
+        yield Edit(cells_start, cells_start, b"<%s>%s</%s>" % (parent, children, parent))
