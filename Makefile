@@ -8,6 +8,7 @@ DESCRIPTIONS := tests/support/forge/descriptions
 GITLAB_DESCRIPTION := $(DESCRIPTIONS)/gitlab/openapi.json
 LINTERS := tests/support/fleet/linters
 INSPECTOR := tests/support/mcp/inspector
+POI := tests/support/workbooks/poi
 CORES := $(shell $(PYTHON) -c 'import os; print(os.cpu_count() or 1)')
 # Each worker collects every test, so extra workers pay off only for the slow tests, which often wait.
 test: WORKERS ?= $(shell echo $$(($(CORES) < 4 ? $(CORES) : 4)))
@@ -24,7 +25,7 @@ INSTALL_LOCKED = $(PIP_INSTALL) --no-deps --require-hashes -r
 # Tests and the demo start thousands of processes, which must not compile waggle each time.
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: help install install-npm describe-gitlab download-model bytecode demo test test-slow test-git test-all lower-bounds lint format generate soak lock clean
+.PHONY: help install install-npm install-poi describe-gitlab download-model bytecode demo test test-slow test-git test-all lower-bounds lint format generate soak lock clean
 .DEFAULT_GOAL := help
 
 help: ## Show this list
@@ -40,7 +41,7 @@ demo: .venv/runnable ## Show a voted chain, three clones and a race, in seconds;
 test: bytecode ## Run the quick unit and property tests
 	$(PYTEST) -m "not slow" tests/unit tests/property
 
-test-slow: bytecode install-npm describe-gitlab download-model ## Run the other tests, which take longer or need sandboxes, servers or other toolchains
+test-slow: bytecode install-npm install-poi describe-gitlab download-model ## Run the other tests, which take longer or need sandboxes, servers or other toolchains
 	$(PYTEST) -p tests.support.long_tail.plugin \
 		-m "(slow or integration or e2e) and not new_git" tests/e2e tests/integration \
 		$$(grep -rl --include='*.py' 'mark[._]slow' tests/unit tests/property)
@@ -70,7 +71,7 @@ format: .venv/installed ## Sort imports and format the code
 generate: .venv/installed ## Regenerate registries, stubs, reference pages and the compatibility records
 	$(BIN)/python -m tools.generate
 
-soak: bytecode install-npm describe-gitlab download-model ## Run the tests with thousands of examples and every crash point
+soak: bytecode install-npm install-poi describe-gitlab download-model ## Run the tests with thousands of examples and every crash point
 	WAGGLE_TESTS=soak FLEET_LIVES=400 $(PYTEST)
 
 # The second file is a subset of the first, which constrains it to the same versions.
@@ -80,7 +81,7 @@ lock: .venv/installed ## Resolve the dependencies again into requirements.lock a
 	$(BIN)/python -m tools.wheels
 
 clean: ## Remove everything that was installed or built
-	rm -rf .venv $(NODE)/node_modules $(DESCRIPTIONS)/node_modules $(GITLAB_DESCRIPTION) $(LINTERS)/node_modules $(INSPECTOR)/node_modules .models build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis
+	rm -rf .venv $(NODE)/node_modules $(DESCRIPTIONS)/node_modules $(GITLAB_DESCRIPTION) $(LINTERS)/node_modules $(INSPECTOR)/node_modules $(POI)/target .models build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis
 
 # While the stamp files are up to date, nothing is installed and no network is needed.
 .venv/runnable: requirements-run.lock pyproject.toml
@@ -110,6 +111,15 @@ install-npm: $(NODE)/node_modules/installed $(DESCRIPTIONS)/node_modules/install
 		npm ci --prefix $* --ignore-scripts --no-audit --no-fund --silent && \
 		npm rebuild --prefix $* --silent pnpm && touch $@; \
 	else echo "npm is not installed, so the tests that need the packages in $* are skipped"; fi
+
+install-poi: $(POI)/target/installed
+
+# Apache POI checks the structure of the workbooks that waggle writes.
+$(POI)/target/installed: $(POI)/pom.xml
+	@if command -v mvn >/dev/null; then \
+		rm -rf $(@D) && mvn --quiet --batch-mode --file $< dependency:copy-dependencies \
+			-DexcludeArtifactIds=poi-ooxml-lite && touch $@; \
+	else echo "Maven is not installed, so the test of the structure of workbooks is skipped"; fi
 
 describe-gitlab: $(GITLAB_DESCRIPTION)
 

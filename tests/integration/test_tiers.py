@@ -21,7 +21,7 @@ from tests.support.long_tail.groups import (
 )
 
 ROOT = Path(__file__).resolve().parents[2]
-INSTALLING_TARGETS = ("bytecode", "install-npm", "describe-gitlab", "download-model")
+INSTALLING_TARGETS = ("bytecode", "install-npm", "install-poi", "describe-gitlab", "download-model")
 
 
 def collect_tests(*command: str) -> set[str]:

@@ -2,9 +2,13 @@
 
 import asyncio
 import csv
+import os
 import re
+import time
 
 QUESTION = "Which team? {{text}}"
+TEAMS = {"enum": ["billing", "sales", "support"]}
+REWORDED = "Who handles it? {{text}}"
 
 
 class Panel:
@@ -51,3 +55,25 @@ def edit_output(path, changes):
         writer = csv.DictWriter(file, list(rows[0]))
         writer.writeheader()
         writer.writerows(row | changes.get(index, {}) for index, row in enumerate(rows))
+
+
+class Labeller:
+    """Runs one table on four rows, of which the agents agree on all but the last."""
+
+    def __init__(self, space, top):
+        self.space = space
+        self.out = top / "out.csv"
+        self.panel = Panel(lambda name, row: "sales" if (name, row) == ("b", 3) else "billing")
+
+    def run(self, rows=None, names="ab", **options):
+        options = {"schema": TEAMS, "out": "out.csv", **options}
+        return decide(self.space, rows or build_rows(4), self.panel.get_agents(names), **options)
+
+    def edit(self, **answers):
+        edit_output(self.out, {int(row[1:]): {"answer": text} for row, text in answers.items()})
+        # A file's time comes from a coarser clock than that of a decision.
+        os.utime(self.out, ns=(time.time_ns(), time.time_ns()))
+
+
+def read_labels(table):
+    return {row.number - 1: row.value for row in table.rows if row.status == "approved"}

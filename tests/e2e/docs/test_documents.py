@@ -40,7 +40,7 @@ from tests.support.docs.console_examples import (
     shell_session,
 )
 from tests.support.hints import list_unexplained_ids
-from tests.support.workbooks import edit_workbook, read_records
+from tests.support.workbooks.cells import edit_workbook, read_records
 
 from waggle.agents.tables.spot_checks import list_rows_to_check
 from waggle.agents.tables.table_result import DecidedRow

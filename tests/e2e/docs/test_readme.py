@@ -20,14 +20,14 @@ import pytest
 from tests.support import model_server, model_vendors
 from tests.support.docs.console_examples import (
     DOCS,
-    EXAMPLES,
     ShellSession,
     run_examples,
     run_until_command,
     shell_session,
 )
 from tests.support.race.workspace import wait_until
-from tests.support.workbooks import read_records
+from tests.support.workbooks.cells import read_records
+from tools import sample_workbook
 
 __all__ = ["shell_session"]
 
@@ -158,7 +158,7 @@ def run_table(shell: ShellSession, block: str) -> None:
         team = "billing" if "invoice" in request.prompt else "support"
         return model_server.text(json.dumps({"value": team, "confidence": 80}))
 
-    shutil.copy(EXAMPLES / "tickets.xlsx", shell.cwd)
+    shutil.copy(sample_workbook.PATH, shell.cwd)
     *commands, web = split_commands(block)
     with (
         pytest.MonkeyPatch.context() as patch,

@@ -6,6 +6,7 @@ import os
 import pty
 import random
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -18,6 +19,7 @@ from tests.conftest import git
 from tests.support import model_server as mock
 from tests.support.model_server import Held, Ollama, run_model_server
 from tests.support.race.workspace import Workspace
+from tests.support.tables import edit_output
 
 import waggle
 
@@ -206,3 +208,19 @@ def test_programs_and_a_check_see_the_project_and_nobody_judges_unasked(workspac
 def test_options_of_the_other_kind_of_race_are_refused(workspace: Workspace):
     assert "only with --rows" in workspace.waggle("race", "x", "--out", "out.csv").err
     assert "--land cannot be combined" in workspace.waggle(*TABLE, *AGENTS, "--land").err
+
+
+def test_the_advised_options_take_the_labels_of_a_table_and_of_a_file(tmp_path):
+    write_rows(tmp_path, 3)
+    reworded = ["race", "Whose is it? {{text}}", *TABLE[2:], *AGENTS]
+    with run_model_server(Ollama(MODELS), lambda _: mock.text("sales")) as server:
+        run_waggle(tmp_path, server, *TABLE, *AGENTS)
+        row = read_output(tmp_path)[0]["answer_task"]
+        run_waggle(tmp_path, server, *reworded)
+        run_waggle(tmp_path, server, "approve", row, "--text", "legal")
+        edit_output(tmp_path / "out.csv", {1: {"answer": "support"}})
+        printed, _ = run_waggle(tmp_path, server, *reworded)
+        advice = max(re.findall(r"`(--labels-from [^`]+)`", printed), key=len)
+        printed, status = run_waggle(tmp_path, server, *reworded, *shlex.split(advice))
+    assert [row["answer"] for row in read_output(tmp_path)] == ["legal", "support", "sales"]
+    assert (status, "--labels-from" in printed) == (0, False)

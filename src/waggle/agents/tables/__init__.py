@@ -11,6 +11,7 @@ listing           what the last run was asked, which stays on this device
 table_store       creates and deletes the repository of a table
 labels            turns a person's labels into approvals
 label_sources     finds those labels in another table, or in an edited output
+answer_blocks     chooses among the answers to several questions in one output
 saved_rows        tells a person's answers in an output from waggle's
 known_cells       finds labels in the known column of an output
 saved_cells       tells an edit from what a spreadsheet does to a cell

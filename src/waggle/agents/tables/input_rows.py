@@ -42,10 +42,11 @@ _parse_json = partial(json.loads, parse_float=Decimal, parse_constant=lambda _na
 class UnreadableRowsError(InvalidError):
     """The rows cannot be used as they are given."""
 
-    def __init__(self, problem: str, next_step: str) -> None:
+    def __init__(self, problem: str, next_step: str, missing_column: str = "") -> None:
         super().__init__("invalid", f"{problem}; no model was asked", next_step)
         self.problem = problem
         """The message without its consequence, for a file that is read after a run."""
+        self.missing_column = missing_column
 
 
 class InputRow(Struct, frozen=True, gc=False):
@@ -71,6 +72,11 @@ class InputTable(Struct, frozen=True):
     """What was guessed in reading them."""
     origin: SheetOrigin | None = None
     """Where they are in their workbook, if they come from one."""
+
+    @property
+    def sheet(self) -> str:
+        """The name of their sheet, or "" if they do not come from a workbook."""
+        return self.origin.sheet.tab.name if self.origin else ""
 
     def find_column(self, name: str) -> int:
         """Return the index of the column `name`. Raise `invalid` unless exactly one has it."""
@@ -151,7 +157,7 @@ def _build_column_error(
     next_step = "Give it a header with the names of the columns, and some rows."
     if listed:
         next_step = f"Its columns are {listed}. Use one of those, or add the column.{advice}"
-    return _refuse(source, f"has no column {name!r}", next_step)
+    return UnreadableRowsError(f"{source} has no column {name!r}", next_step, name)
 
 
 def require_size(source: str, rows: int, columns: int) -> None:

@@ -166,6 +166,11 @@ class SavedOutput:
                 self._steps_by_task = steps
                 break
 
+    @property
+    def writer_name(self) -> str:
+        """The name of the table that has written it, or "" if that is not on this device."""
+        return self.writer.name if self.writer else ""
+
     def iter_answers(
         self, steps: Sequence[str], known: KnownCells | None = None
     ) -> Iterator[tuple[int, str, TypedAnswer | str]]:

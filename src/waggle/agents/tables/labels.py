@@ -207,7 +207,8 @@ def sort_labels(space: LocalSpace, plan: TablePlan, labels: Iterable[RowLabel]) 
         elif row.known is not None and not _agrees_with_known(plan, row.known, answer):
             result.refuse(
                 label,
-                "The row has a different answer in the `--known` column, which takes precedence. "
+                "The row, or a row with the same text, has a different answer in the `--known` "
+                "column, which takes precedence. "
                 "If your label is right, correct the known answer in the input file, and run the "
                 "command again.",
             )

@@ -52,6 +52,13 @@ def read_output(path: str) -> bytes:
         raise WaggleError("environment", message, "Give the output another name.") from error
 
 
+def is_open_in_spreadsheet(path: str) -> bool:
+    """Return whether Excel or LibreOffice has put its lock file beside `path`."""
+    directory, name = os.path.split(path)
+    locks = (f"~${name}", f".~lock.{name}#")
+    return any(os.path.exists(os.path.join(directory, lock)) for lock in locks)
+
+
 def list_copies(path: str) -> dict[int, str]:
     """Return the names of the copies that are kept beside `path`, by their rising numbers."""
     directory, name = os.path.split(path)

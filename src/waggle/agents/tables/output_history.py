@@ -23,6 +23,8 @@ class WrittenFile(Struct, frozen=True):
 
     digest: str
     at_ms: int
+    steps: tuple[str, ...] = ()
+    """A sample of its answered rows, if it is a workbook."""
 
 
 class TablePlaces(Struct):

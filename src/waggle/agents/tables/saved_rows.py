@@ -9,7 +9,13 @@ from typing import cast, get_args
 
 from msgspec import Struct
 
-from waggle.agents.tables.input_rows import InputRow, InputTable, format_cell, read_cell_text
+from waggle.agents.tables.input_rows import (
+    InputRow,
+    InputTable,
+    UnreadableRowsError,
+    format_cell,
+    read_cell_text,
+)
 from waggle.agents.tables.known_answers import KnownFormat, find_known_format
 from waggle.agents.tables.output_history import WrittenAnswer
 from waggle.agents.tables.output_rows import (
@@ -119,6 +125,12 @@ def find_output_prefix(table: InputTable, column: str) -> str | None:
     return None
 
 
+def list_output_prefixes(table: InputTable) -> list[str]:
+    """Return the prefix of each block of answer columns in the output `table`."""
+    pattern = re.compile(f"((?:{re.escape(RENAMED_PREFIX)})+){STATUS_COLUMN}")
+    return ["", *(match[1] for match in map(pattern.fullmatch, table.columns) if match)]
+
+
 def iter_saved_rows(table: InputTable, prefix: str = "") -> Iterator[SavedRow]:
     """Yield the rows of the output `table`, whose own columns start with `prefix`."""
     own = {
@@ -132,6 +144,12 @@ def iter_saved_rows(table: InputTable, prefix: str = "") -> Iterator[SavedRow]:
         for name, index in own.items()
         if normalize_column(name).partition(".")[0] == ANSWER_COLUMN
     }
+    if not fields:  # every row would seem to have lost its answer
+        raise UnreadableRowsError(
+            f"{table.source} has no column {prefix + ANSWER_COLUMN!r}, so waggle cannot find the "
+            "answers in it",
+            "If you renamed that column, give it its old name again.",
+        )
 
     def read_cell(row: InputRow, column: str) -> str:
         return read_cell_text(row.cells[own[column]]).casefold() if column in own else ""

@@ -15,18 +15,18 @@ _COMPOUND_FILE_START = b"\xd0\xcf\x11\xe0"
 
 
 def parse_file(
-    name: str, data: bytes, needed: Sequence[str], sheet: str | None = None, likely_sheet: str = ""
+    name: str, data: bytes, needed: Sequence[str], sheet: str | None = None
 ) -> InputTable:
     """Return the rows in the `data` of the file `name`, which has the columns `needed`.
 
-    Of a workbook, this reads `sheet`, or else the one with those columns. If several have them,
-    that is `likely_sheet`. Raise `invalid` or `limit`.
+    Of a workbook, this reads `sheet`, or else the one with those columns.
+    Raise `invalid` or `limit`.
     """
-    suffix = os.path.splitext(name)[1].lower()
-    if suffix in WORKBOOK_SUFFIXES and data.startswith(_ZIP_START):
+    if _is_workbook(name, data):
         from waggle.agents.tables.workbooks.sheet_table import parse_workbook  # few runs need it
 
-        return parse_workbook(name, data, needed, sheet, likely_sheet)
+        return parse_workbook(name, data, needed, sheet)
+    suffix = os.path.splitext(name)[1].lower()
     # Many programs export plain text under a workbook's name, and that is read as text.
     is_binary = data.startswith((_ZIP_START, _COMPOUND_FILE_START))
     if is_binary and suffix in (*WORKBOOK_SUFFIXES, *_OTHER_WORKBOOK_SUFFIXES):
@@ -39,3 +39,16 @@ def parse_file(
             "workbook (.xlsx) without a password. Then give that file to waggle.",
         )
     return parse_table(name, data, needed)
+
+
+def parse_all_tables(name: str, data: bytes, needed: Sequence[str]) -> list[InputTable]:
+    """Do as `parse_file`, but return every sheet of a workbook that has the columns `needed`."""
+    if _is_workbook(name, data):
+        from waggle.agents.tables.workbooks.sheet_table import parse_sheets
+
+        return parse_sheets(name, data, needed)
+    return [parse_file(name, data, needed)]
+
+
+def _is_workbook(name: str, data: bytes) -> bool:
+    return name.lower().endswith(WORKBOOK_SUFFIXES) and data.startswith(_ZIP_START)

@@ -191,8 +191,22 @@ class TableStanding:
         record = self._records.get(row.step)
         if row.known is None or record is None or not record.is_approved:
             return False
-        right = self._list_right_answers(row.known, record)
+        return self._contradicts(row.known, record)
+
+    def _contradicts(self, known: str, record: RowRecord) -> bool:
+        """Return whether the chosen answer of `record` is another than the `known` one."""
+        right = self._list_right_answers(known, record)
         return all(answer.candidate != record.chosen for answer in right)
+
+    def list_contradicted_rows(self, earlier: Iterable[ListedRow]) -> list[int]:
+        """Return the numbers of the rows on which the vote differs from an `earlier` known one."""
+        known = {row.step: row.known for row in earlier if row.known is not None}
+        numbers = []
+        for index, row in enumerate(self._listing.rows):
+            is_voted = row.step in known and self.get_status(row) == "decided"
+            if is_voted and self._contradicts(known[row.step], self._records[row.step]):
+                numbers.append(self._listing.get_shown_number(index))
+        return numbers
 
     def _list_right_answers(self, known: str, record: RowRecord) -> list[RecordedAnswer]:
         fields = self._listing.compared_fields
@@ -257,17 +271,19 @@ class TableStanding:
         record = self._records.get(row.step)
         # A known answer for one field says nothing about the other fields that count.
         is_known = row.known is not None and not self._listing.voted_fields
-        is_approved = record is not None and record.is_approved and not record.dispute
+        is_approved = record is not None and record.is_approved
+        # Where people contradict each other, nobody knows whether the output is right.
+        if record and (record.dispute or self._is_approval_overruled(row)):
+            return RowReview.REJECTED if record.was_decided else RowReview.UNSETTLED
         if record is None or not record.was_decided:
             return RowReview.SETTLED if is_known or is_approved else RowReview.UNSETTLED
         is_wrong = record.is_overruled
         if row.known is not None:
             # Errors that she fixes in the input must count, or the checks would show none.
-            right = self._list_right_answers(row.known, record)
-            is_wrong = is_wrong or all(answer.candidate != record.chosen for answer in right)
+            is_wrong = is_wrong or self._contradicts(row.known, record)
         if is_known or is_approved:
             return RowReview.CORRECTED if is_wrong else RowReview.CONFIRMED
-        if is_wrong or record.dispute:
+        if is_wrong:
             return RowReview.REJECTED
         # No list offers a known row for review, so it must not leave a gap in the checks.
         return RowReview.UNCHECKED if row.known is None else RowReview.UNSETTLED

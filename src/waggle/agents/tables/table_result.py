@@ -91,6 +91,8 @@ class TakenLabel(Model, frozen=True, kw_only=True):
     row: int
     """The number of the first row that it settles."""
     value: Any
+    equal_rows: int = 0
+    """How many other rows it settles, because they have the same cells in the prompt's columns."""
 
 
 class AccuracyEstimate(Model, frozen=True, kw_only=True):

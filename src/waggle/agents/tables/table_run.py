@@ -38,6 +38,7 @@ from waggle.agents.tables.unusable_replies import FIRST_REPLIES, count_first_rep
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import (
     end_sentence,
+    format_count,
     format_dollars,
     format_truncated_list,
     join_sentences,
@@ -55,6 +56,7 @@ OUTAGE_ROWS_MAX = 32
 """A run stops once its agents have given no usable answer to this many rows in succession."""
 PROBLEM_CHARS_MAX = 800
 CLASSES_SHOWN_MAX = 10
+ROWS_SHOWN_MAX = 10
 _ROW_ERROR_CODES = frozenset({"held", "invalid", "limit", "failed"})
 """The errors that a row's own content can cause. Any other would also hit the next row."""
 _QUARANTINED = (
@@ -62,6 +64,12 @@ _QUARANTINED = (
     "secret, such as a password or a key. If the row contains one, remove it."
 )
 
+_OPEN_AFTER_OUTAGE = (
+    "Some rows stay open because the other models disagreed while one gave no answer. A later run "
+    "asks that model only where its vote alone can still decide the row. To have the models vote "
+    "again on the other open rows, run the command with `--attempts N`, where N is twice the "
+    "number of models. A model can then vote twice, and confirm its own answer."
+)
 _TO_RETRY = "Once you have fixed the cause, run the command again to retry such rows."
 
 
@@ -143,6 +151,7 @@ class TableRun:
             await asyncio.wait({ticker})
         if error := self._error or (None if ticker.cancelled() else ticker.exception()):
             raise error
+        self._warn_about_earlier_known_rows()
         # An early warning has long scrolled away, and a short table has had none.
         if advice := self._describe_near_misses():
             statuses = map(self._read_standing().get_status, self._listing.rows)
@@ -273,6 +282,21 @@ class TableRun:
                 "possible answer occurs."
             )
 
+    def _warn_about_earlier_known_rows(self) -> None:
+        """Say so if the vote contradicts what the user knew about the same row in another file."""
+        earlier = self._earlier
+        if earlier is None or earlier.compared_fields != self._listing.compared_fields:
+            return
+        known = [row for row in (*earlier.remembered, *earlier.rows) if row.known is not None]
+        if known and (numbers := self._read_standing().list_contradicted_rows(known)):
+            listed = format_truncated_list(list(map(str, numbers)), ROWS_SHOWN_MAX)
+            self._warn_once(
+                f"On {format_count(len(numbers), 'row')}, the models' answer differs from the "
+                f"known answer that an earlier run had for the same text: {listed}. waggle uses a "
+                "known answer only in the file that has it. If the known answer is right, correct "
+                "those rows in the output or in `waggle web`."
+            )
+
     def _warn_early_about_near_misses(self) -> None:
         if self._near_misses_due is None or len(self._asked) < self._near_misses_due:
             return
@@ -341,9 +365,7 @@ class TableRun:
         except Exception as error:  # noqa: BLE001 - the caller's function may raise anything
             outage = f"a Python function of yours raised {type(error).__name__}: {error}"
             self._note_error(step, outage)
-        for name, failure in sampler.agent_errors.items():
-            self._warn_once(_describe_agent_error(name, failure), name)
-            self._note_error(step, failure.message)
+        self._note_agent_errors(step, sampler.agent_errors, is_open=is_open)
         if len(sampler.agent_errors) == len(row_round.order):
             outage = _describe_outage(sampler.agent_errors)
         self._count_outage(outage)
@@ -375,6 +397,15 @@ class TableRun:
                 f"{error.message}"
             )
             self._warn_once(join_sentences(warning, _TO_RETRY), "stalled")
+
+    def _note_agent_errors(
+        self, step: str, errors: Mapping[str, WaggleError], *, is_open: bool
+    ) -> None:
+        for name, failure in errors.items():
+            self._warn_once(_describe_agent_error(name, failure), name)
+            self._note_error(step, failure.message)
+        if errors and is_open:
+            self._warn_once(_OPEN_AFTER_OUTAGE)
 
     def _note_refused_row(self, step: str, error: WaggleError) -> None:
         if error.code == "held":

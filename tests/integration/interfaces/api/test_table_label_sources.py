@@ -5,13 +5,14 @@ import os
 import warnings
 
 import pytest
-from tests.integration.interfaces.api.test_table_labels import (
+from tests.support.tables import (
     REWORDED,
     TEAMS,
     Labeller,
+    build_rows,
+    edit_output,
     read_labels,
 )
-from tests.support.tables import build_rows, edit_output
 
 import waggle
 

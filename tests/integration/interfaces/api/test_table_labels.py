@@ -7,46 +7,29 @@ import random
 import re
 import shutil
 import subprocess
-import time
 
 import pytest
 from tests.conftest import git
-from tests.support.tables import Panel, build_rows, decide, edit_output, list_statuses
+from tests.support.tables import (
+    REWORDED,
+    TEAMS,
+    Labeller,
+    build_rows,
+    edit_output,
+    list_statuses,
+    read_labels,
+)
 
 import waggle
 from waggle.core.votes import rulings
 
 # Warnings are how a run tells a program about copies and offers, which its result has too.
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-TEAMS = {"enum": ["billing", "sales", "support"]}
-REWORDED = "Who handles it? {{text}}"
-
-
-class Labeller:
-    """Runs one table on four rows, of which the agents agree on all but the last."""
-
-    def __init__(self, space, top):
-        self.space = space
-        self.out = top / "out.csv"
-        self.panel = Panel(lambda name, row: "sales" if (name, row) == ("b", 3) else "billing")
-
-    def run(self, rows=None, names="ab", **options):
-        options = {"schema": TEAMS, "out": "out.csv", **options}
-        return decide(self.space, rows or build_rows(4), self.panel.get_agents(names), **options)
-
-    def edit(self, **answers):
-        edit_output(self.out, {int(row[1:]): {"answer": text} for row, text in answers.items()})
-        # A file's time comes from a coarser clock than that of a decision.
-        os.utime(self.out, ns=(time.time_ns(), time.time_ns()))
 
 
 @pytest.fixture
 def labeller(space, top):
     return Labeller(space, top)
-
-
-def read_labels(table):
-    return {row.number - 1: row.value for row in table.rows if row.status == "approved"}
 
 
 def test_an_edited_output_is_kept_once_and_only_its_edits_become_labels(labeller, top):

@@ -1,6 +1,7 @@
 """The output repeats the input, adds the answers, and holds no formula."""
 
 import csv
+import io
 import json
 
 import pytest
@@ -72,3 +73,24 @@ def test_an_unusable_output_is_refused(tmp_path, name, message):
     with pytest.raises(WaggleError, match=message):
         require_writable_output(str(tmp_path / name), str(source))
     assert list(tmp_path.iterdir()) == [source]
+
+
+@pytest.mark.parametrize(
+    ("text", "column"),
+    [
+        ("text,n\na,1\n\n,\nb,2\n,\n\n", ["a", "", "", "b"]),
+        ('text,n\n\n"a\n\na",1\nb,2\n', ["", "a\n\na", "b"]),
+        ("text\tn\na\t1\n\t\nb\t2\n", ["a", "", "b"]),
+        ("text,n\n,\na,1\n,\nb,2\n", ["", "a", "", "b"]),
+        ("text,n\r\r\na,1\r\r\nb,2\r\r\n", ["a", "b"]),
+        ("text,n\n\na,1\n\n,\n\nb,2\n\n", ["a", "", "b"]),
+    ],
+)
+def test_blank_rows_stay_in_place_but_doubled_line_endings_make_none(text, column):
+    table = parse_table("in.csv", text.encode(), ["text"])
+    rows = [DecidedRow(number=1, status="decided", value=row.cells[0]) for row in table.rows]
+    written = io.StringIO(encode_rows("out.csv", table, rows, "").data.decode(), newline="")
+    assert [(row["text"], row["answer"]) for row in csv.DictReader(written)] == [
+        (cell, cell) for cell in column
+    ]
+    assert len(encode_rows("out.jsonl", table, rows, "").data.splitlines()) == len(rows)

@@ -7,6 +7,7 @@ into the sheet's XML, and every part that does not describe those cells keeps it
 
 from __future__ import annotations
 
+import heapq
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
@@ -103,14 +104,17 @@ class AnswerCopy:
 
     def encode(self, lines: Iterable[Sequence[object]]) -> bytes:
         """Return the copy, in which each row has the JSON values of its one of `lines`."""
-        origin = self._origin
-        header = dict(zip(self._columns, self._names, strict=True)) | dict(self._renamed)
-        edits = [*self._edits[self._tab.part], *self._edit_row(origin.header, header)]
-        for row, line in zip(origin.rows, lines, strict=True):
-            edits += self._edit_row(row, dict(zip(self._columns, line, strict=True)))
-        return origin.book.package.copy({**self._edits, self._tab.part: edits})
+        edits: dict[str, Iterable[Edit]] = {part: sorted(own) for part, own in self._edits.items()}
+        edits[self._tab.part] = heapq.merge(edits[self._tab.part], self._edit_rows(lines))
+        return self._origin.book.package.copy(edits)
 
     # --- cells -----------------------------------------------------------------------------------
+
+    def _edit_rows(self, lines: Iterable[Sequence[object]]) -> Iterator[Edit]:
+        header = dict(zip(self._columns, self._names, strict=True)) | dict(self._renamed)
+        yield from self._edit_row(self._origin.header, header)
+        for row, line in zip(self._origin.rows, lines, strict=True):
+            yield from self._edit_row(row, dict(zip(self._columns, line, strict=True)))
 
     def _edit_row(self, row: SheetRow, values: Mapping[int, object]) -> Iterator[Edit]:
         """Yield the edits that put `values` into their columns of `row`."""
@@ -143,7 +147,8 @@ class AnswerCopy:
         else:
             # An inline string is never a formula, whatever it starts with.
             content = escape(escape_string(self._fit_text(text)))
-            string = f'<{prefix}t xml:space="preserve">{content}</{prefix}t>'
+            space = ' xml:space="preserve"' if content != content.strip() or "\n" in content else ""
+            string = f"<{prefix}t{space}>{content}</{prefix}t>"
             rest = f' t="inlineStr"><{prefix}is>{string}</{prefix}is>'
             if style:
                 rest = f' s="{style}"{rest}'

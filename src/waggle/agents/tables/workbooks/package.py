@@ -7,7 +7,7 @@ import posixpath
 import re
 import zipfile
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from urllib.parse import unquote
 from xml.parsers import expat
 from xml.sax.saxutils import quoteattr
@@ -53,7 +53,7 @@ class Element(Struct, gc=False):
         return self.tag.removesuffix(self.name)
 
 
-class Edit(Struct, frozen=True, gc=False):
+class Edit(Struct, frozen=True, order=True, gc=False):
     """Replaces the bytes of a part from `start` to `end`."""
 
     start: int
@@ -107,14 +107,18 @@ class Package:
         return parts
 
     def copy(self, edits: Mapping[str, Iterable[Edit]]) -> bytes:
-        """Return the archive with the `edits` of some parts. The same edits give the same bytes."""
+        """Return the archive with the sorted `edits` of some parts. Its bytes never vary."""
         edits_by_name = {_normalize_name(part): own for part, own in edits.items()}
         data = io.BytesIO()
         with zipfile.ZipFile(data, "w") as archive:
             for name, member in self._members.items():
-                content = _apply_edits(self.read(member.filename), edits_by_name.get(name, ()))
                 undated = zipfile.ZipInfo(member.filename)
-                archive.writestr(undated, content, zipfile.ZIP_DEFLATED, _COMPRESSION_LEVEL)
+                undated.compress_type = zipfile.ZIP_DEFLATED
+                undated.compress_level = _COMPRESSION_LEVEL
+                # A large sheet is written piece by piece, so that it is never in memory twice.
+                with archive.open(undated, "w") as file:
+                    content = self.read(member.filename)
+                    file.writelines(_apply_edits(content, edits_by_name.get(name, ())))
         return data.getvalue()
 
 
@@ -122,14 +126,12 @@ def _normalize_name(part: str) -> str:
     return unquote(part).replace("\\", "/").lower()
 
 
-def _apply_edits(xml: bytes, edits: Iterable[Edit]) -> bytes:
-    pieces = []
+def _apply_edits(xml: bytes, edits: Iterable[Edit]) -> Iterator[bytes]:
     done = 0
-    for edit in sorted(edits, key=lambda edit: (edit.start, edit.end)):
-        pieces += [xml[done : edit.start], edit.data]
+    for edit in edits:
+        yield xml[done : edit.start] + edit.data
         done = edit.end
-    pieces.append(xml[done:])
-    return b"".join(pieces)
+    yield xml[done:]
 
 
 def create_parser(xml: bytes) -> expat.XMLParserType:

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.agents.tables import input_rows
 from waggle.agents.tables.input_rows import InputRow, InputTable, UnreadableRowsError
@@ -49,12 +50,10 @@ class SheetOrigin(Struct, frozen=True, kw_only=True):
     excel_tables: Sequence[ExcelTable]
 
 
-def parse_workbook(
-    name: str, data: bytes, needed: Sequence[str], sheet: str | None, likely_sheet: str
-) -> InputTable:
-    """Return the rows of the one sheet with the columns `needed`. Raise `invalid` or `limit`.
+def parse_workbook(name: str, data: bytes, needed: Sequence[str], sheet: str | None) -> InputTable:
+    """Return the rows of `sheet`, or else of the one sheet with the columns `needed`.
 
-    That is `sheet` if it is given. Otherwise `likely_sheet` wins among several.
+    Raise `invalid` or `limit`.
     """
     with translate_read_errors(name):
         book = Workbook(data)
@@ -62,20 +61,45 @@ def parse_workbook(
         for part in book.package.list_parts():
             book.package.read(part)
     tabs = _select_tabs(name, book, sheet)
-    tab, header_number = _find_header(name, book, tabs, needed, likely_sheet)
+    headers = _find_headers(name, book, tabs, needed)
+    if len(headers) > 1:
+        raise UnreadableRowsError(
+            f"waggle cannot tell which sheet of {name} you mean, because several have the "
+            f"columns that it needs: {_list_sheets(list(headers))}",
+            "Name one with `--sheet NAME`. To label another sheet afterwards, give this run's "
+            "output as `--rows`, so that one workbook gets the answers for both.",
+        )
+    [(tab, header_number)] = headers.items()
+    table = _read_table(name, book, tab, header_number, needed)
+    if len(tabs) > 1 or header_number > 1:
+        notice = (
+            f"waggle reads the sheet {quote_sheet(tab)} of {name}, whose column names are in row "
+            f"{header_number}. If that is the table that you mean, you do not need to do anything."
+        )
+        table = replace(table, warnings=[notice, *table.warnings])
+    if sheet is None:
+        return table
+    # Two sheets of one workbook are two inputs, each with its own open rows.
+    return replace(table, source=f"{name} ({sanitize_line(tab.name)})")
+
+
+def parse_sheets(name: str, data: bytes, needed: Sequence[str]) -> list[InputTable]:
+    """Return the rows of each sheet with the columns `needed`. Raise `invalid` if there is none."""
+    with translate_read_errors(name):
+        book = Workbook(data)
+    headers = _find_headers(name, book, book.tabs, needed)
+    return [_read_table(name, book, tab, number, needed) for tab, number in headers.items()]
+
+
+def _read_table(
+    name: str, book: Workbook, tab: Tab, header_number: int, needed: Sequence[str]
+) -> InputTable:
     with translate_read_errors(name, tab):
         origin = _locate_table(name, book, book.read_sheet(tab), header_number, needed)
         warnings = _list_merged_cell_warnings(name, origin)
     _require_saved_values(name, origin)
-    if len(tabs) > 1 or origin.header is not origin.sheet.rows[0]:
-        warnings.append(
-            f"waggle reads the sheet {quote_sheet(tab)} of {name}, whose column names are in row "
-            f"{header_number}. If that is the table that you mean, you do not need to do anything."
-        )
-    # Two sheets of one workbook are two inputs, each with its own open rows.
-    source = name if sheet is None else f"{name} ({sanitize_line(tab.name)})"
     names = [origin.header.cells.get(column, "").strip() for column in origin.columns]
-    return InputTable(source, names, _build_rows(name, origin), warnings, origin)
+    return InputTable(name, names, _build_rows(name, origin), warnings, origin)
 
 
 def quote_sheet(tab: Tab) -> str:
@@ -114,18 +138,16 @@ def _select_tabs(name: str, book: Workbook, sheet: str | None) -> list[Tab]:
         wanted = normalize_column(sheet)
         tabs = tabs or [tab for tab in book.tabs if normalize_column(tab.name) == wanted]
         problem = f"{name} has no sheet {sheet!r}"
-    if not book.tabs:
-        raise UnreadableRowsError(f"{name} has no sheet with cells", "Give a file that has rows.")
     if not tabs:
         next_step = f"Its sheets are {_list_sheets(book.tabs)}. Name one with `--sheet NAME`."
         raise UnreadableRowsError(problem, next_step)
     return tabs
 
 
-def _find_header(
-    name: str, book: Workbook, tabs: Sequence[Tab], needed: Sequence[str], likely_sheet: str
-) -> tuple[Tab, int]:
-    """Return the one of `tabs` that has the columns `needed`, and the row with their names."""
+def _find_headers(
+    name: str, book: Workbook, tabs: Sequence[Tab], needed: Sequence[str]
+) -> dict[Tab, int]:
+    """Return those of `tabs` that have the columns `needed`, each with the row of their names."""
     starts = []
     for tab in tabs:
         with translate_read_errors(name, tab):
@@ -139,15 +161,7 @@ def _find_header(
             headers[sheet.tab] = (wide or matching)[0].number
     if not headers:
         raise _explain_missing_header(name, book, starts, needed)
-    found = [tab for tab in headers if tab.name == likely_sheet] or list(headers)
-    if len(found) > 1:
-        raise UnreadableRowsError(
-            f"waggle cannot tell which sheet of {name} you mean, because several have the "
-            f"columns that it needs: {_list_sheets(found)}",
-            "Name one with `--sheet NAME`. To label another sheet afterwards, give this run's "
-            "output as `--rows`, so that one workbook gets the answers for both.",
-        )
-    return found[0], headers[found[0]]
+    return headers
 
 
 def _list_missing(row: SheetRow, needed: Sequence[str]) -> list[str]:
@@ -178,7 +192,7 @@ def _explain_missing_header(
     searched_tabs = {sheet.tab for sheet in starts}
     if others := [tab for tab in book.tabs if tab not in searched_tabs]:
         sentences.append(f"With `--sheet NAME`, you can also read {_list_sheets(others)}.")
-    return UnreadableRowsError(problem, " ".join(sentences))
+    return UnreadableRowsError(problem, " ".join(sentences), missing[0])
 
 
 def _rank_header(row: SheetRow, needed: Sequence[str]) -> tuple[int, int]:

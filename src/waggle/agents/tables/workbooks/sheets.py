@@ -82,6 +82,8 @@ class Workbook:
         self.part = next(iter(main_parts.values()))
         self.elements = self.package.list_elements(self.part)
         self.tabs = self._list_tabs()
+        if not self.tabs:
+            raise ValueError("it has no sheet with cells")
         self.counts_from_1904 = self._is_set("workbookPr", "date1904")
         self.awaits_calculation = self._is_set("calcPr", "fullCalcOnLoad")
         self.formats = self._list_formats()
@@ -206,7 +208,7 @@ class _SheetReader(_TextReader):
         self._has_other_results = False
 
     def read(self) -> Sheet:
-        with suppress(_LastRowPassedError):
+        with suppress(_LastRowPassedError):  # the rows that were asked for are complete
             self._parse()
         # A library that cannot calculate writes 0 everywhere, and asks the next program to do it.
         if self._book.awaits_calculation and not self._has_other_results:

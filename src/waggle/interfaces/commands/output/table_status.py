@@ -128,6 +128,8 @@ def describe_scores(table: TableSummary) -> str:
         heading = f"How often each model was right on {format_count(table.scored, 'known row')}"
         if table.scores_from:
             heading += f" from an earlier run on {sanitize_line(table.scores_from)}"
+        elif table.scored < table.counts["known"]:
+            heading += " (equal rows count once)"
         return heading
     caveat = "this does not show whether it was right"
     if any(agent.disputed for agent in table.agents):

@@ -103,7 +103,14 @@ class TableJob:
         output_history.record_directory(self.repository.store_dir, context.cwd)
 
     def _build_plan(self, request: TableRequest, sheet: str | None) -> TablePlan:
-        table = _load_rows(self._context, self._files, request.list_needed_columns(), sheet)
+        try:
+            table = _load_rows(self._context, self._files, request.list_needed_columns(), sheet)
+        except input_rows.UnreadableRowsError as error:
+            if error.missing_column != request.known:
+                raise
+            advice = "If this file has no known answers, run the command without `--known`."
+            next_step = join_sentences(error.next_step, advice)
+            raise input_rows.UnreadableRowsError(error.problem, next_step) from error
         if sheet is not None and table.origin is None:
             raise WaggleError(
                 "usage",

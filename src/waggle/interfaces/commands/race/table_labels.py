@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 
@@ -10,6 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.tables import input_rows, output_file, output_history
+from waggle.agents.tables.answer_blocks import count_new_corrections, select_block
 from waggle.agents.tables.input_rows import InputTable, UnreadableRowsError
 from waggle.agents.tables.label_sources import FoundLabels, LabelFinder, SavedOutput, StoredTable
 from waggle.agents.tables.labels import (
@@ -23,8 +25,13 @@ from waggle.agents.tables.labels import (
 )
 from waggle.agents.tables.output_history import WrittenAnswer, WrittenFile
 from waggle.agents.tables.output_rows import STATUS_COLUMN, encode_rows
-from waggle.agents.tables.saved_rows import ANSWERLESS_STATUSES, find_output_prefix, iter_saved_rows
-from waggle.agents.tables.table_file import parse_file
+from waggle.agents.tables.saved_rows import (
+    ANSWERLESS_STATUSES,
+    find_output_prefix,
+    iter_saved_rows,
+    list_output_prefixes,
+)
+from waggle.agents.tables.table_file import parse_all_tables
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.table_result import DecidedTable, TakenLabel
 from waggle.base.errors import WaggleError
@@ -44,6 +51,8 @@ from waggle.interfaces.commands.race.table_output import LABELS_SHOWN_MAX
 from waggle.interfaces.commands.table_lookup import find_table_stores, require_table
 
 PROMPT_BYTES_MAX = 600
+STEPS_RECORDED_MAX = 50
+"""Steps are hashes, so the lowest ones are a random sample of the rows."""
 _DISPUTED = (
     "Another file or table has a different label for the row. To choose one of the two, run the "
     f"command again with only its file or table as the source of labels. {TO_OVERRULE}"
@@ -59,6 +68,8 @@ class LabelSource(Struct, frozen=True):
     """The prompt of its table, if that is another one."""
     table: str = ""
     """The table that it is, or that has written it. `found` includes that table's approvals."""
+    other_corrections: Sequence[str] = ()
+    """What a person has typed into its answers to other questions, or on other sheets."""
 
 
 @contextmanager
@@ -79,6 +90,22 @@ def _iter_readable(
             yield open_table(name)
         except WaggleError:  # `status` names a damaged table, which must not stop the others
             continue
+
+
+def _parse_output(path: str, data: bytes) -> list[InputTable]:
+    return parse_all_tables(os.path.basename(path), data, [STATUS_COLUMN])
+
+
+def _describe_corrections(block: SavedOutput) -> str:
+    """Return how many new corrections `block` has and where, or "" if it has none."""
+    count = count_new_corrections(block)
+    if not (count and block.writer):
+        return ""
+    prompt = quote_untrusted(block.writer.listing.question, PROMPT_BYTES_MAX)
+    text = f"{format_count(count, 'correction')} to the answers for the prompt {prompt}"
+    if sheet := block.table.sheet:
+        text += f" on the sheet {sanitize_line(sheet)!r}"
+    return text
 
 
 def drop_agents_answers(
@@ -157,7 +184,10 @@ class TableOutput:
     def _warn_about_edited_rows(self) -> None:
         """Say so if the rows that a program has passed are this table's output, with labels."""
         table = self._plan.table
-        source = self._read_output(table, table.source, self._context.runtime.now_ms())
+        try:
+            source = self._read_output([table], table.source, self._context.runtime.now_ms())
+        except UnreadableRowsError:  # they only look like an output, and are still valid rows
+            return
         if source.table == self._name and (count := len(self._sort(source.found).new)):
             self._warn(
                 f"The rows that you passed contain {format_count(count, 'label')} (answers that a "
@@ -303,7 +333,7 @@ class TableOutput:
         name = os.path.join(os.path.dirname(self._out or ""), copy_name)
         if name not in self._copies:
             self._copies.append(name)
-            content = "the answers to a different prompt or different settings"
+            content = "the answers for other rows, or for a different prompt or settings"
             if is_edited:
                 content = "content that waggle did not write, such as your edits"
             self._warn(
@@ -328,25 +358,29 @@ class TableOutput:
             found = LabelFinder(self._plan, stored).read_table()
             return LabelSource(name, found, self._find_other_question(stored), name)
 
-    def _parse_output(self, path: str, data: bytes) -> InputTable:
-        # Other sheets can have answers too, and she may have renamed this one in the output.
-        origin = self._plan.table.origin
-        sheet = origin.sheet.tab.name if origin else ""
-        return parse_file(os.path.basename(path), data, [STATUS_COLUMN], likely_sheet=sheet)
-
     def _read_file(self, path: str, data: bytes) -> LabelSource:
-        table = self._parse_output(path, data)
+        tables = _parse_output(path, data)
         saved_ms = min(os.stat(path).st_mtime_ns // 1_000_000, self._context.runtime.now_ms())
-        return self._read_output(table, path, saved_ms)
+        return self._read_output(tables, path, saved_ms)
 
-    def _read_output(self, table: InputTable, path: str, saved_ms: int) -> LabelSource:
+    def _read_output(self, tables: Sequence[InputTable], path: str, saved_ms: int) -> LabelSource:
         with _open_tables(self._context) as open_table:
-            output = SavedOutput(table, _iter_readable(self._context, open_table))
+            blocks = [
+                SavedOutput(table, _iter_readable(self._context, open_table), prefix)
+                for table in tables
+                for prefix in list_output_prefixes(table)
+            ]
+            output = select_block(blocks, self._plan)
             stored = output.writer or open_table(self._name)
             source = identify_file(path, stored.space.replica)
-            found = LabelFinder(self._plan, output.writer).read_file(output, source, saved_ms)
-            writer = output.writer.name if output.writer else ""
-            return LabelSource(path, found, self._find_other_question(output.writer), writer)
+            others = (_describe_corrections(block) for block in blocks if block is not output)
+            return LabelSource(
+                name=path,
+                found=LabelFinder(self._plan, output.writer).read_file(output, source, saved_ms),
+                other_question=self._find_other_question(output.writer),
+                table=output.writer_name,
+                other_corrections=list(filter(None, others)),
+            )
 
     def _find_other_question(self, stored: StoredTable | None) -> str:
         return stored.listing.question if stored and stored.name != self._name else ""
@@ -360,6 +394,7 @@ class TableOutput:
 
     def take_labels(self, context: Context) -> None:
         """Approve the labels that were asked for, in the table of `context`."""
+        listing = self._plan.listing
         disputed = set()
         if len(self._sources) > 1:
             disputed = find_disputed_rows(self._sort(source.found) for source in self._sources)
@@ -369,9 +404,11 @@ class TableOutput:
             taken = approve_labels(
                 context.space, self._plan, labels, context.agent, context.load_operator_key
             )
+            copies = Counter(row.step for row in listing.rows)
             for label in taken:
-                number = self._plan.listing.get_shown_number(label.row)
-                self._taken.append(TakenLabel(row=number, value=label.value))
+                number = listing.get_shown_number(label.row)
+                equal_rows = copies[listing.rows[label.row].step] - 1
+                self._taken.append(TakenLabel(row=number, value=label.value, equal_rows=equal_rows))
                 self._answers.pop(label.row, None)  # a save during the run may correct it
             self._warn_about_refused(source.name, labels.refused)
             self._warn_about_absent(source)
@@ -383,13 +420,24 @@ class TableOutput:
                 )
 
     def _warn_about_absent(self, source: LabelSource) -> None:
+        name = source.name
+        # This run replaces the output, so only its copy will still have those labels.
+        if self._copies and os.path.join(self._context.cwd, name) == self._path:
+            name = self._copies[0]
         if absent := source.found.absent:
             self._warn(
                 f"waggle did not use {format_count(absent, 'label')} from "
                 f"{sanitize_line(source.name)}, because {self._plan.listing.source} has no "
                 "matching rows. A row matches only if the cells that the prompt uses are the "
                 "same. To use those labels, run the command on a file that has their rows, with "
-                f"`{self._format_option(source.name)}`."
+                f"`{self._format_option(name)}`."
+            )
+        for corrections in source.other_corrections:
+            self._warn(
+                f"{sanitize_line(name)} also has {corrections}. This run does not use them, "
+                "because another command wrote those answers. To use them, repeat that command "
+                f"with `{self._format_option(name)}`. Then repeat this one, so that its output "
+                "gets them too."
             )
 
     def _warn_about_refused(self, source: str, refused: list[RefusedLabel]) -> None:
@@ -445,12 +493,21 @@ class TableOutput:
                 shown.append((listed.step, answer))
         # After a kill in between, an answer that is not on record would count as a person's.
         output_history.record_answers(store_dir, shown)
+        last = output_history.load_places(store_dir).files.get(os.path.realpath(self._path))
+        last_steps = last.steps if last else ()
+        if output_file.is_open_in_spreadsheet(self._path):
+            self._warn(
+                f"{self._out} seems to be open in a spreadsheet program, which will go on showing "
+                "the earlier answers. Close the file and open it again. If you have unsaved "
+                "corrections in it, save them first, and run this command again."
+            )
         copy_name = output_file.replace_output(
-            self._path, encoded.data, lambda present: self._needs_copy(present, table)
+            self._path, encoded.data, lambda present: self._needs_copy(present, table, last_steps)
         )
         is_edited = bool(copy_name) and not self._find_writers(self._read_copy(copy_name))
         digest = output_history.hash_content(encoded.data)
-        written = WrittenFile(digest, now_ms)
+        steps = sorted({step for step, _ in shown})[:STEPS_RECORDED_MAX] if encoded.place else []
+        written = WrittenFile(digest, now_ms, tuple(steps))
         output_history.record_file(store_dir, self._path, written)
         if copy_name:
             name = self._keep(copy_name, is_edited=is_edited)
@@ -464,17 +521,21 @@ class TableOutput:
             guarded_cells=encoded.guarded_cells,
         )
 
-    def _needs_copy(self, present: bytes, table: DecidedTable) -> bool:
-        """Return whether the output's content `present` must be kept when `table` replaces it."""
+    def _needs_copy(self, present: bytes, table: DecidedTable, last_steps: Sequence[str]) -> bool:
+        """Return whether the output's content `present` must be kept when `table` replaces it.
+
+        `last_steps` are some of those that this table has last written there.
+        """
         writers = self._find_writers(present)
         if not writers:
             return True
         if self._name in writers:
-            return False
+            # A workbook is handed on, and its input may be gone by next month.
+            steps = {row.step for row in self._plan.listing.rows}
+            return 2 * len(steps.intersection(last_steps)) < len(last_steps)
         try:
-            statuses = [
-                row.status for row in iter_saved_rows(self._parse_output(self._path, present))
-            ]
+            saved = _parse_output(self._path, present)
+            statuses = [row.status for item in saved for row in iter_saved_rows(item)]
         except WaggleError:  # it can exceed a limit that its input did not
             return True
         # Trying one prompt after another on the first rows must not leave a copy of each trial.

@@ -47,6 +47,11 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
         shown = [f"row {item.row} {_format_value(item.value)}" for item in table.labels_taken]
         listed = format_truncated_list(shown, LABELS_SHOWN_MAX)
         yield f"Saved {format_count(len(shown), 'label')} of yours as approved: {listed}"
+    if equal_rows := sum(item.equal_rows for item in table.labels_taken):
+        yield (
+            f"  That also gave your answer to {format_count(equal_rows, 'other row')}. Rows with "
+            "the same text in the cells that the prompt uses always share one answer."
+        )
     if table.stopped:
         yield table.stopped
     yield ""
@@ -152,8 +157,8 @@ def _describe_remaining_cost(estimate: CostEstimate) -> str:
         for value in (estimate.tokens, estimate.cost_microusd)
     )
     text = (
-        f"Asking about the remaining {format_count(estimate.rows, 'row')} would cost about "
-        f"{format_usage(tokens, cost)}, judging by "
+        f"Asking about the remaining {format_count(estimate.rows, 'different row')} would cost "
+        f"about {format_usage(tokens, cost)}, judging by "
         f"{format_count(estimate.measured_rows, 'answered row')}."
     )
     if estimate.unmeasured_known_rows:
@@ -220,7 +225,4 @@ def _describe_files(table: TableSummary) -> Iterator[str]:
             ".jsonl."
         )
     for name in table.kept_copies:
-        yield (
-            "The earlier output file had content that waggle did not write for this table, so "
-            f"waggle kept a copy of it as {sanitize_line(name)}."
-        )
+        yield f"waggle kept the earlier output file as {sanitize_line(name)}."

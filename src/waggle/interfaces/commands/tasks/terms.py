@@ -122,11 +122,13 @@ def read_schema(context: Context, option: str | None) -> str:
             "--schema must be the text of a JSON object, and not a file name; nothing was done",
             'Pass the schema itself as a string, such as {"type": "integer"}.',
         )
-    if option.lstrip().startswith("[") and not context.has_path(option):
+    is_list = option.lstrip().startswith("[") or "," in option
+    if is_list and not context.has_path(option):
         raise WaggleError(
             "not_found",
             "--schema is a list, which is neither a JSON Schema nor a file here; nothing was done",
-            'To allow only those values, pass {"enum": [...]}.',
+            'To allow only those values, pass {"enum": [...]}, as in '
+            """`--schema '{"enum": ["first", "second"]}'`.""",
         )
     content = context.read_file(option, SCHEMA_FILE_BYTES_MAX)
     return accept_schema(decode_schema_file(content, warn), warn)

@@ -1,0 +1,1 @@
+"""What reading and copying a workbook costs, and whether other people's workbooks stay whole."""
