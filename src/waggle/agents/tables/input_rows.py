@@ -26,7 +26,7 @@ from waggle.base.utils.text_encodings import decode_saved_text, list_decoding_wa
 from waggle.core.votes.json_values import format_json
 
 if TYPE_CHECKING:
-    from waggle.agents.tables.workbooks.sheet_table import SheetOrigin
+    from waggle.agents.tables.workbooks.origin import SheetOrigin
 
 TABLE_BYTES_MAX = 64 * 1024 * 1024
 TABLE_ROWS_MAX = 200_000

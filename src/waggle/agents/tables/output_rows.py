@@ -22,7 +22,7 @@ from waggle.core.votes.record_fields import list_record_fields
 
 if TYPE_CHECKING:
     from waggle.agents.tables.workbooks.answer_copy import AnswerCopy
-    from waggle.agents.tables.workbooks.sheet_table import SheetOrigin
+    from waggle.agents.tables.workbooks.origin import SheetOrigin
 
 ANSWER_COLUMN = "answer"
 STATUS_COLUMN = "answer_status"

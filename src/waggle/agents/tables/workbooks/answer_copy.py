@@ -17,13 +17,10 @@ from waggle.agents.tables.input_rows import UnreadableRowsError, format_cell
 from waggle.agents.tables.workbooks import package
 from waggle.agents.tables.workbooks.addresses import COLUMNS_MAX, Area, name_column
 from waggle.agents.tables.workbooks.cell_text import DIGITS_MAX, escape_string
-from waggle.agents.tables.workbooks.package import Edit
+from waggle.agents.tables.workbooks.origin import SheetOrigin
+from waggle.agents.tables.workbooks.package import XmlEdit
 from waggle.agents.tables.workbooks.ranges import RangeEditor
-from waggle.agents.tables.workbooks.sheet_table import (
-    SheetOrigin,
-    quote_sheet,
-    translate_read_errors,
-)
+from waggle.agents.tables.workbooks.sheet_table import quote_sheet, translate_read_errors
 from waggle.agents.tables.workbooks.sheets import SheetRow
 from waggle.base.utils.text import sanitize_line
 
@@ -104,24 +101,26 @@ class AnswerCopy:
 
     def encode(self, lines: Iterable[Sequence[object]]) -> bytes:
         """Return the copy, in which each row has the JSON values of its one of `lines`."""
-        edits: dict[str, Iterable[Edit]] = {part: sorted(own) for part, own in self._edits.items()}
+        edits: dict[str, Iterable[XmlEdit]] = {
+            part: sorted(own) for part, own in self._edits.items()
+        }
         edits[self._tab.part] = heapq.merge(edits[self._tab.part], self._edit_rows(lines))
         return self._origin.book.package.copy(edits)
 
     # --- cells -----------------------------------------------------------------------------------
 
-    def _edit_rows(self, lines: Iterable[Sequence[object]]) -> Iterator[Edit]:
+    def _edit_rows(self, lines: Iterable[Sequence[object]]) -> Iterator[XmlEdit]:
         header = dict(zip(self._columns, self._names, strict=True)) | dict(self._renamed)
         yield from self._edit_row(self._origin.header, header)
         for row, line in zip(self._origin.rows, lines, strict=True):
             yield from self._edit_row(row, dict(zip(self._columns, line, strict=True)))
 
-    def _edit_row(self, row: SheetRow, values: Mapping[int, object]) -> Iterator[Edit]:
+    def _edit_row(self, row: SheetRow, values: Mapping[int, object]) -> Iterator[XmlEdit]:
         """Yield the edits that put `values` into their columns of `row`."""
         starts = row.places[1::2]
         # The hint about the row's columns is optional, and would be too narrow.
         if spans := _SPANS.search(self._xml, row.start, starts[0]):
-            yield Edit(spans.start(), spans.end(), b"")
+            yield XmlEdit(spans.start(), spans.end(), b"")
         ends = [*starts[1:], row.end]
         places = zip(row.places[::2], starts, ends, strict=True)
         cells = {column: self._xml[start:end] for column, start, end in places}
@@ -135,7 +134,7 @@ class AnswerCopy:
             style = _STYLE.match(model)
             address = f"{name_column(column)}{row.number}"
             cells[column] = self._encode_cell(address, value, int(style[1]) if style else 0)
-        yield Edit(starts[0], row.end, b"".join(cells[column] for column in sorted(cells)))
+        yield XmlEdit(starts[0], row.end, b"".join(cells[column] for column in sorted(cells)))
 
     def _encode_cell(self, address: str, value: object, style: int) -> bytes:
         prefix = self._prefix
@@ -169,7 +168,7 @@ class AnswerCopy:
 
     # --- columns ---------------------------------------------------------------------------------
 
-    def _widen_dimension(self) -> Iterator[Edit]:
+    def _widen_dimension(self) -> Iterator[XmlEdit]:
         """Declare the new range of the sheet, beyond which some programs read no cells."""
         sheet = self._origin.sheet
         right = max(self._columns[-1], *sheet.last_rows)
@@ -177,7 +176,7 @@ class AnswerCopy:
         for element in sheet.list_layout("dimension"):
             yield package.set_attributes(self._xml, element, ref=area.format())
 
-    def _show_columns(self) -> Iterator[Edit]:
+    def _show_columns(self) -> Iterator[XmlEdit]:
         """Make the new columns wide enough to read. People often hide all the unused ones."""
         sheet = self._origin.sheet
         first = self._columns[0]
@@ -198,4 +197,4 @@ class AnswerCopy:
         children = b"".join(package.format_tag(tag, attributes) for attributes in settings)
         parent = f"{self._prefix}cols".encode()
         cells_start = sheet.list_layout("sheetData")[0].start
-        yield Edit(cells_start, cells_start, b"<%s>%s</%s>" % (parent, children, parent))
+        yield XmlEdit(cells_start, cells_start, b"<%s>%s</%s>" % (parent, children, parent))

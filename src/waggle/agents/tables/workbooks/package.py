@@ -26,7 +26,7 @@ _COMPRESSION_LEVEL = 3
 _START_TAG = re.compile(rb"""<[^\s/>]+(?:\s+[^\s=]+\s*=\s*(?:"[^"]*"|'[^']*'))*\s*(/?)>""")
 
 
-class TooLargeError(ValueError):
+class WorkbookLimitError(ValueError):
     """A workbook is beyond a limit. The message says which."""
 
 
@@ -53,7 +53,7 @@ class Element(Struct, gc=False):
         return self.tag.removesuffix(self.name)
 
 
-class Edit(Struct, frozen=True, order=True, gc=False):
+class XmlEdit(Struct, frozen=True, order=True, gc=False):
     """Replaces the bytes of a part from `start` to `end`."""
 
     start: int
@@ -68,7 +68,7 @@ class Package:
         self._archive = zipfile.ZipFile(io.BytesIO(data))
         members = self._archive.infolist()
         if sum(member.file_size for member in members) > UNPACKED_BYTES_MAX:
-            raise TooLargeError(f"it unpacks to more than {UNPACKED_BYTES_MAX >> 20} MiB")
+            raise WorkbookLimitError(f"it unpacks to more than {UNPACKED_BYTES_MAX >> 20} MiB")
         # The format allows no other methods, and zipfile does not limit how much they unpack.
         methods = {member.compress_type for member in members}
         if not methods.issubset({zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED}):
@@ -106,7 +106,7 @@ class Package:
                 parts[link.attributes["Id"]] = posixpath.normpath(path).lstrip("/")
         return parts
 
-    def copy(self, edits: Mapping[str, Iterable[Edit]]) -> bytes:
+    def copy(self, edits: Mapping[str, Iterable[XmlEdit]]) -> bytes:
         """Return the archive with the sorted `edits` of some parts. Its bytes never vary."""
         edits_by_name = {_normalize_name(part): own for part, own in edits.items()}
         data = io.BytesIO()
@@ -126,7 +126,7 @@ def _normalize_name(part: str) -> str:
     return unquote(part).replace("\\", "/").lower()
 
 
-def _apply_edits(xml: bytes, edits: Iterable[Edit]) -> Iterator[bytes]:
+def _apply_edits(xml: bytes, edits: Iterable[XmlEdit]) -> Iterator[bytes]:
     done = 0
     for edit in edits:
         yield xml[done : edit.start] + edit.data
@@ -157,7 +157,7 @@ def parse_elements(xml: bytes) -> list[Element]:
 
     def start_element(tag: str, attributes: dict[str, str]) -> None:
         if len(elements) == ELEMENTS_MAX:
-            raise TooLargeError(f"one of its parts has more than {ELEMENTS_MAX:,} elements")
+            raise WorkbookLimitError(f"one of its parts has more than {ELEMENTS_MAX:,} elements")
         element = Element(tag, attributes, parser.CurrentByteIndex, parent=ancestors[-1].name)
         elements.append(element)
         ancestors.append(element)
@@ -195,16 +195,16 @@ def match_start_tag(xml: bytes, start: int) -> re.Match[bytes]:
     return match
 
 
-def set_attributes(xml: bytes, element: Element, **values: object) -> Edit:
+def set_attributes(xml: bytes, element: Element, **values: object) -> XmlEdit:
     """Return the edit of `xml` that gives `element` these attributes, and keeps its others."""
     match = match_start_tag(xml, element.start)
     tag = format_tag(element.tag, {**element.attributes, **values}, is_empty=bool(match[1]))
-    return Edit(element.start, match.end(), tag)
+    return XmlEdit(element.start, match.end(), tag)
 
 
-def replace_element(xml: bytes, element: Element, data: bytes) -> Edit:
+def replace_element(xml: bytes, element: Element, data: bytes) -> XmlEdit:
     """Return the edit of `xml` that puts `data` in the place of the whole `element`."""
     match = match_start_tag(xml, element.start)
     if match[1]:
-        return Edit(element.start, match.end(), data)
-    return Edit(element.start, xml.index(b">", element.end) + 1, data)
+        return XmlEdit(element.start, match.end(), data)
+    return XmlEdit(element.start, xml.index(b">", element.end) + 1, data)

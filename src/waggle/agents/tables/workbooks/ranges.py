@@ -8,15 +8,15 @@ from msgspec.structs import replace
 
 from waggle.agents.tables.workbooks.addresses import Area, read_area
 from waggle.agents.tables.workbooks.cell_text import escape_string
+from waggle.agents.tables.workbooks.origin import ExcelTable, SheetOrigin
 from waggle.agents.tables.workbooks.package import (
-    Edit,
     Element,
+    XmlEdit,
     encode_xml,
     format_tag,
     match_start_tag,
     set_attributes,
 )
-from waggle.agents.tables.workbooks.sheet_table import ExcelTable, SheetOrigin
 from waggle.base.utils.grouping import group_by
 
 _FILTER_NAME = "_xlnm._FilterDatabase"
@@ -36,7 +36,7 @@ class RangeEditor:
         self._renamed = renamed
         self._right = origin.last_column + len(names)
 
-    def list_edits(self) -> dict[str, list[Edit]]:
+    def list_edits(self) -> dict[str, list[XmlEdit]]:
         """Return the edits for each part."""
         origin = self._origin
         part = origin.sheet.tab.part
@@ -76,12 +76,12 @@ class RangeEditor:
                 return replace(area, right=self._right)
         return None
 
-    def _widen_filters(self, xml: bytes, elements: Iterable[Element]) -> Iterator[Edit]:
+    def _widen_filters(self, xml: bytes, elements: Iterable[Element]) -> Iterator[XmlEdit]:
         for element in elements:
             if element.name in _SORTABLE and (area := self._widen(_read_range(element))):
                 yield set_attributes(xml, element, ref=area.format())
 
-    def _widen_filter_name(self) -> Iterator[Edit]:
+    def _widen_filter_name(self) -> Iterator[XmlEdit]:
         """LibreOffice takes the range of a sheet's filter from this hidden name."""
         book = self._origin.book
         wanted = {"name": _FILTER_NAME, "localSheetId": str(self._origin.sheet.tab.position)}
@@ -93,7 +93,7 @@ class RangeEditor:
                 xml = self._package.read(book.part)
                 content = match_start_tag(xml, element.start).end()
                 start = max(content, xml.rfind(b"!", content, element.end) + 1)
-                yield Edit(start, element.end, encode_xml(area.format("$")))
+                yield XmlEdit(start, element.end, encode_xml(area.format("$")))
 
     # --- Excel tables ----------------------------------------------------------------------------
 
@@ -106,7 +106,7 @@ class RangeEditor:
         is_known_type = table.attributes.get("tableType", "worksheet") != "xml"
         return is_known_type and self._has_our_header(table) and bool(self._widen(table.area))
 
-    def _rename_columns(self, table: ExcelTable) -> Iterator[Edit]:
+    def _rename_columns(self, table: ExcelTable) -> Iterator[XmlEdit]:
         """Excel refuses a table whose columns have other names than its header's cells."""
         columns = [element for element in table.elements if element.name == "tableColumn"]
         for column, element in enumerate(columns, table.area.left):
@@ -114,7 +114,7 @@ class RangeEditor:
                 name = _escape_column_name(self._renamed[column])
                 yield set_attributes(self._package.read(table.part), element, name=name)
 
-    def _widen_table(self, table: ExcelTable, edits: dict[str, list[Edit]]) -> None:
+    def _widen_table(self, table: ExcelTable, edits: dict[str, list[XmlEdit]]) -> None:
         xml = self._package.read(table.part)
         by_name = group_by(table.elements, lambda element: element.name)
         [container] = by_name["tableColumns"]
@@ -129,7 +129,7 @@ class RangeEditor:
             *_append_children(xml, container, by_name["tableColumn"], columns),
         ]
 
-    def _add_query_fields(self, part: str, columns: Sequence[dict[str, object]]) -> list[Edit]:
+    def _add_query_fields(self, part: str, columns: Sequence[dict[str, object]]) -> list[XmlEdit]:
         """Return the edits that declare `columns` as not filled by the query, and link them."""
         xml = self._package.read(part)
         by_name = group_by(self._package.list_elements(part), lambda element: element.name)
@@ -174,8 +174,8 @@ def _build_columns(columns: Sequence[Element], names: Sequence[str]) -> list[dic
 
 def _append_children(
     xml: bytes, parent: Element, present: Sequence[Element], added: Sequence[Mapping[str, object]]
-) -> list[Edit]:
+) -> list[XmlEdit]:
     """Return the edits that add elements like the `present` ones to `parent`, and count them."""
     children = b"".join(format_tag(present[0].tag, attributes) for attributes in added)
     count = set_attributes(xml, parent, count=len(present) + len(added))
-    return [count, Edit(parent.end, parent.end, children)]
+    return [count, XmlEdit(parent.end, parent.end, children)]

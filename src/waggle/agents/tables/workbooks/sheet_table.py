@@ -2,52 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.tables import input_rows
 from waggle.agents.tables.input_rows import InputRow, InputTable, UnreadableRowsError
 from waggle.agents.tables.template import normalize_column
 from waggle.agents.tables.workbooks.addresses import COLUMNS_MAX, Area, name_column, read_area
-from waggle.agents.tables.workbooks.package import READ_ERRORS, Element, TooLargeError
+from waggle.agents.tables.workbooks.origin import ExcelTable, SheetOrigin
+from waggle.agents.tables.workbooks.package import READ_ERRORS, WorkbookLimitError
 from waggle.agents.tables.workbooks.sheets import Sheet, SheetRow, Tab, Workbook
 from waggle.base.utils.text import format_truncated_list, sanitize_line
 
 HEADER_ROWS_MAX = 50
 SHEETS_SHOWN_MAX = 20
 _EDGE_COLUMNS = 1000
-
-
-class ExcelTable(Struct, frozen=True):
-    """A range that was formatted as a table, which has a part of its own."""
-
-    part: str
-    elements: Sequence[Element]
-    area: Area
-
-    @property
-    def attributes(self) -> dict[str, str]:
-        """Those of its root."""
-        return self.elements[0].attributes
-
-
-class SheetOrigin(Struct, frozen=True, kw_only=True):
-    """Where the rows of a table are in a workbook."""
-
-    file_name: str
-    book: Workbook
-    sheet: Sheet
-    header: SheetRow
-    rows: Sequence[SheetRow]
-    columns: Sequence[int]
-    """The place of each of the table's columns."""
-    needed_columns: Collection[int]
-    last_column: int
-    """The one after which the answers go. It is the last that is in use, from the header down."""
-    excel_tables: Sequence[ExcelTable]
 
 
 def parse_workbook(name: str, data: bytes, needed: Sequence[str], sheet: str | None) -> InputTable:
@@ -118,7 +89,7 @@ def translate_read_errors(name: str, tab: Tab | None = None) -> Iterator[None]:
             "Open the file in your spreadsheet program, and save it again as an Excel workbook "
             "(.xlsx), or save the sheet as CSV."
         )
-        if isinstance(error, TooLargeError):
+        if isinstance(error, WorkbookLimitError):
             next_step = "Copy the rows and columns that you need into a new workbook, and use that."
         problem = f"waggle cannot read {subject}: {sanitize_line(str(error), 200)}"
         raise UnreadableRowsError(problem, next_step) from error

@@ -18,7 +18,7 @@ from waggle.agents.tables.workbooks.package import (
     ELEMENTS_MAX,
     Element,
     Package,
-    TooLargeError,
+    WorkbookLimitError,
     create_parser,
 )
 
@@ -251,7 +251,7 @@ class _SheetReader(_TextReader):
 
     def _start_layout(self, element: Element) -> None:
         if len(self._sheet.layout) == ELEMENTS_MAX:
-            raise TooLargeError(f"it has more than {ELEMENTS_MAX:,} merged ranges or filters")
+            raise WorkbookLimitError(f"it has more than {ELEMENTS_MAX:,} merged ranges or filters")
         self._sheet.layout.append(element)
         self._open_layout.append(element)
 
@@ -281,7 +281,7 @@ class _SheetReader(_TextReader):
             return
         self._filled_cells += 1
         if self._filled_cells > FILLED_CELLS_MAX:
-            raise TooLargeError(f"it has more than {FILLED_CELLS_MAX:,} cells")
+            raise WorkbookLimitError(f"it has more than {FILLED_CELLS_MAX:,} cells")
         row = self._row
         value = self._take_text()
         if self._has_formula:
