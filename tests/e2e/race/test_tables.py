@@ -224,3 +224,11 @@ def test_the_advised_options_take_the_labels_of_a_table_and_of_a_file(tmp_path):
         printed, status = run_waggle(tmp_path, server, *reworded, *shlex.split(advice))
     assert [row["answer"] for row in read_output(tmp_path)] == ["legal", "support", "sales"]
     assert (status, "--labels-from" in printed) == (0, False)
+
+
+def test_a_known_column_that_another_replaces_is_announced(tmp_path, server):
+    (tmp_path / "in.csv").write_text("text,a,b\nticket 0,legal,sales\n")
+    for options, is_announced in ((["--known=a", "--known", "b"], True), (["--known=b"], False)):
+        printed, _ = run_waggle(tmp_path, server, *TABLE, *AGENTS, *options)
+        assert ("last `--known`" in printed) == is_announced
+        assert read_output(tmp_path)[0]["answer"] == "sales"

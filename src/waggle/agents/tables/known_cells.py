@@ -21,6 +21,7 @@ from waggle.agents.tables.saved_rows import (
 )
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.core.votes.json_values import encode_json
+from waggle.core.votes.record_fields import list_record_fields
 
 
 class KnownCells:
@@ -61,7 +62,9 @@ class KnownCells:
         field = find_known_format(body.schema, body.vote_on, self._column, text).field
         if answer is None:
             shown = compare_with_closest(row, [item.value for item in alike])
-            return TypedAnswer(shown.written, shown.edits | {field: text})
+            typed = TypedAnswer(shown.written, shown.edits | {field: text})
+            self._require_whole_answer(row, shown, typed, field)
+            return typed
         merged = TypedAnswer(answer.written, answer.edits | {field: text})
         if self._agree(answer, merged):
             return answer
@@ -74,6 +77,23 @@ class KnownCells:
                 "and run the command again."
             )
         return merged
+
+    def _require_whole_answer(
+        self, row: SavedRow, shown: TypedAnswer, typed: TypedAnswer, field: str
+    ) -> None:
+        """Raise NoLabelError if the typed `field` would approve fields that nobody has settled."""
+        body = self._plan.body
+        if not field or set(body.vote_on or list_record_fields(body.schema)) == {field}:
+            return
+        # To correct one field of a settled row is the same as to do that in its answer column.
+        is_correction = row.status in {"decided", "approved"} and not self._agree(shown, typed)
+        if not (is_correction or row.status == "approved"):
+            raise NoLabelError(
+                "The `--known` column has only one field of the answer, and a label would also "
+                "approve the other fields. To leave those to the models, type the value into the "
+                "input file instead. If you have checked them, write `approved` in the row's "
+                "answer_status column, and run the command again."
+            )
 
     def _read_typed_cell(self, row: SavedRow, step: str, alike: Sequence[WrittenAnswer]) -> str:
         """Return the known cell of `row`, or "" if it is empty or has come from an input."""

@@ -300,7 +300,9 @@ class LabelFinder:
             if record.is_approved and step not in edited
         }
         for row in output.rows:
-            if row.task in approved and read_label_source(stored.space, row.task) == source:
+            # A known row shows that status whether it has a label or not.
+            is_shown = row.task in approved and row.status != "known"
+            if is_shown and read_label_source(stored.space, row.task) == source:
                 reason = (
                     "waggle took a label for the row from this file earlier, but the file no "
                     f"longer has it. The earlier label still applies. {TO_OVERRULE}"

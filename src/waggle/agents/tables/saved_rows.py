@@ -103,8 +103,9 @@ def _read_field(schema: str, field: str, text: str) -> dict[str, object]:
         raise ValueError(f"the schema has no field {field!r}")
     if text:
         return cast("dict[str, object]", decode_json(known_format.read_answer(text)))
-    for empty in (None, ""):  # both are written as an empty cell
-        with suppress(ValueError):  # the field may allow the other, or be optional
+    meanings: list[object] = [None, "", []]  # of an empty cell
+    for empty in meanings:
+        with suppress(ValueError):  # the field may allow another, or be optional
             answer_schemas.read_value(encode_json({field: empty}), known_format.schema)
             return {field: empty}
     return {}
@@ -176,7 +177,8 @@ def find_typed_answer(
     """
     if row.row.problem:
         raise NoLabelError(row.row.problem)
-    if row.is_blank and row.status in ANSWERLESS_STATUSES:
+    is_added = not (row.status or row.task)  # such as a note or a total of the user's
+    if row.is_blank and (is_added or row.status in ANSWERLESS_STATUSES):
         return None
     alike = _list_alike(row, written)
     if any(_is_shown(row, value) for value in alike) and row.status != "approved":

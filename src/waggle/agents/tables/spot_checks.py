@@ -38,6 +38,8 @@ class RowReview(Enum):
     """A person has ruled that answer out, and given no other."""
     SETTLED = auto()
     """A person has answered it, and the models never decided it."""
+    PARTLY_KNOWN = auto()
+    """A person has given one field. Such rows are not drawn, since the models decide none."""
     UNSETTLED = auto()
     """Neither the models nor a person have decided it."""
 
@@ -90,6 +92,7 @@ def summarize_spot_checks(rows: Sequence[DecidedRow], reviews: Sequence[RowRevie
         errors=errors,
         unchecked=counts[RowReview.UNCHECKED],
         unsettled=counts[RowReview.UNSETTLED] + counts[RowReview.REJECTED],
+        partly_known=counts[RowReview.PARTLY_KNOWN],
         wrong_about=estimate,
         wrong_at_most=bound,
     )
@@ -109,7 +112,9 @@ def _count_wrong_rows_left(
     about = round(rows * errors / checked) - found
     about = min(max(about, 0), at_most)
     unsettled = counts[RowReview.UNSETTLED] + counts[RowReview.REJECTED]
-    return about + unsettled, at_most + unsettled
+    partly_known = counts[RowReview.PARTLY_KNOWN]
+    about += round(partly_known * errors / checked)
+    return about + unsettled, at_most + unsettled + partly_known
 
 
 def bound_wrong_rows(rows: int, checked: int, errors: int) -> int:

@@ -37,6 +37,7 @@ from waggle.base.utils.text import join_sentences, sanitize_line
 from waggle.core.votes.answer_rule import Terms
 from waggle.core.votes.conclusions import normalize_value
 from waggle.core.votes.json_values import decode_json
+from waggle.core.votes.record_fields import list_record_fields
 from waggle.core.winners.malformed_reasons import explain_malformed
 
 PROBLEMS_SHOWN_MAX = 3
@@ -262,9 +263,17 @@ class TableStanding:
             earlier_inputs=tuple(self._describe_earlier_inputs()),
             self_agreed=sum(record.has_self_agreement for record in decided),
             agreed_without_order=sum(record.has_ignored_order for record in decided),
+            scored_field=self._find_scored_field(),
             spot_checks=summarize_spot_checks(rows, list(map(self._get_review, listing.rows))),
             rows=rows,
         )
+
+    def _find_scored_field(self) -> str:
+        listing = self._listing
+        if listing.remembered:  # such a run has only the compared fields of the earlier one
+            is_partial = len(listing.compared_fields) == 1 < len(list_record_fields(listing.schema))
+            return listing.compared_fields[0] if is_partial else ""
+        return listing.known_field if listing.voted_fields else ""
 
     def _get_review(self, row: ListedRow) -> RowReview:
         """Return what a person has said about the answer of `row`."""
@@ -275,18 +284,26 @@ class TableStanding:
         # Where people contradict each other, nobody knows whether the output is right.
         if record and (record.dispute or self._is_approval_overruled(row)):
             return RowReview.REJECTED if record.was_decided else RowReview.UNSETTLED
+        # Rows that the models had got wrong stay among the checks, or those would show no error.
+        if self._is_partly_known(row) and not (record and self._was_wrong(row, record)):
+            return RowReview.PARTLY_KNOWN
         if record is None or not record.was_decided:
             return RowReview.SETTLED if is_known or is_approved else RowReview.UNSETTLED
-        is_wrong = record.is_overruled
-        if row.known is not None:
-            # Errors that she fixes in the input must count, or the checks would show none.
-            is_wrong = is_wrong or self._contradicts(row.known, record)
+        is_wrong = self._was_wrong(row, record)
         if is_known or is_approved:
             return RowReview.CORRECTED if is_wrong else RowReview.CONFIRMED
-        if is_wrong:
-            return RowReview.REJECTED
-        # No list offers a known row for review, so it must not leave a gap in the checks.
-        return RowReview.UNCHECKED if row.known is None else RowReview.UNSETTLED
+        return RowReview.REJECTED if is_wrong else RowReview.UNCHECKED
+
+    def _was_wrong(self, row: ListedRow, record: RowRecord) -> bool:
+        """Return whether the models have decided `row`, and a person has said otherwise."""
+        is_contradicted = row.known is not None and self._contradicts(row.known, record)
+        return record.was_decided and (record.is_overruled or is_contradicted)
+
+    def _is_partly_known(self, row: ListedRow) -> bool:
+        if not self._listing.voted_fields or self.get_status(row) != "known":
+            return False
+        record = self._records.get(row.step)
+        return not (record and record.is_approved) or self._is_approval_overruled(row)
 
     def _list_disputes(self) -> list[str]:
         sentences: dict[str, str] = {}
@@ -333,6 +350,8 @@ class TableStanding:
             value = self._complete_known_answer(row.known, record)
             right = self._list_right_answers(row.known, record) if record else ()
             votes = sum(len(answer.authors) for answer in right)
+            if record and status == "open":  # it is open because of the other fields
+                votes = max(map(len, self._list_backers_of_other_fields(record).values()))
         elif status in {"decided", "approved", "open"}:
             value = answers[0].value
             votes = len(answers[0].agents)
@@ -346,6 +365,7 @@ class TableStanding:
             task=record.task if record else "",
             problem=self._explain_problem(status, row, record),
             sheet_row=row.sheet_row,
+            is_partly_known=self._is_partly_known(row),
         )
 
     def _explain_problem(self, status: RowStatus, row: ListedRow, record: RowRecord | None) -> str:
@@ -465,13 +485,13 @@ def list_rows_to_review(rows: Iterable[DecidedRow]) -> list[DecidedRow]:
     """Return the rows that a person can settle, the most doubtful first. Equal rows appear once."""
     by_task: dict[str, DecidedRow] = {}
     for row in rows:
-        if row.task and row.status in {"open", "failed", "decided"}:
+        if row.task and (row.status in {"open", "failed", "decided"} or row.is_partly_known):
             by_task.setdefault(row.task, row)
     return sorted(by_task.values(), key=_rank_doubt)
 
 
-def _rank_doubt(row: DecidedRow) -> tuple[bool, bool, int]:
+def _rank_doubt(row: DecidedRow) -> tuple[bool, bool, bool, int]:
     is_unanimous = row.status == "decided" and row.votes == row.samples
     # An agent that states no confidence has given no reason to trust it more.
     confidence = row.answers[0].confidence if row.answers else None
-    return row.status == "decided", is_unanimous, confidence or 0
+    return row.status == "decided", row.is_partly_known, is_unanimous, confidence or 0

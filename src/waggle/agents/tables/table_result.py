@@ -42,6 +42,8 @@ class DecidedRow(Model, frozen=True, kw_only=True, gc=False):
     """Why it has failed, has not scored every agent, or has no `value` of the requested type."""
     sheet_row: int = 0
     """Its number in its workbook, or 0. Messages and a summary then name it by that number."""
+    is_partly_known: bool = False
+    """Whether it is known in one field, and no person has approved the others that count."""
 
 
 class AgentScore(Model, frozen=True, kw_only=True):
@@ -116,7 +118,9 @@ class SpotChecks(Model, frozen=True, kw_only=True):
     unchecked: int = 0
     """How many decided rows no person has looked at."""
     unsettled: int = 0
-    """How many rows have no final answer. The next two numbers count them as wrong."""
+    """How many rows have no final answer. The estimate and the bound count them as wrong."""
+    partly_known: int = 0
+    """How many rows are known in only one field. The bound counts them as wrong."""
     wrong_about: int | None = None
     """An estimate of the rows that are still wrong, or None after too few checks."""
     wrong_at_most: int | None = None
@@ -217,6 +221,8 @@ class TableSummary(Model, frozen=True, kw_only=True):
     """On how many decided rows one model has agreed with itself, and no other with it."""
     agreed_without_order: int = 0
     """On how many decided rows the winning votes list the same items in different orders."""
+    scored_field: str = ""
+    """The one field that the scores and `estimate` measure, if other fields count too."""
     spot_checks: SpotChecks = SpotChecks()
     this_run: RunCost | None = None
     """None unless this is the result of a run."""

@@ -235,7 +235,9 @@ def _format_annotation(parameter: Parameter) -> str:
         annotation = "str | PathLike[str]"
     annotation = " | ".join(references.list_accepted_type_aliases(parameter)) or annotation
     if parameter.multiple:
-        return f"{annotation} | Sequence[{annotation}]"
+        several = f"{annotation} | Sequence[{annotation}]"
+        # An option that has become repeatable must still take the None that it took before.
+        return f"{several} | None" if parameter.flag and not parameter.required else several
     return (
         annotation
         if parameter.required or parameter.default is not None

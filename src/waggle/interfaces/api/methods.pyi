@@ -104,13 +104,13 @@ def build_request(
 
 class RaceOptions(TypedDict, total=False):
     n: int
-    test: str | Sequence[str]
-    exam: str | Sequence[str]
+    test: str | Sequence[str] | None
+    exam: str | Sequence[str] | None
     exam_files: str | PathLike[str] | None
     setup: str | None
-    work: str | Sequence[str]
-    protect: str | Sequence[str]
-    results: str | Sequence[str]
+    work: str | Sequence[str] | None
+    protect: str | Sequence[str] | None
+    results: str | Sequence[str] | None
     rule: str | None
     base: str | None
     task: TaskLike | None
@@ -118,11 +118,11 @@ class RaceOptions(TypedDict, total=False):
     jobs: int | None
     timeout: float | None
     silence_timeout: float
-    writable: str | PathLike[str] | Sequence[str | PathLike[str]]
-    readable: str | PathLike[str] | Sequence[str | PathLike[str]]
-    env: str | Sequence[str]
-    port: int | Sequence[int]
-    network: str | Sequence[str]
+    writable: str | PathLike[str] | Sequence[str | PathLike[str]] | None
+    readable: str | PathLike[str] | Sequence[str | PathLike[str]] | None
+    env: str | Sequence[str] | None
+    port: int | Sequence[int] | None
+    network: str | Sequence[str] | None
     sandbox: Literal["auto", "bubblewrap", "seatbelt", "container", "none"] | None
     no_box: bool
     checkpoint_every: float
@@ -136,7 +136,7 @@ class RaceOptions(TypedDict, total=False):
     check: str | None
     schema: str | PathLike[str] | None
     explain: bool
-    vote_on: str | Sequence[str]
+    vote_on: str | Sequence[str] | None
     rows: str | PathLike[str] | None
     sheet: str | None
     out: str | PathLike[str] | None
@@ -144,7 +144,7 @@ class RaceOptions(TypedDict, total=False):
     limit: int | None
     budget: float | None
     share: str | None
-    labels_from: str | Sequence[str]
+    labels_from: str | Sequence[str] | None
 
 class _Effects:
     def __call__(
@@ -186,7 +186,7 @@ class _Fact:
         value: str,
         *,
         source: str | None = ...,
-        supersedes: str | Sequence[str] = ...,
+        supersedes: str | Sequence[str] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> FactWritten:
@@ -234,7 +234,7 @@ class _Fact:
         attribute: str,
         *,
         source: str | None = ...,
-        supersedes: str | Sequence[str] = ...,
+        supersedes: str | Sequence[str] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> FactWritten:
@@ -415,15 +415,15 @@ class _Task:
         prompt: str | None = ...,
         base: str | None = ...,
         rule: str | None = ...,
-        test: str | Sequence[str] = ...,
+        test: str | Sequence[str] | None = ...,
         setup: str | None = ...,
-        work: str | Sequence[str] = ...,
-        protect: str | Sequence[str] = ...,
-        results: str | Sequence[str] = ...,
-        voter: str | Sequence[str] = ...,
-        depends: TaskLike | Sequence[TaskLike] = ...,
+        work: str | Sequence[str] | None = ...,
+        protect: str | Sequence[str] | None = ...,
+        results: str | Sequence[str] | None = ...,
+        voter: str | Sequence[str] | None = ...,
+        depends: TaskLike | Sequence[TaskLike] | None = ...,
         priority: int = ...,
-        label: str | Sequence[str] = ...,
+        label: str | Sequence[str] | None = ...,
         review: bool = ...,
         assignee: str | None = ...,
         onto: str | None = ...,
@@ -433,7 +433,7 @@ class _Task:
         check: str | None = ...,
         schema: str | PathLike[str] | None = ...,
         explain: bool = ...,
-        vote_on: str | Sequence[str] = ...,
+        vote_on: str | Sequence[str] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskAdded:
@@ -442,7 +442,7 @@ class _Task:
         self,
         *,
         state: Literal["open", "done", "dropped"] = ...,
-        label: str | Sequence[str] = ...,
+        label: str | Sequence[str] | None = ...,
         mine: bool = ...,
         conflicts: bool = ...,
         all: bool = ...,
@@ -454,7 +454,7 @@ class _Task:
     def ready(
         self,
         *,
-        label: str | Sequence[str] = ...,
+        label: str | Sequence[str] | None = ...,
         limit: int = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
@@ -476,20 +476,20 @@ class _Task:
         prompt: str | None = ...,
         note: str | None = ...,
         priority: int | None = ...,
-        label: str | Sequence[str] = ...,
+        label: str | Sequence[str] | None = ...,
         no_labels: bool = ...,
-        depends: TaskLike | Sequence[TaskLike] = ...,
+        depends: TaskLike | Sequence[TaskLike] | None = ...,
         no_depends: bool = ...,
         state: Literal["open", "done", "dropped"] | None = ...,
         review: bool = ...,
         no_review: bool = ...,
         assignee: str | None = ...,
         no_assignee: bool = ...,
-        work: str | Sequence[str] = ...,
-        protect: str | Sequence[str] = ...,
+        work: str | Sequence[str] | None = ...,
+        protect: str | Sequence[str] | None = ...,
         no_globs: bool = ...,
         keep: bool = ...,
-        supersedes: str | Sequence[str] = ...,
+        supersedes: str | Sequence[str] | None = ...,
         onto: str | None = ...,
         answer: bool = ...,
         no_answer: bool = ...,
@@ -527,7 +527,7 @@ class _Task:
         *,
         result: CandidateLike | None = ...,
         note: str | None = ...,
-        supersedes: str | Sequence[str] = ...,
+        supersedes: str | Sequence[str] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskWritten:
@@ -536,7 +536,7 @@ class _Task:
         self,
         task: TaskLike,
         *,
-        supersedes: str | Sequence[str] = ...,
+        supersedes: str | Sequence[str] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TaskWritten:
@@ -554,17 +554,17 @@ class MethodGroup:
     def init(
         self,
         *,
-        remote: str | Sequence[str] = ...,
+        remote: str | Sequence[str] | None = ...,
         name: str | None = ...,
-        agent: str | Sequence[str] = ...,
+        agent: str | Sequence[str] | None = ...,
         remove: bool = ...,
         write: bool = ...,
         draft: str | None = ...,
         rounds: int | None = ...,
-        writable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
-        readable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
-        env: str | Sequence[str] = ...,
-        port: int | Sequence[int] = ...,
+        writable: str | PathLike[str] | Sequence[str | PathLike[str]] | None = ...,
+        readable: str | PathLike[str] | Sequence[str | PathLike[str]] | None = ...,
+        env: str | Sequence[str] | None = ...,
+        port: int | Sequence[int] | None = ...,
         sandbox: Literal["auto", "bubblewrap", "seatbelt", "container", "none"] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
@@ -575,16 +575,16 @@ class MethodGroup:
         goal: str,
         *,
         agent: str,
-        test: str | Sequence[str] = ...,
+        test: str | Sequence[str] | None = ...,
         yes: bool = ...,
-        network: str | Sequence[str] = ...,
+        network: str | Sequence[str] | None = ...,
         sandbox: Literal["auto", "bubblewrap", "seatbelt", "container", "none"] | None = ...,
-        port: int | Sequence[int] = ...,
+        port: int | Sequence[int] | None = ...,
         rounds: int | None = ...,
         goal_test: str | None = ...,
-        work: str | Sequence[str] = ...,
-        protect: str | Sequence[str] = ...,
-        readable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
+        work: str | Sequence[str] | None = ...,
+        protect: str | Sequence[str] | None = ...,
+        readable: str | PathLike[str] | Sequence[str | PathLike[str]] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Planned:
@@ -613,7 +613,7 @@ class MethodGroup:
         commit: str | None = ...,
         path: str | PathLike[str] | None = ...,
         text: str | None = ...,
-        file: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
+        file: str | PathLike[str] | Sequence[str | PathLike[str]] | None = ...,
         confidence: int | None = ...,
         summary: str | None = ...,
         by: str | Agent | None = ...,
@@ -637,8 +637,8 @@ class MethodGroup:
         self,
         candidate: CandidateLike,
         *,
-        test: str | Sequence[str] = ...,
-        results: str | Sequence[str] = ...,
+        test: str | Sequence[str] | None = ...,
+        results: str | Sequence[str] | None = ...,
         setup: str | None = ...,
         timeout: float | None = ...,
         by: str | Agent | None = ...,
@@ -816,7 +816,7 @@ class MethodGroup:
     def join(
         self,
         *,
-        role: str | Sequence[str] = ...,
+        role: str | Sequence[str] | None = ...,
         lease: int = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
@@ -851,9 +851,9 @@ class MethodGroup:
         self,
         path: str | PathLike[str] = ...,
         *,
-        test: str | Sequence[str] = ...,
+        test: str | Sequence[str] | None = ...,
         dry_run: bool = ...,
-        status: str | Sequence[str] = ...,
+        status: str | Sequence[str] | None = ...,
         optional: bool = ...,
         tag: str | None = ...,
         rewrite: bool = ...,
@@ -881,16 +881,16 @@ class MethodGroup:
     def doctor(
         self,
         *,
-        remote: str | Sequence[str] = ...,
+        remote: str | Sequence[str] | None = ...,
         minutes: float = ...,
         quick: bool = ...,
-        test: str | Sequence[str] = ...,
+        test: str | Sequence[str] | None = ...,
         setup: str | None = ...,
         timeout: float = ...,
-        writable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
-        readable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
-        env: str | Sequence[str] = ...,
-        port: int | Sequence[int] = ...,
+        writable: str | PathLike[str] | Sequence[str | PathLike[str]] | None = ...,
+        readable: str | PathLike[str] | Sequence[str | PathLike[str]] | None = ...,
+        env: str | Sequence[str] | None = ...,
+        port: int | Sequence[int] | None = ...,
         sandbox: Literal["auto", "bubblewrap", "seatbelt", "container", "none"] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
@@ -917,8 +917,8 @@ class MethodGroup:
     def work(
         self,
         *,
-        agent: str | Sequence[str] = ...,
-        test: str | Sequence[str] = ...,
+        agent: str | Sequence[str] | None = ...,
+        test: str | Sequence[str] | None = ...,
         setup: str | None = ...,
         onto: str | None = ...,
         land: bool = ...,
@@ -932,17 +932,17 @@ class MethodGroup:
         reviewer: str | None = ...,
         no_reviewer: bool = ...,
         budget: float | None = ...,
-        label: str | Sequence[str] = ...,
+        label: str | Sequence[str] | None = ...,
         listen: str | None = ...,
         health_timeout: float = ...,
         notify: str | None = ...,
         timeout: float | None = ...,
         silence_timeout: float = ...,
-        writable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
-        readable: str | PathLike[str] | Sequence[str | PathLike[str]] = ...,
-        env: str | Sequence[str] = ...,
-        port: int | Sequence[int] = ...,
-        network: str | Sequence[str] = ...,
+        writable: str | PathLike[str] | Sequence[str | PathLike[str]] | None = ...,
+        readable: str | PathLike[str] | Sequence[str | PathLike[str]] | None = ...,
+        env: str | Sequence[str] | None = ...,
+        port: int | Sequence[int] | None = ...,
+        network: str | Sequence[str] | None = ...,
         sandbox: Literal["auto", "bubblewrap", "seatbelt", "container", "none"] | None = ...,
         no_box: bool = ...,
         by: str | Agent | None = ...,
@@ -975,7 +975,7 @@ class MethodGroup:
         first: CandidateLike,
         second: CandidateLike,
         *,
-        take: str | Sequence[str] = ...,
+        take: str | Sequence[str] | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Combined:
@@ -1041,7 +1041,7 @@ class MethodGroup:
         result: CandidateLike,
         text: str | Sequence[str],
         *,
-        at: str | Sequence[str] = ...,
+        at: str | Sequence[str] | None = ...,
         agent: str | None = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,

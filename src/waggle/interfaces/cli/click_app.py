@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from enum import Enum
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
@@ -215,6 +216,17 @@ def _format_similar_commands_hint(word: str) -> str:
     return f"Did you mean {' or '.join(suggestions)}? " if suggestions else ""
 
 
+def _warn_about_repeated_known(args: Sequence[str]) -> None:
+    """Say that click keeps only the last `--known`, since the others hold a person's answers."""
+    options = takewhile(lambda word: word != "--", args)
+    if sum(word.partition("=")[0] == "--known" for word in options) > 1:
+        click.echo(
+            "note: waggle uses only the last `--known` column, and ignores the others. To give "
+            "several fields of a known answer, put them into one column as a JSON object.",
+            err=True,
+        )
+
+
 class Command(click.Command):
     """A command whose help lists its arguments, options and scripting options separately."""
 
@@ -225,6 +237,7 @@ class Command(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if not (isinstance(self, click.Group) or ctx.resilient_parsing):
             self._reject_ambiguous_help(ctx, args)
+            _warn_about_repeated_known(args)
         return super().parse_args(ctx, args)
 
     def _reject_ambiguous_help(self, ctx: click.Context, args: list[str]) -> None:

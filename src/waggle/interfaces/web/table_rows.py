@@ -49,6 +49,9 @@ def list_choices(row: DecidedRow, schema: str) -> tuple[list[AnswerButton], list
 
     The first allowed values come first on every row, so that a digit always means the same one.
     """
+    if row.is_partly_known:  # no model may have given the known field together with the others
+        label = format_value(row.value)
+        return [AnswerButton(label=label, text=encode_json(row.value), is_leading=True)], []
     differing = _list_differing_fields(row, schema)
     given = [_build_button(answer, row, differing) for answer in row.answers]
     # In Python, True equals 1.
@@ -99,8 +102,14 @@ def explain_doubt(row: DecidedRow) -> str:
     """Return why `row` has its place in the order of review."""
     if row.status == "failed":
         return join_sentences("This row has no usable answer.", row.problem)
+    if row.is_partly_known:
+        return "One field is your known answer. The models have voted on the others."
     if row.status == "approved":
         return "A person has chosen this answer."
+    return _explain_vote(row)
+
+
+def _explain_vote(row: DecidedRow) -> str:
     votes = [len(answer.agents) for answer in row.answers if answer.agents]
     if len(votes) > 1:
         return f"The models disagree, with {' to '.join(map(str, votes))} votes."

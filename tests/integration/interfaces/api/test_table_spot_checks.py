@@ -1,10 +1,15 @@
 """Each way in which a person decides on a row counts rightly in the spot checks of a real table."""
 
+import json
+
 import pytest
 from tests.support.tables import Panel, build_rows, decide
 
 from waggle.agents.tables.spot_checks import bound_wrong_rows, list_rows_to_check
+from waggle.agents.tables.table_report import list_rows_to_review
+from waggle.interfaces.commands.output.table_status import describe_scores
 from waggle.interfaces.commands.race.table_output import format_table_summary
+from waggle.interfaces.web.table_rows import list_choices
 from waggle.shapes import SpotChecks
 
 # Warnings are how a run tells a program about labels and missing classes.
@@ -115,3 +120,20 @@ def test_rows_that_are_added_later_take_their_places_in_the_same_order(space):
         space.approve(row.answers[0].candidate)
     checks = run(space, build_rows(30)).spot_checks
     assert (checks.checked, checks.errors) == (20 + len(new_and_earlier), 1)
+
+
+def test_a_known_field_is_named_and_its_row_counts_only_until_it_is_accepted(space):
+    rows = build_rows(2, r0="sales")
+    options = {"schema": RECORD, "known": "team", "reply": BILLING}
+    space.approve(run(space, rows, **options).rows[1].task, text=BILLING)
+    table = run(space, rows, **options)
+    checks = table.spot_checks
+    assert (checks.partly_known, checks.wrong_about, checks.wrong_at_most) == (1, 0, 1)
+    assert (table.scored_field, "'team'" in describe_scores(table)) == ("team", True)
+    [row] = list_rows_to_review(table.rows)
+    [button], _ = list_choices(row, json.dumps(RECORD))
+    space.approve(row.task, text=button.text)
+    table = run(space, rows, **options)
+    assert (table.rows[0].value, table.spot_checks) == ({"team": "sales", "note": "x"}, CONFIRMED)
+    assert list_rows_to_review(table.rows) == []
+    assert run(space, build_rows(3), schema=RECORD, reply=BILLING).scored_field == "team"

@@ -255,3 +255,30 @@ def test_a_vote_or_a_label_against_last_months_known_answer_is_not_taken_for_rig
     assert any("same text: 2." in text for text in said)
     analyst.space.approve(table.rows[1].task, text="sales")
     assert analyst.run(march, known="team", out=None).spot_checks.wrong_at_most == 1
+
+
+RECORD = {"type": "object", "properties": {"team": TEAMS, "code": {"type": "string"}}}
+
+
+def test_a_typed_known_field_approves_no_other_field_until_the_row_is_marked(analyst):
+    rows = [["text", "team"], ["ticket 0"], ["ticket 1"]]
+    analyst.source.write_bytes(samples.build_rows(rows))
+    analyst.panel.reply = lambda name, row: {"team": "sales", "code": name if row else "x"}
+    options = {"schema": RECORD, "known": "team"}
+    analyst.run(**options)
+    edit_workbook(analyst.out, "Data", {"B2": "sales", "B3": "billing"})
+    table = analyst.run(labels_from="out.xlsx", **options)
+    assert (list_statuses(table), len(table.labels_not_taken)) == (["decided", "open"], 2)
+    edit_workbook(analyst.out, "Data", {"B2": "sales", "E2": "approved"})
+    assert list_statuses(analyst.run(labels_from="out.xlsx", **options)) == ["approved", "open"]
+
+
+def test_a_label_on_a_known_row_and_an_added_note_are_no_lost_labels(analyst):
+    analyst.source.write_bytes(samples.build_rows([["text", "team"], ["ticket 0", "sales"]]))
+    analyst.panel.reply = lambda _name, _row: {"team": "sales", "code": "x"}
+    options = {"schema": RECORD, "known": "team"}
+    analyst.run(**options)
+    edit_workbook(analyst.out, "Data", {"D2": "y", "A4": "my note"})
+    for _ in range(2):
+        table = analyst.run(labels_from="out.xlsx", **options)
+        assert (table.rows[0].value["code"], table.labels_not_taken) == ("y", ())

@@ -157,7 +157,7 @@ def test_the_numbers_stay_between_the_unsettled_rows_and_all_that_can_be_wrong()
         start = generator.choices([RowReview.CONFIRMED, RowReview.REJECTED], [9, 1], k=CHECKS_MIN)
         rest = generator.choices(list(RowReview), k=generator.randrange(60))
         checks = summarize(CHECKS_MIN + len(rest), dict(enumerate(start + rest)))
-        most = checks.unsettled + checks.unchecked
+        most = checks.unsettled + checks.unchecked + checks.partly_known
         assert checks.unsettled <= checks.wrong_about <= checks.wrong_at_most <= most
 
 

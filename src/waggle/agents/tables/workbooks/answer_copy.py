@@ -58,9 +58,9 @@ class AnswerCopy:
             self.warnings.append(
                 "Sorting the output may separate the answers from their rows. The answers go into "
                 f"{self.describe_place()}, and waggle cannot make those columns a part of your "
-                "table, usually because other columns lie in between. Before you sort, select the "
-                "whole rows. To avoid that, move whatever is to the right of the table in "
-                f"{origin.file_name} to another sheet."
+                "table, usually because empty or unrelated columns lie in between. Before you "
+                "sort, select the whole rows. To avoid that, move whatever is to the right of the "
+                f"table in {origin.file_name} to another sheet."
             )
 
     def describe_place(self) -> str:

@@ -32,6 +32,8 @@ class SheetOrigin(Struct, frozen=True, kw_only=True):
     sheet: Sheet
     header: SheetRow
     rows: Sequence[SheetRow]
+    total_rows: Collection[int]
+    """The numbers of those below the header that have an Excel table's totals."""
     columns: Sequence[int]
     """The place of each of the table's columns."""
     needed_columns: Collection[int]

@@ -10,7 +10,13 @@ from msgspec.structs import replace
 from waggle.agents.tables import input_rows
 from waggle.agents.tables.input_rows import InputRow, InputTable, UnreadableRowsError
 from waggle.agents.tables.template import normalize_column
-from waggle.agents.tables.workbooks.addresses import COLUMNS_MAX, Area, name_column, read_area
+from waggle.agents.tables.workbooks.addresses import (
+    COLUMNS_MAX,
+    ROWS_MAX,
+    Area,
+    name_column,
+    read_area,
+)
 from waggle.agents.tables.workbooks.origin import ExcelTable, SheetOrigin
 from waggle.agents.tables.workbooks.package import READ_ERRORS, WorkbookLimitError
 from waggle.agents.tables.workbooks.sheets import Sheet, SheetRow, Tab, Workbook
@@ -18,6 +24,7 @@ from waggle.base.utils.text import format_truncated_list, sanitize_line
 
 HEADER_ROWS_MAX = 50
 SHEETS_SHOWN_MAX = 20
+ROWS_SHOWN_MAX = 10
 _EDGE_COLUMNS = 1000
 
 
@@ -67,7 +74,7 @@ def _read_table(
 ) -> InputTable:
     with translate_read_errors(name, tab):
         origin = _locate_table(name, book, book.read_sheet(tab), header_number, needed)
-        warnings = _list_merged_cell_warnings(name, origin)
+        warnings = [*_list_merged_cell_warnings(name, origin), *_list_extra_row_warnings(origin)]
     _require_saved_values(name, origin)
     names = [origin.header.cells.get(column, "").strip() for column in origin.columns]
     return InputTable(name, names, _build_rows(name, origin), warnings, origin)
@@ -198,6 +205,7 @@ def _locate_table(
         sheet=sheet,
         header=header,
         rows=[row for row in below if row.number not in totals],
+        total_rows=totals,
         columns=columns,
         needed_columns=needed_columns,
         last_column=max([*needed_columns, *nearer, *edges]),
@@ -224,10 +232,30 @@ def _list_merged_cell_warnings(name: str, origin: SheetOrigin) -> list[str]:
     return []
 
 
+def _list_extra_row_warnings(origin: SheetOrigin) -> list[str]:
+    """Return a warning if rows repeat the header, or lie below the Excel table of the others."""
+    header = origin.header
+    ends = [table.area.bottom for table in origin.excel_tables if table.area.top == header.number]
+    last_row = max(ends, default=ROWS_MAX)
+    numbers = [
+        row.number for row in origin.rows if row.number > last_row or row.cells == header.cells
+    ]
+    if not numbers:
+        return []
+    warning = (
+        f"waggle also asks about rows of the sheet {quote_sheet(origin.sheet.tab)} that repeat the "
+        "header or lie below your Excel table: "
+        f"{format_truncated_list(list(map(str, numbers)), ROWS_SHOWN_MAX)}. If they are not data, "
+        f"such as notes or totals, delete or move them in {origin.file_name}."
+    )
+    return [warning]
+
+
 def _require_saved_values(name: str, origin: SheetOrigin) -> None:
     """Raise `invalid` if a needed cell has a formula, of which only the saved value is known."""
     for row, column in origin.sheet.unsaved:
-        if row > origin.header.number and column in origin.needed_columns:
+        is_read = row > origin.header.number and row not in origin.total_rows
+        if is_read and column in origin.needed_columns:
             raise UnreadableRowsError(
                 f"cell {name_column(column)}{row} on the sheet {quote_sheet(origin.sheet.tab)} of "
                 f"{name} has a formula whose result is not saved in the file, and waggle does not "

@@ -19,7 +19,7 @@ def describe_spot_checks(table: TableSummary) -> str:
     if checks.wrong_about is None or checks.wrong_at_most is None:
         return f"{progress} From {CHECKS_MIN} checks on, waggle says how many rows are still wrong."
     if not checks.unchecked:
-        return _describe_complete_review(checks)
+        return _describe_complete_review(checks) + _describe_partly_known(checks)
     rows = sum(table.counts.values())
     at_most = _format_percent(checks.wrong_at_most, rows)
     if checks.wrong_about:
@@ -37,7 +37,16 @@ def describe_spot_checks(table: TableSummary) -> str:
         text += (
             f" This counts {format_count(checks.unsettled, 'row')} without a final answer as wrong."
         )
-    return text
+    return text + _describe_partly_known(checks)
+
+
+def _describe_partly_known(checks: SpotChecks) -> str:
+    if not checks.partly_known:
+        return ""
+    return (
+        f" Only one field is known on {format_count(checks.partly_known, 'row')}, so the upper "
+        'bound counts such rows as wrong until you accept them under "Most doubtful first".'
+    )
 
 
 def _describe_complete_review(checks: SpotChecks) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 
-from waggle.agents.tables.table_result import AgentScore, TableSummary
+from waggle.agents.tables.table_result import AccuracyEstimate, AgentScore, TableSummary
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.interfaces.commands.context import Context
@@ -126,11 +126,13 @@ def describe_scores(table: TableSummary) -> str:
     """Return the heading for the results of `get_score`."""
     if table.scored:
         heading = f"How often each model was right on {format_count(table.scored, 'known row')}"
+        if table.scored_field:
+            heading += f", in the field {sanitize_line(table.scored_field)!r} alone,"
         if table.scores_from:
             heading += f" from an earlier run on {sanitize_line(table.scores_from)}"
         elif table.scored < table.counts["known"]:
             heading += " (equal rows count once)"
-        return heading
+        return heading.removesuffix(",")
     caveat = "this does not show whether it was right"
     if any(agent.disputed for agent in table.agents):
         caveat += ", and an open row counts against every model that disagreed on it"
@@ -172,13 +174,22 @@ def describe_accuracy(table: TableSummary) -> str:
             "known rows, and no answer got enough votes to win on any of them. Check a sample of "
             "the decided rows yourself."
         )
+    return _describe_estimate(table, estimate)
+
+
+def _describe_estimate(table: TableSummary, estimate: AccuracyEstimate) -> str:
     interval = f"{100 * estimate.low:.0f} to {100 * estimate.high:.0f} %"
+    subject = "the decided rows"
+    if table.scored_field:
+        subject = f"the field {sanitize_line(table.scored_field)!r} in {subject}"
     text = (
-        f"Expected accuracy of the decided rows: {format_share(estimate.right, estimate.decided)} "
+        f"Expected accuracy of {subject}: {format_share(estimate.right, estimate.decided)} "
         f"(95 % confidence interval: {interval}). waggle tested the vote on the known rows: it "
         f"would have decided {estimate.decided} of them, and been right on {estimate.right}. The "
         "estimate holds only if the known rows are typical of the others."
     )
+    if table.scored_field:
+        text += " The other fields are not measured, so whole rows may be wrong more often."
     if table.decided_otherwise:
         text += f" {describe_uncovered_rows(table)}"
     if table.scores_from:

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterator
 
 from waggle.agents.races.running import format_usage
-from waggle.agents.tables.table_result import AgentScore, CostEstimate, TableSummary
+from waggle.agents.tables.table_result import AgentScore, CostEstimate, TableSummary, TakenLabel
 from waggle.base.utils.text import (
     format_count,
     format_truncated_list,
@@ -33,8 +33,12 @@ def format_labels_option(source: str) -> str:
     return f"--labels-from {shlex.quote(source)}"
 
 
-def _format_value(value: object) -> str:
-    return quote_untrusted(value if isinstance(value, str) else format_json(value), 120)
+def _format_label(label: TakenLabel) -> str:
+    value = label.value
+    if isinstance(value, dict):  # ten whole records would fill the screen
+        return f"row {label.row}"
+    text = value if isinstance(value, str) else format_json(value)
+    return f"row {label.row} {quote_untrusted(text, 120)}"
 
 
 def format_table_summary(table: TableSummary) -> Iterator[str]:
@@ -44,7 +48,7 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
     for line in _explain_rows(table):
         yield f"  {line}"
     if table.labels_taken:
-        shown = [f"row {item.row} {_format_value(item.value)}" for item in table.labels_taken]
+        shown = list(map(_format_label, table.labels_taken))
         listed = format_truncated_list(shown, LABELS_SHOWN_MAX)
         yield f"Saved {format_count(len(shown), 'label')} of yours as approved: {listed}"
     if equal_rows := sum(item.equal_rows for item in table.labels_taken):

@@ -210,3 +210,14 @@ def test_a_missing_piece_of_xml_gives_a_message_and_no_crash(name):
             check_output_format("out.xlsx", table, "", explains=False)
             refused -= 1
     assert 0 < refused < 60
+
+
+def test_rows_that_may_be_no_data_count_and_are_announced():
+    def fill(_book, sheet):
+        columns = [{"header": "text"}, {"header": "n", "total_function": "sum"}]
+        data = [["a", 1], ["text", "n"], ["b", 2]]
+        sheet.add_table("A1:B5", {"data": data, "columns": columns, "total_row": True})
+        sheet.write("A7", "a note")
+
+    table = read(build_workbook(fill), ["n"])
+    assert (len(table.rows), ": 3, 7." in table.warnings[-1]) == (4, True)
