@@ -40,7 +40,11 @@ void checkWorkbook(OPCPackage archive, Set<String> problems) throws Exception {
             default -> null;
         };
         if (factory != null) {
-            validate((XmlObject) factory.parse(part.getInputStream()), problems);
+            // Excel itself writes these attributes, which the schema lacks. Each report is slow.
+            var xml = new String(part.getInputStream().readAllBytes(), StandardCharsets.ISO_8859_1)
+                .replaceAll("\\s(xml:space|x14ac:dyDescent)=\"[^\"]*\"", "");
+            var data = new ByteArrayInputStream(xml.getBytes(StandardCharsets.ISO_8859_1));
+            validate((XmlObject) factory.parse(data), problems);
         }
     }
     for (var sheet : new XSSFWorkbook(archive)) {
@@ -54,10 +58,7 @@ void validate(XmlObject element, Set<String> problems) {
     var errors = new ArrayList<XmlError>();
     element.validate(new XmlOptions().setErrorListener(errors));
     for (var error : errors) {
-        // Excel itself writes xml:space, which the schema has forgotten.
-        if (!error.getMessage().contains("no wildcards allowed): space")) {
-            problems.add(error.getMessage());
-        }
+        problems.add(error.getMessage());
     }
 }
 
