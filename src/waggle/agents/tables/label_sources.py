@@ -12,6 +12,7 @@ from waggle.agents.tables import output_history
 from waggle.agents.tables.input_rows import InputTable, read_cell_text
 from waggle.agents.tables.known_cells import KnownCells
 from waggle.agents.tables.labels import (
+    EQUAL_ROWS_DIFFER,
     TO_OVERRULE,
     RefusedLabel,
     RowDecisions,
@@ -41,7 +42,13 @@ from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.task_lists import list_steps_added_since, list_tasks_of_step
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.core.votes.json_values import decode_json, encode_json
+from waggle.isolation.clients.reply_schemas import is_record
 
+_NOT_A_RECORD = (
+    "The label is a single value, and this table's answers have several fields. If it is the right "
+    "value for one of those fields, copy your labels into a column of the input that has the name "
+    "of that field, and give that column as `--known`."
+)
 _MIXED_ROWS = (
     "The row's cells belong to one row of the table, but the id in its answer_task column belongs "
     "to another. That can happen if only some columns were sorted. Correct the row in that file, "
@@ -228,6 +235,8 @@ class LabelFinder:
         self._plan = plan
         self._stored = stored
         self._found = FoundLabels()
+        self._unedited: dict[str, object] = {}
+        """The answer of each step that a row of the file shows as approved, without an edit."""
 
     @cached_property
     def _rows_by_step(self) -> Mapping[str, Sequence[int]]:
@@ -272,6 +281,12 @@ class LabelFinder:
         known = KnownCells(plan, output.table, self._rows_by_step)
         answers = list(output.iter_answers(steps, known))
         self._refuse_withdrawals(output, source, {step for _, step, _ in answers})
+        self._unedited = {
+            step: answer.written
+            for index, step, answer in answers
+            if isinstance(answer, TypedAnswer) and not answer.edits
+            if output.rows[index].status == "approved"
+        }
         for index, step, answer in answers:
             row = output.rows[index]
             if isinstance(answer, str):
@@ -321,6 +336,14 @@ class LabelFinder:
         if stored and stored.is_approved_with(step, fitted.value):
             self._found.present += self._is_own_table()
             return False
+        # To take the edit of one row would replace the approval that its equal rows still show.
+        if (
+            stored
+            and step in self._unedited
+            and stored.is_approved_with(step, self._unedited[step])
+        ):
+            self._found.refused.append(fitted.refuse(EQUAL_ROWS_DIFFER))
+            return False
         if stored:
             decisions = read_decisions(stored.space, step)
             if objection := find_objection(fitted, decisions, stored.written.get(step, ())):
@@ -339,6 +362,8 @@ class LabelFinder:
                 f"The answer does not fit the table's schema ({sanitize_line(str(error), 200)}). "
                 "Give an answer that the schema allows, and run the command again."
             )
+            if schema and is_record(schema) and not (answer.edits or isinstance(label.value, dict)):
+                problem = _NOT_A_RECORD
             self._found.refused.append(typed.refuse(problem))
             return None
 

@@ -16,7 +16,7 @@ from waggle.agents.tables.input_rows import InputRow, format_cell
 from waggle.agents.tables.known_answers import is_same_answer
 from waggle.agents.tables.output_history import WrittenAnswer, hash_content, load_answers
 from waggle.agents.tables.row_records import read_answer_value
-from waggle.agents.tables.table_plan import TablePlan
+from waggle.agents.tables.table_plan import TO_TELL_ROWS_APART, TablePlan
 from waggle.agents.tables.unusable_replies import list_all_answers
 from waggle.base.errors import WaggleError
 from waggle.base.utils.grouping import group_by, group_pairs
@@ -40,6 +40,10 @@ _REASON_PREFIX = "a label from "
 """It is stored in approvals and matched later, so it keeps its bytes."""
 _FILE_CLOCK_LAG_MS = 20
 """The time of a file comes from a coarser clock."""
+EQUAL_ROWS_DIFFER = (
+    "Rows with the same text in the cells that the prompt uses must get the same answer, but their "
+    f"labels differ. Give them all the same label, and run the command again. {TO_TELL_ROWS_APART}"
+)
 TO_OVERRULE = (
     "To set the row's answer yourself, run `waggle approve ID --text ANSWER`, where ID is in the "
     "row's answer_task column."
@@ -193,15 +197,11 @@ def sort_labels(space: LocalSpace, plan: TablePlan, labels: Iterable[RowLabel]) 
         answer = encode_json(label.value)
         decisions = read_decisions(space, step) if step else RowDecisions()
         if not step:
-            result.refuse(label, row.problem)
+            for other in equal:
+                result.refuse(other, listing.rows[other.row].problem)
         elif any(encode_json(other.value) != answer for other in equal):
             for other in equal:
-                result.refuse(
-                    other,
-                    "These rows have the same text in the cells that the prompt uses, so they "
-                    "must get the same answer, but their labels differ. Give them the same label, "
-                    "and run the command again.",
-                )
+                result.refuse(other, EQUAL_ROWS_DIFFER)
         elif answer == decisions.approved:
             result.present += 1
         elif row.known is not None and not _agrees_with_known(plan, row.known, answer):

@@ -91,7 +91,7 @@ def check_output_format(path: str, table: InputTable, schema: str, *, explains: 
     if suffix in WORKBOOK_SUFFIXES:
         problem = (
             f"waggle cannot write {name}, because it writes a workbook only as a copy of the "
-            f"input, and the input is not a workbook whose name ends in {suffix}"
+            f"input, and the input is not a workbook of the same type ({suffix})"
         )
     suffixes = list(_TEXT_SUFFIXES)
     if table.origin:

@@ -207,8 +207,10 @@ def find_typed_answer(
         )
     if _is_only_answer(row, record):
         return None
+    cause = "" if row.task else f", because the row has lost its id in the {TASK_COLUMN} column"
     raise NoLabelError(
-        "waggle cannot tell whether you typed the answer or a model gave it. If you typed it, "
+        f"waggle cannot tell whether you typed the answer or a model gave it{cause}. "
+        "If you typed it, "
         f"write `approved` in the row's {STATUS_COLUMN} column in that file, and run the command "
         "again. Otherwise you do not need to do anything."
     )

@@ -27,13 +27,17 @@ from waggle.agents.tables.unusable_replies import identify_options
 from waggle.base.errors import WaggleError
 from waggle.base.git.table_dirs import TABLE_HASH_CHARS, TABLE_PREFIX
 from waggle.base.utils.grouping import group_pairs
-from waggle.base.utils.text import quote_untrusted, sanitize_line
+from waggle.base.utils.text import format_count, quote_untrusted, sanitize_line
 from waggle.core.state.steps import hash_step
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.votes.record_fields import list_record_fields
 
 FUNCTION_IDENTITY = "function"
 """Stands for what shapes the answers of a function, of which waggle knows only the name."""
+TO_TELL_ROWS_APART = (
+    "If such rows can have different answers, add a column that tells them apart to the prompt, "
+    "such as an amount or an id. That starts a new table."
+)
 CELLS_EXAMINED_MAX = 100
 _PICTURE_SUFFIXES = (
     ".avif", ".bmp", ".gif", ".heic", ".jpeg", ".jpg", ".pdf", ".png", ".svg", ".tif", ".tiff",
@@ -85,6 +89,7 @@ class TablePlan:
             raise _refuse(f"there is no row in {table.source}", "Add at least one row of data.")
         request.list_needed_columns()
         self._indexes = {name: table.find_column(name) for name in self.template.columns}
+        self._known_warnings: list[str] = []
         self.listing = self._build_listing(known_rows.rows)
 
     def build_prompt(self, row: InputRow) -> str:
@@ -98,8 +103,8 @@ class TablePlan:
         return set_step_text(replace(self.body, attempts=attempts), prompt, title)
 
     def list_warnings(self) -> list[str]:
-        """Return why the models may not get from the rows what the user expects."""
-        warnings = []
+        """Return where the rows may not be used as the user expects."""
+        warnings = list(self._known_warnings)
         for index in self._indexes.values():
             cells = filter(None, (read_cell_text(row.cells[index]) for row in self.table.rows))
             first = list(islice(cells, CELLS_EXAMINED_MAX))
@@ -125,7 +130,10 @@ class TablePlan:
         counted_fields = []
         if field:
             counted_fields = list(self.body.vote_on) or list_record_fields(self.body.schema)
-        rows = _settle_equal_rows(list(map(self._list_row, self.table.rows, known, strict=True)))
+        given = list(map(self._list_row, self.table.rows, known, strict=True))
+        rows = _settle_equal_rows(given)
+        if request.known is not None:
+            self._known_warnings = _list_equal_row_warnings(given, self.table)
         if origin := self.table.origin:
             pairs = zip(rows, origin.rows, strict=True)
             rows = [replace(row, sheet_row=place.number) for row, place in pairs]
@@ -155,7 +163,8 @@ class TablePlan:
                 "",
                 known,
                 "All cells that the prompt uses are empty, so there is nothing to ask. If the row "
-                "needs an answer, fill them in.",
+                "needs an answer, fill them in, or type the answer into a column of the input and "
+                "give that column as `--known`.",
             )
         return ListedRow(hash_step(self.body, self.template.fill(cells), ()), known)
 
@@ -190,14 +199,43 @@ def _is_picture_name(cell: str) -> bool:
     return "\n" not in cell and path.lower().endswith(_PICTURE_SUFFIXES)
 
 
-def _settle_equal_rows(rows: list[ListedRow]) -> list[ListedRow]:
-    """Give each row the known answer of the rows that equal it, unless those disagree."""
+def _group_known_answers(rows: Sequence[ListedRow]) -> dict[str, set[str]]:
     known = group_pairs((row.step, row.known) for row in rows if row.step and row.known is not None)
-    agreed = {step: answers[0] for step, answers in known.items() if len(set(answers)) == 1}
-    for index, row in enumerate(rows):
-        if row.step in agreed:
-            rows[index] = replace(row, known=agreed[row.step])
-    return rows
+    return {step: set(answers) for step, answers in known.items()}
+
+
+def _settle_equal_rows(rows: Sequence[ListedRow]) -> list[ListedRow]:
+    """Give each row the known answer of the rows that equal it, unless those disagree."""
+    known = _group_known_answers(rows)
+    agreed = {step: min(answers) for step, answers in known.items() if len(answers) == 1}
+    return [replace(row, known=agreed[row.step]) if row.step in agreed else row for row in rows]
+
+
+def _list_equal_row_warnings(rows: Sequence[ListedRow], table: InputTable) -> list[str]:
+    """Say where a known answer spreads to equal ones among `rows`, or contradicts theirs."""
+    known = _group_known_answers(rows)
+    spread = []
+    contradicting = []
+    for row, given in zip(rows, table.rows, strict=True):
+        answers = known.get(row.step, ())
+        if len(answers) == 1 and row.known is None:
+            spread.append(given.place)
+        elif len(answers) > 1 and row.known is not None:
+            contradicting.append(given.place)
+    findings = []
+    if spread:
+        findings.append(
+            f"waggle gives {format_count(len(spread), 'row')} the known answer of another row with "
+            f"the same text in the cells that the prompt uses, starting with {spread[0]}. No "
+            "review shows such a row, and it counts as right."
+        )
+    if contradicting:
+        findings.append(
+            f"{len(contradicting)} known rows have the same text in the cells that the prompt uses "
+            f"as a row with a different known answer, starting with {contradicting[0]}. The models "
+            "cannot be right on all of them."
+        )
+    return [f"{finding} {TO_TELL_ROWS_APART}" for finding in findings]
 
 
 def _identify_endpoints(agents: Mapping[str, StepAgent]) -> dict[str, str]:

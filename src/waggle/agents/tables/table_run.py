@@ -270,7 +270,7 @@ class TableRun:
                 "have the best models asked first, run the command on that file again, with "
                 "`--known COLUMN`."
             )
-        known = {row.known for row in listing.rows[: listing.limit] if row.known is not None}
+        known = {row.known for row in listing.rows if row.known is not None}
         present = {name for answer in known for name in list_answer_classes(answer)}
         classes = list_classes(listing.schema, listing.compared_fields) if known else []
         if missing := [name for name in classes if name not in present]:
@@ -292,9 +292,9 @@ class TableRun:
             listed = format_truncated_list(list(map(str, numbers)), ROWS_SHOWN_MAX)
             self._warn_once(
                 f"On {format_count(len(numbers), 'row')}, the models' answer differs from the "
-                f"known answer that an earlier run had for the same text: {listed}. waggle uses a "
-                "known answer only in the file that has it. If the known answer is right, correct "
-                "those rows in the output or in `waggle web`."
+                f"known answer that an earlier run had for the same text (row numbers: {listed}). "
+                "waggle uses a known answer only in the file that has it. If the known answer is "
+                "right, correct those rows in the output or in `waggle web`."
             )
 
     def _warn_early_about_near_misses(self) -> None:

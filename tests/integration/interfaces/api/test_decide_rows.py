@@ -91,7 +91,9 @@ def test_a_later_file_uses_the_last_scores_but_no_earlier_known_answer(space):
     panel = Panel(lambda name, _row: "billing" if name == "a" else "sales")
     agents = panel.get_agents("abc")
     january = build_rows(7, **{f"r{row}": "sales" for row in range(6)})
-    assert list_statuses(decide(space, [*january, build_rows(1)[0]], agents, known="team"))[6:] == [
+    with pytest.warns(UserWarning, match="starting with row 8"):
+        repeated = decide(space, [*january, build_rows(1)[0]], agents, known="team")
+    assert list_statuses(repeated)[6:] == [
         "decided",
         "known",
     ], "a known answer settles an equal row"

@@ -2,6 +2,7 @@
 
 import csv
 import json
+import re
 
 import pytest
 from tests.support.tables import TEAMS, Panel, decide, list_statuses
@@ -252,7 +253,7 @@ def test_a_vote_or_a_label_against_last_months_known_answer_is_not_taken_for_rig
     april = [{"text": "ticket 1"}, {"text": "ticket 0"}]
     analyst.run(march, known="team", out=None)
     table, said = run_and_listen(analyst, april, out=None)
-    assert any("same text: 2." in text for text in said)
+    assert any("numbers: 2)" in text for text in said)
     analyst.space.approve(table.rows[1].task, text="sales")
     assert analyst.run(march, known="team", out=None).spot_checks.wrong_at_most == 1
 
@@ -282,3 +283,45 @@ def test_a_label_on_a_known_row_and_an_added_note_are_no_lost_labels(analyst):
     for _ in range(2):
         table = analyst.run(labels_from="out.xlsx", **options)
         assert (table.rows[0].value["code"], table.labels_not_taken) == ("y", ())
+
+
+def test_one_edited_row_does_not_replace_the_approval_of_its_equal_rows(analyst):
+    analyst.source.write_bytes(samples.build_rows([["text"], *[["ticket 0"]] * 3]))
+    analyst.space.approve(analyst.run().rows[0].task, text="sales")
+    analyst.run()
+    edit_workbook(analyst.out, "Data", {"B3": "support"})
+    table = analyst.run(labels_from="out.xlsx")
+    assert ({row.value for row in table.rows}, len(table.labels_not_taken)) == ({"sales"}, 1)
+    edit_workbook(analyst.out, "Data", dict.fromkeys(["B2", "B3", "B4"], "support"))
+    assert {row.value for row in analyst.run(labels_from="out.xlsx").rows} == {"support"}
+
+
+def test_known_answers_that_spread_or_contradict_are_announced_with_their_rows(analyst):
+    rows = [["ticket 0", "sales"], ["ticket 0"], ["ticket 1", "sales"], ["ticket 1", "billing"]]
+    analyst.source.write_bytes(samples.build_rows([["text", "team"], *rows]))
+    _, said = run_and_listen(analyst, known="team")
+    assert [re.findall(r"starting with row (\d)", text) for text in said if "starting" in text] == [
+        ["3"],
+        ["4"],
+    ]
+
+
+def test_each_label_on_a_row_without_text_is_reported(analyst):
+    analyst.source.write_bytes(
+        samples.build_rows([["text", "n"], ["ticket 0"], [None, 1], [None, 2]])
+    )
+    analyst.run()
+    edit_workbook(analyst.out, "Data", {"C3": "sales", "C4": "sales"})
+    refused = analyst.run(labels_from="out.xlsx").labels_not_taken
+    assert [(re.findall(r"row (\d)", text), "--known" in text) for text in refused] == [
+        (["3"], True),
+        (["4"], True),
+    ]
+
+
+def test_labels_for_one_field_of_a_new_record_get_the_way_to_keep_them(analyst):
+    analyst.source.write_bytes(samples.build_rows([["text"], ["ticket 0"]]))
+    first = analyst.run()
+    analyst.space.approve(first.rows[0].task, text="sales")
+    [refused] = analyst.run(schema=RECORD, labels_from=first.name, budget=0).labels_not_taken
+    assert "--known" in refused

@@ -44,7 +44,7 @@ def confirm(count):
 
 def describe(rows, **checks):
     unread = dict.fromkeys(TableSummary.__struct_fields__)
-    fields = {"counts": {"decided": rows}, "spot_checks": SpotChecks(**checks)}
+    fields = {"counts": {"decided": rows, "approved": 0}, "spot_checks": SpotChecks(**checks)}
     return describe_spot_checks(TableSummary(**unread | fields))
 
 

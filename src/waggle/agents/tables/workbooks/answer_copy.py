@@ -54,6 +54,14 @@ class AnswerCopy:
             ranges = RangeEditor(origin, names, renamed)
             self._edits = ranges.list_edits()
             self._edits[self._tab.part] += [*self._widen_dimension(), *self._show_columns()]
+        if renamed:
+            column, name = next(iter(renamed.items()))
+            self.warnings.append(
+                f"In the output, column {name_column(column)} is called "
+                f"{sanitize_line(name, 60)!r}, and this run's answers are in "
+                f"{self.describe_place()}. waggle puts `input.` before each of your columns that "
+                "has the name of an answer column."
+            )
         if ranges.leaves_answers_behind():
             self.warnings.append(
                 "Sorting the output may separate the answers from their rows. The answers go into "

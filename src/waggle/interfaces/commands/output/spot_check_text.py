@@ -17,7 +17,10 @@ def describe_spot_checks(table: TableSummary) -> str:
         f"{checks.errors or 'none'}."
     )
     if checks.wrong_about is None or checks.wrong_at_most is None:
-        return f"{progress} From {CHECKS_MIN} checks on, waggle says how many rows are still wrong."
+        text = f"{progress} From {CHECKS_MIN} checks on, waggle says how many rows are still wrong."
+        if table.counts["approved"] >= CHECKS_MIN:  # new rows can have cut into her checks
+            text += " Your other reviews are kept, and count when the random order reaches them."
+        return text
     if not checks.unchecked:
         return _describe_complete_review(checks) + _describe_partly_known(checks)
     rows = sum(table.counts.values())

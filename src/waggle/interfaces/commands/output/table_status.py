@@ -126,13 +126,13 @@ def describe_scores(table: TableSummary) -> str:
     """Return the heading for the results of `get_score`."""
     if table.scored:
         heading = f"How often each model was right on {format_count(table.scored, 'known row')}"
-        if table.scored_field:
-            heading += f", in the field {sanitize_line(table.scored_field)!r} alone,"
         if table.scores_from:
             heading += f" from an earlier run on {sanitize_line(table.scores_from)}"
         elif table.scored < table.counts["known"]:
             heading += " (equal rows count once)"
-        return heading.removesuffix(",")
+        if table.scored_field:
+            heading += f", in the field {sanitize_line(table.scored_field)!r} alone"
+        return heading
     caveat = "this does not show whether it was right"
     if any(agent.disputed for agent in table.agents):
         caveat += ", and an open row counts against every model that disagreed on it"
@@ -155,10 +155,13 @@ def describe_accuracy(table: TableSummary) -> str:
         )
     if table.missing_classes:
         names = format_truncated_list(table.missing_classes, CLASSES_SHOWN_MAX)
+        start = "Fill in"
+        if table.counts["pending"]:
+            start = "Finish the run, since later known rows may have them. Otherwise fill in"
         return (
             "waggle cannot estimate the accuracy, because some possible answers do not occur "
             f"among the known rows that the models have answered: {names}. The models might be "
-            "wrong on all such rows. Fill in the right answers for more random rows, until every "
+            f"wrong on all such rows. {start} the right answers for more random rows, until every "
             "possible answer occurs, and run the command again."
         )
     estimate = table.estimate

@@ -303,8 +303,9 @@ class TableOutput:
             return (
                 "This run does not use those labels, which were made with a different prompt or "
                 "different settings. If both prompts ask the same thing, run the command again "
-                f"with `{option}` to use them. If they do not, give this table an output file of "
-                "its own."
+                f"with `{option}` to use them. They then replace the models' answers, even where "
+                "the schema now allows a better one. If the prompts ask different things, use "
+                "another `--out` for this one."
             )
         return (
             "This run does not use those labels. To use them, run the command again with "
@@ -442,6 +443,7 @@ class TableOutput:
 
     def _warn_about_refused(self, source: str, refused: list[RefusedLabel]) -> None:
         name = sanitize_line(source)
+        refused = list(dict.fromkeys(refused))  # a label is refused for each of its equal rows
         self._refused += [f"{name}, {item.place}: {item.reason}" for item in refused]
         groups = list(group_by(refused, lambda item: item.reason).values())
         for group in groups[:LABELS_SHOWN_MAX]:
@@ -493,8 +495,6 @@ class TableOutput:
                 shown.append((listed.step, answer))
         # After a kill in between, an answer that is not on record would count as a person's.
         output_history.record_answers(store_dir, shown)
-        last = output_history.load_places(store_dir).files.get(os.path.realpath(self._path))
-        last_steps = last.steps if last else ()
         if output_file.is_open_in_spreadsheet(self._path):
             self._warn(
                 f"{self._out} seems to be open in a spreadsheet program, which will go on showing "
@@ -502,7 +502,7 @@ class TableOutput:
                 "corrections in it, save them first, and run this command again."
             )
         copy_name = output_file.replace_output(
-            self._path, encoded.data, lambda present: self._needs_copy(present, table, last_steps)
+            self._path, encoded.data, lambda present: self._needs_copy(present, table, store_dir)
         )
         is_edited = bool(copy_name) and not self._find_writers(self._read_copy(copy_name))
         digest = output_history.hash_content(encoded.data)
@@ -521,16 +521,16 @@ class TableOutput:
             guarded_cells=encoded.guarded_cells,
         )
 
-    def _needs_copy(self, present: bytes, table: DecidedTable, last_steps: Sequence[str]) -> bool:
-        """Return whether the output's content `present` must be kept when `table` replaces it.
-
-        `last_steps` are some of those that this table has last written there.
-        """
+    def _needs_copy(self, present: bytes, table: DecidedTable, store_dir: str) -> bool:
+        """Return whether the output's content `present` must be kept when `table` replaces it."""
         writers = self._find_writers(present)
         if not writers:
             return True
         if self._name in writers:
             # A workbook is handed on, and its input may be gone by next month.
+            digest = output_history.hash_content(present)
+            files = output_history.load_places(store_dir).files.values()
+            last_steps = next((file.steps for file in files if file.digest == digest), ())
             steps = {row.step for row in self._plan.listing.rows}
             return 2 * len(steps.intersection(last_steps)) < len(last_steps)
         try:

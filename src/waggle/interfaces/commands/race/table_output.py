@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterator
 
 from waggle.agents.races.running import format_usage
+from waggle.agents.tables.table_plan import TO_TELL_ROWS_APART
 from waggle.agents.tables.table_result import AgentScore, CostEstimate, TableSummary, TakenLabel
 from waggle.base.utils.text import (
     format_count,
@@ -54,7 +55,8 @@ def format_table_summary(table: TableSummary) -> Iterator[str]:
     if equal_rows := sum(item.equal_rows for item in table.labels_taken):
         yield (
             f"  That also gave your answer to {format_count(equal_rows, 'other row')}. Rows with "
-            "the same text in the cells that the prompt uses always share one answer."
+            "the same text in the cells that the prompt uses always share one answer. "
+            f"{TO_TELL_ROWS_APART}"
         )
     if table.stopped:
         yield table.stopped

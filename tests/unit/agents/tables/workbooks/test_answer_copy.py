@@ -30,7 +30,8 @@ def open_sheet(data):
 def test_nothing_is_lost_and_each_answer_is_beside_its_row(name):
     original = samples.KINDS[name]()
     copy = label_workbook(name, original)
-    assert (list_damage(original, copy.data, "Data"), copy.warnings) == ([], [])
+    assert list_damage(original, copy.data, "Data") == []
+    assert ["input.Answer" in text for text in copy.warnings] == [True] * (name == "clash.xlsx")
     cells = read_cells(copy.data, "Data")
     pairs = [(cells.get((row, 1)), value) for (row, column), value in cells.items() if column == 3]
     assert pairs == [("text", "answer"), *((text, f"of {text}") for text, _ in TICKETS)]
