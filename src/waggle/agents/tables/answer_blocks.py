@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from waggle.agents.tables.input_rows import UnreadableRowsError, read_cell_text
 from waggle.agents.tables.label_sources import SavedOutput
-from waggle.agents.tables.output_rows import TASK_COLUMN
+from waggle.agents.tables.output_rows import ANSWER_COLUMN, TASK_COLUMN
 from waggle.agents.tables.saved_rows import TypedAnswer
 from waggle.agents.tables.table_plan import TablePlan
 
@@ -36,6 +36,12 @@ def select_block(blocks: Sequence[SavedOutput], plan: TablePlan) -> SavedOutput:
             "First repeat the command of the prompt that you mean, with that file as "
             "`--labels-from`, so that its table gets your corrections. Then give that table's "
             f"name as `--labels-from` here ({names}). `waggle status --json` shows their prompts.",
+        )
+    if not all(row.cells for row in best[0].rows):  # every row would seem to have lost its answer
+        raise UnreadableRowsError(
+            f"{best[0].table.source} has no column {best[0].prefix + ANSWER_COLUMN!r}, so waggle "
+            "cannot find the answers in it",
+            "If you renamed that column, give it its old name again.",
         )
     return best[0]
 

@@ -164,6 +164,7 @@ class SavedOutput:
 
     def __init__(self, table: InputTable, tables: Iterator[StoredTable], prefix: str = "") -> None:
         self.table = table
+        self.prefix = prefix
         self.rows = list(iter_saved_rows(table, prefix))
         self.writer: StoredTable | None = None
         self._steps_by_task: dict[str, str] = {}

@@ -12,7 +12,6 @@ from msgspec import Struct
 from waggle.agents.tables.input_rows import (
     InputRow,
     InputTable,
-    UnreadableRowsError,
     format_cell,
     read_cell_text,
 )
@@ -145,12 +144,6 @@ def iter_saved_rows(table: InputTable, prefix: str = "") -> Iterator[SavedRow]:
         for name, index in own.items()
         if normalize_column(name).partition(".")[0] == ANSWER_COLUMN
     }
-    if not fields:  # every row would seem to have lost its answer
-        raise UnreadableRowsError(
-            f"{table.source} has no column {prefix + ANSWER_COLUMN!r}, so waggle cannot find the "
-            "answers in it",
-            "If you renamed that column, give it its old name again.",
-        )
 
     def read_cell(row: InputRow, column: str) -> str:
         return read_cell_text(row.cells[own[column]]).casefold() if column in own else ""

@@ -325,3 +325,13 @@ def test_labels_for_one_field_of_a_new_record_get_the_way_to_keep_them(analyst):
     analyst.space.approve(first.rows[0].task, text="sales")
     [refused] = analyst.run(schema=RECORD, labels_from=first.name, budget=0).labels_not_taken
     assert "--known" in refused
+
+
+def test_an_earlier_questions_column_can_have_any_name(analyst, top):
+    analyst.source.write_bytes(samples.build_rows([["text"], ["ticket 0"]]))
+    analyst.run(out="half.xlsx")
+    edit_workbook(top / "half.xlsx", "Data", {"B1": "Team"})
+    analyst.run("half.xlsx", prompt="Who pays? {{text}}")
+    edit_workbook(analyst.out, "Data", {"F2": "sales"})
+    table = analyst.run("half.xlsx", prompt="Who pays? {{text}}", labels_from="out.xlsx")
+    assert [label.value for label in table.labels_taken] == ["sales"]
