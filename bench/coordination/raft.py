@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from msgspec import Struct
-from tests.support.ledger.servers import find_free_port
+from tests.support.ports import reserve_port
 
 from bench.speed.timing import report_progress
 from waggle.base.errors import WaggleError
@@ -49,7 +49,7 @@ class Cluster:
     """An etcd cluster with one process for each member."""
 
     def __init__(self, directory: Path, size: int) -> None:
-        self.clients, self.peers = ([find_free_port() for _ in range(size)] for _ in range(2))
+        self.clients, self.peers = ([reserve_port() for _ in range(size)] for _ in range(2))
         names = [f"m{number}=http://127.0.0.1:{port}" for number, port in enumerate(self.peers)]
         self.members = [
             self._start_member(directory / str(number), number, ",".join(names))

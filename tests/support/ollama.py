@@ -10,7 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from tests.support.ledger.servers import find_free_port, run_server
+from tests.support.ledger.servers import run_server
+from tests.support.ports import reserve_port
 from tools.download_model import get_model_directory
 
 TEST_MODEL = "HuggingFaceTB/SmolLM2-135M-Instruct"
@@ -29,7 +30,7 @@ class OllamaServer:
     """A running Ollama. `url` is the value of OLLAMA_HOST for its clients."""
 
     def __init__(self, directory: Path) -> None:
-        self.url = f"http://127.0.0.1:{find_free_port()}"
+        self.url = f"http://127.0.0.1:{reserve_port()}"
         self.base_url = f"{self.url}/v1"
         self._directory = directory
         # None of the user's settings may reach it, and it writes a key into its home.

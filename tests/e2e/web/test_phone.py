@@ -11,9 +11,10 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 from tests.support.docs.console_examples import EXAMPLES
 from tests.support.mail_server import PASSWORD, USER, MailServer, mail_server
+from tests.support.ports import reserve_port
 from tests.support.race.workspace import wait_until
 from tests.support.web.fixtures import PASSPHRASE, WAIT_TIMEOUT_MS, WebProject, expect_action_result
-from tests.support.web.public import find_free_port, run_caddy, start_public_web_ui
+from tests.support.web.public import run_caddy, start_public_web_ui
 
 __all__ = ["mail_server"]
 
@@ -79,7 +80,7 @@ def test_email_is_approved_from_a_notification_and_sent_once(
     notifications.touch()
     notify = web_project.write_agent("notify", _NOTIFY.format(path=str(notifications)))
     writer = web_project.write_agent("writer", f"print({EMAIL!r})")
-    port = find_free_port()
+    port = reserve_port()
     with run_caddy(tmp_path / "caddy", port) as origin:
         link = start_public_web_ui(web_project, port, origin)
         worker = web_project.start(

@@ -8,11 +8,11 @@ import subprocess
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from tests.support.ports import reserve_port
 from tests.support.web.fixtures import PASSPHRASE, WebProject
 from tests.support.web.public import (
     ORIGIN,
     PublicClient,
-    find_free_port,
     list_forms,
     start_public_web_ui,
     start_signed_in,
@@ -127,7 +127,7 @@ def test_nothing_is_written_without_the_passphrase_or_from_another_origin(
 
 
 def test_sign_in_is_single_use_and_ends_by_expiry_or_revocation(web_project: WebProject) -> None:
-    phone = PublicClient(find_free_port())
+    phone = PublicClient(reserve_port())
     link = start_public_web_ui(web_project, phone.port, f"{ORIGIN.upper()}:443/")
     path = link.removeprefix(ORIGIN)
     for _ in range(2):  # a preview of the link gets nothing, and leaves it valid
@@ -167,7 +167,7 @@ def test_sign_in_is_single_use_and_ends_by_expiry_or_revocation(web_project: Web
 
 
 def test_unsafe_or_incomplete_options_are_refused(web_project: WebProject) -> None:
-    port = find_free_port()
+    port = reserve_port()
     public = ("--port", str(port), "--public-url", ORIGIN)
     for options in (
         public[2:],

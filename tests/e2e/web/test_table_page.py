@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, Route, expect
+from tests.support.ports import reserve_port
 from tests.support.web.fixtures import PASSPHRASE, WAIT_TIMEOUT_MS, WebProject, expect_action_result
-from tests.support.web.public import find_free_port, run_caddy, start_public_web_ui
+from tests.support.web.public import run_caddy, start_public_web_ui
 from tests.support.web.tables import decide_table, list_tickets, map_approved_values
 
 from waggle.agents.tables.spot_checks import CHECKS_MIN, bound_wrong_rows, list_rows_to_check
@@ -212,7 +213,7 @@ def test_a_phone_is_asked_for_the_passphrase_once(
 ) -> None:
     texts = [f"ticket 1 {'x' * 200}", "ticket 2"]
     decide_table(web_project, texts)
-    port = find_free_port()
+    port = reserve_port()
     with (
         run_caddy(tmp_path / "caddy", port) as origin,
         chromium.new_context(

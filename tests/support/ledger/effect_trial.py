@@ -14,7 +14,8 @@ from functools import partial
 from pathlib import Path
 from typing import Literal
 
-from tests.support.ledger.servers import find_free_port, run_etcd
+from tests.support.ledger.servers import run_etcd
+from tests.support.ports import reserve_port
 
 from waggle.base.git.locate import find_repository
 from waggle.core.ledger import effects, factory
@@ -79,7 +80,7 @@ class Trial:
         self.events = Counter[str]()
         self._rng = random.Random(seed)
         self._stopped = threading.Event()
-        hub, ports = directory / "hub.git", (find_free_port(), find_free_port())
+        hub, ports = directory / "hub.git", (reserve_port(), reserve_port())
         self._reachable = (
             partial(make_hub_reachable, hub)
             if engine == "git"

@@ -9,7 +9,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.conftest import git
-from tests.support.ledger.servers import find_free_port, run_server
+from tests.support.ledger.servers import run_server
+from tests.support.ports import reserve_port
 
 from waggle.base.git.locate import find_repository
 from waggle.core.ledger import factory
@@ -26,7 +27,7 @@ SSH = '#!/bin/sh\nexec sh -c "$2"\n'
 @contextmanager
 def serve_git_daemon(directory: Path) -> Iterator[str]:
     """Serve the repositories in a directory with `git daemon`, and yield their address."""
-    port = find_free_port()
+    port = reserve_port()
     argv = (
         "git", "daemon", "--verbose", "--export-all", "--enable=receive-pack", "--reuseaddr",
         "--listen=127.0.0.1", f"--port={port}", f"--base-path={directory}", str(directory),

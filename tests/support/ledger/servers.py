@@ -5,20 +5,13 @@ from __future__ import annotations
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-
-def find_free_port() -> int:
-    """Return a port that nothing is listening on."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-        return port
+from tests.support.ports import reserve_port
 
 
 @contextmanager
@@ -54,7 +47,7 @@ def has_etcd() -> bool:
 def run_etcd(directory: Path, ports: tuple[int, int] | None = None) -> Iterator[str]:
     """Run a single etcd member with its data in `directory`, and yield the ledger's address."""
     client, peer = (
-        f"http://127.0.0.1:{port}" for port in ports or (find_free_port(), find_free_port())
+        f"http://127.0.0.1:{port}" for port in ports or (reserve_port(), reserve_port())
     )
     argv = (
         "etcd", "--name=one", f"--data-dir={directory / 'etcd'}", f"--initial-cluster=one={peer}",

@@ -15,16 +15,11 @@ from pathlib import Path
 from urllib.parse import quote, unquote, urlencode, urlsplit
 
 import pytest
+from tests.support.ports import reserve_port
 from tests.support.race.workspace import WAIT_TIMEOUT_S, wait_until
 from tests.support.web.fixtures import PASSPHRASE, HttpResponse, WebProject
 
 ORIGIN = "https://desk.example.net"
-
-
-def find_free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        port: int = listener.getsockname()[1]
-    return port
 
 
 def start_public_web_ui(project: WebProject, port: int, origin: str = ORIGIN) -> str:
@@ -84,7 +79,7 @@ class PublicClient:
 
 def start_signed_in(project: WebProject) -> PublicClient:
     """Start the web UI with a public URL, and return a client that has signed in."""
-    client = PublicClient(find_free_port())
+    client = PublicClient(reserve_port())
     client.sign_in(start_public_web_ui(project, client.port))
     return client
 
@@ -142,7 +137,7 @@ def run_caddy(directory: Path, port: int) -> Iterator[str]:
     """Run Caddy on loopback as a TLS proxy for `port`, and yield its origin."""
     if shutil.which("caddy") is None:
         pytest.skip("this test needs caddy, which is not installed")
-    https_port = find_free_port()
+    https_port = reserve_port()
     directory.mkdir()
     config = directory / "Caddyfile"
     config.write_text(_CADDYFILE.format(directory=directory, https_port=https_port, port=port))

@@ -3,19 +3,13 @@
 from __future__ import annotations
 
 import os
-import socket
 from pathlib import Path
 
 import pytest
 from tests.support.gossip.nodes import PeerGroup, PeerProcess
+from tests.support.ports import reserve_port
 
 pytestmark = pytest.mark.skipif(os.name != "posix", reason="stops and kills by signals")
-
-
-def find_free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        port: int = server.getsockname()[1]
-    return port
 
 
 def assert_all_exchange(*nodes: PeerProcess, text: str) -> None:
@@ -94,7 +88,7 @@ def test_closing_removes_the_socket_files(nodes: PeerGroup) -> None:
 
 
 def test_router_clients_exchange_messages_and_reconnect(nodes: PeerGroup) -> None:
-    endpoint = f"tcp/127.0.0.1:{find_free_port()}"
+    endpoint = f"tcp/127.0.0.1:{reserve_port()}"
     clients = [
         nodes.start(meeting=None, mode="client", connect=(endpoint,)) for _ in range(2)
     ]  # before the router exists
@@ -112,7 +106,7 @@ def test_router_clients_exchange_messages_and_reconnect(nodes: PeerGroup) -> Non
 
 
 def test_peers_with_one_common_endpoint_all_connect(nodes: PeerGroup) -> None:
-    endpoint = f"tcp/127.0.0.1:{find_free_port()}"
+    endpoint = f"tcp/127.0.0.1:{reserve_port()}"
     listen = ("tcp/127.0.0.1:0",)
     others = [nodes.start(meeting=None, listen=listen, connect=(endpoint,)) for _ in range(2)]
     seed = nodes.start(meeting=None, listen=(endpoint,))

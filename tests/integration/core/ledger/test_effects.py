@@ -23,7 +23,8 @@ from tests.support.ledger.external_system import (
 )
 from tests.support.ledger.fixtures import Devices
 from tests.support.ledger.ledger_hosts import Device, create_hub
-from tests.support.ledger.servers import find_free_port, has_etcd
+from tests.support.ledger.servers import has_etcd
+from tests.support.ports import reserve_port
 
 from waggle.base.errors import WaggleError
 from waggle.core.ledger import factory
@@ -329,7 +330,7 @@ def test_unreachable_etcd_member_causes_no_doubt(
 ) -> None:
     """Nothing was sent to it, so the next member's response is conclusive."""
     external_system.run_effect(devices.add())
-    devices.ledger_address = member.replace("//", f"//127.0.0.1:{find_free_port()},")
+    devices.ledger_address = member.replace("//", f"//127.0.0.1:{reserve_port()},")
     first, second = devices.add(), devices.add()
     assert (
         external_system.run_effect(first, "new").run

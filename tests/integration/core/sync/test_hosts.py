@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import os
-import socket
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from tests.conftest import World
+from tests.support.ports import reserve_port
 from tests.support.sync.hosts import Host, create_bare_repo, http_host
 from tests.support.sync.remotes import get_only_remote, read_accepted_seqs, sync
 
@@ -143,8 +143,7 @@ def test_read_only_host_is_still_fetched_from(world: World, host: Host) -> None:
 
 def test_unreachable_host_is_reported_as_offline(world: World) -> None:
     space_a = world.open_space("one")
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        port = listener.getsockname()[1]
+    port = reserve_port()
     assert (
         sync_and_get_failure_kind(space_a, make_remote(f"http://127.0.0.1:{port}/hub.git"))
         == "offline"

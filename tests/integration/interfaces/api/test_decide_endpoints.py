@@ -8,8 +8,8 @@ import time
 import msgspec
 import pytest
 from tests.support import model_server as mock
-from tests.support.ledger.servers import find_free_port
 from tests.support.model_server import Held, LlamaServer, Ollama, OpenAI, run_model_server
+from tests.support.ports import reserve_port
 
 import waggle
 from waggle.agents.runs import answer_budget, endpoint_calls
@@ -54,7 +54,7 @@ def test_models_and_functions_count_together_and_are_asked_only_once(space, serv
 
 
 def test_a_model_that_confirms_itself_for_a_failed_one_is_reported_also_on_replay(space, server):
-    agents = [GPT, f"openai:gone --base-url http://127.0.0.1:{find_free_port()}/v1"]
+    agents = [GPT, f"openai:gone --base-url http://127.0.0.1:{reserve_port()}/v1"]
     with pytest.warns(UserWarning, match="gave no answer|agreed with itself"):
         step = decide(space, agents)
     assert "one model agreed with itself: only gpt-5-mini" in step.self_agreement
@@ -112,7 +112,7 @@ def test_cut_off_replies_use_attempts_and_never_agree(space, server):
 def test_error_is_raised_and_uses_no_attempt(space, server, agent, prompt, error, expected):
     server.provider = Ollama(context_length=512)
     with pytest.raises(waggle.WaggleError, match=expected) as raised:
-        decide(space, agent.format(free=find_free_port()), prompt)
+        decide(space, agent.format(free=reserve_port()), prompt)
     assert raised.value.code == error
     assert decide(space, lambda _: "42", prompt).samples == 2
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import shutil
-import socket
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
+from tests.support.ports import reserve_port
 from tests.support.testrunner.sample_projects import run_command, write_project
 
 from waggle.testrunner.ecosystems.base import Blocker
@@ -343,12 +343,6 @@ def test_project_without_tests_only_gets_a_warning(name: str, tmp_path: Path) ->
     assert not blocker.is_fatal
 
 
-def find_closed_port() -> int:
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        return int(listener.getsockname()[1])
-
-
 CONNECTING_TEST = (
     "require('node:test')('a', (t, done) => require('net').connect({}, '127.0.0.1')"
     ".on('error', done))"
@@ -356,7 +350,7 @@ CONNECTING_TEST = (
 
 
 def test_unreachable_service_is_reported_with_its_port(tmp_path: Path) -> None:
-    port = find_closed_port()
+    port = reserve_port()
     files = {
         "a.test.js": CONNECTING_TEST.format(port),
         "compose.yaml": f'services:\n  db:\n    ports: ["{port}:5432"]\n',
@@ -386,7 +380,7 @@ def test_network_needed_by_only_some_tests_is_a_warning(tmp_path: Path) -> None:
 def test_unreachable_project_server_is_not_a_blocker(tmp_path: Path) -> None:
     assert (
         run_and_find_blocker(
-            tmp_path, {"a.test.js": CONNECTING_TEST.format(find_closed_port())}, "node --test"
+            tmp_path, {"a.test.js": CONNECTING_TEST.format(reserve_port())}, "node --test"
         )
         is None
     )

@@ -13,6 +13,7 @@ from typing import cast
 
 import msgspec
 import pytest
+from tests.support.ports import reserve_port
 from tests.support.queue.invited_workers import Fleet, fleet
 from tests.support.race.fixtures import workspace
 from tests.support.race.workspace import FIX, PYTHON, TEST, Workspace
@@ -21,7 +22,6 @@ from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.git.locate import find_repository
 from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.shared_types import SandboxChoice
-from waggle.base.utils.ports import find_free_port
 from waggle.isolation.sandbox import backend, landlock
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.sandbox.service_spec import ServiceError
@@ -240,7 +240,7 @@ def test_the_developers_server_is_out_of_reach_and_services_get_no_key(
     with socket.create_server(("127.0.0.1", 0)) as own:
         port = own.getsockname()[1]
         table = (
-            f"[services.api]\nport = {find_free_port()}\nrun = '{SERVER}'\ninit = 'env >/tmp/env'\n"
+            f"[services.api]\nport = {reserve_port()}\nrun = '{SERVER}'\ninit = 'env >/tmp/env'\n"
         )
         workspace.write({POLICY_FILE: table})  # a first table applies before it is committed
         workspace.env |= {"OPENAI_API_KEY": "for-the-model"}
