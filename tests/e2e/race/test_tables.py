@@ -107,6 +107,9 @@ def test_a_table_is_run_settled_and_deleted_outside_a_repository(tmp_path, serve
     assert status == 10
     line, _ = run_waggle(tmp_path, server, "status")
     name = re.fullmatch(r"(table-\w+) in.csv: 1 open, 1 decided\n.*`waggle web`\.\n", line)[1]
+    for command in (["cost"], ["cost", "--space", name]):
+        costs, status = run_waggle(tmp_path, server, *command)
+        assert ("tokens" in costs, status) == (True, 0), costs
     task = read_output(tmp_path)[1]["answer_task"]
     assert "twox" in run_waggle(tmp_path, server, "choose", task[:8])[0]
     for command in (["show"], ["task", "show"]):

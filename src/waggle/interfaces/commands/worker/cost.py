@@ -24,6 +24,7 @@ from waggle.core.state.tasks import list_tasks_by_id
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
 from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
 from waggle.interfaces.commands.output.table_status import list_table_summaries
+from waggle.interfaces.commands.table_lookup import use_personal_tables
 
 _RELATIVE_TIME = re.compile(r"(\d{1,6})([mhd])")
 _UNKNOWN = "?"
@@ -152,6 +153,7 @@ def cost(
     Besides attempts at tasks, they include reviews, judges' votes, plans, drafts of settings, and
     the calls to models that `decide` makes in Python. Plans and drafts belong to no task.
     """
+    use_personal_tables(context)
     view = context.space.read_snapshot()
     db = view.db
     begin_ms = 0 if since is None else _parse_since(since, context.runtime.now_ms())
