@@ -28,9 +28,16 @@ class KnownCells:
     """The known column of `plan`, in its input and in `output`."""
 
     def __init__(
-        self, plan: TablePlan, output: InputTable, rows_by_step: Mapping[str, Sequence[int]]
+        self,
+        plan: TablePlan,
+        output: InputTable,
+        rows_by_step: Mapping[str, Sequence[int]],
+        lookalike_columns: Sequence[str],
     ) -> None:
-        """`rows_by_step` has the input's rows, by their steps in the table that wrote `output`."""
+        """`rows_by_step` has the input's rows, by their steps in the table that wrote `output`.
+
+        `lookalike_columns` are named like answers, but `output` has them from the input.
+        """
         self._plan = plan
         self._rows_by_step = rows_by_step
         self._column = plan.request.known or ""
@@ -42,7 +49,8 @@ class KnownCells:
             name = plan.table.columns[self._input_index]
             # A column with that name has the models' answers. A workbook also ignores its case.
             is_renamed = RENAMED_PREFIX + name in output.columns and name not in output.columns
-            if is_renamed or name.partition(".")[0] == ANSWER_COLUMN:
+            has_answers = name.partition(".")[0] == ANSWER_COLUMN and name not in lookalike_columns
+            if is_renamed or has_answers:
                 name = RENAMED_PREFIX + name
             if name in output.columns:
                 self._output_index = output.columns.index(name)

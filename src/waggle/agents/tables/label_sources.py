@@ -30,6 +30,7 @@ from waggle.agents.tables.saved_rows import (
     TypedAnswer,
     find_typed_answer,
     iter_saved_rows,
+    list_lookalike_columns,
 )
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.template import RowTemplate, normalize_column
@@ -162,7 +163,13 @@ class FoundLabels(Struct):
 class SavedOutput:
     """The output `table`, which one of `tables` may have written."""
 
-    def __init__(self, table: InputTable, tables: Iterator[StoredTable], prefix: str = "") -> None:
+    def __init__(
+        self,
+        table: InputTable,
+        tables: Iterator[StoredTable],
+        prefix: str = "",
+        input_columns: Sequence[str] = (),
+    ) -> None:
         self.table = table
         self.prefix = prefix
         self.rows = list(iter_saved_rows(table, prefix))
@@ -173,6 +180,13 @@ class SavedOutput:
                 self.writer = stored
                 self._steps_by_task = steps
                 break
+        self.lookalike_columns: Sequence[str] = ()
+        """Those of `input_columns` that would be mistaken for a part of the answer."""
+        if self.writer:
+            schema = self.writer.listing.schema
+            self.lookalike_columns = list_lookalike_columns(input_columns, schema)
+        if self.lookalike_columns:
+            self.rows = list(iter_saved_rows(table, prefix, self.lookalike_columns))
 
     @property
     def writer_name(self) -> str:
@@ -279,7 +293,7 @@ class LabelFinder:
         else:
             steps = _list_steps(plan.body, plan.template, output.table, is_output=True)
         from_file = []
-        known = KnownCells(plan, output.table, self._rows_by_step)
+        known = KnownCells(plan, output.table, self._rows_by_step, output.lookalike_columns)
         answers = list(output.iter_answers(steps, known))
         self._refuse_withdrawals(output, source, {step for _, step, _ in answers})
         self._unedited = {

@@ -30,6 +30,8 @@ from waggle.agents.tables.table_result import RowStatus
 from waggle.agents.tables.template import normalize_column
 from waggle.core.votes import answer_schemas, conclusions
 from waggle.core.votes.json_values import decode_json, encode_json
+from waggle.core.votes.record_fields import list_record_fields
+from waggle.isolation.clients.reply_schemas import is_record
 
 ANSWERLESS_STATUSES = frozenset({"pending", "failed"})
 _VOTES = re.compile(r"([0-9]{1,9}) of ([0-9]{1,9})")
@@ -131,18 +133,34 @@ def list_output_prefixes(table: InputTable) -> list[str]:
     return ["", *(match[1] for match in map(pattern.fullmatch, table.columns) if match)]
 
 
-def iter_saved_rows(table: InputTable, prefix: str = "") -> Iterator[SavedRow]:
+def list_lookalike_columns(input_columns: Sequence[str], schema: str) -> list[str]:
+    """Return the `input_columns` that are named like answers, but not like those of `schema`.
+
+    A text output copies them under their own names, such as `answer` beside `answer.grade`.
+    """
+    fields = list_record_fields(schema) if schema else []
+    written = {f"{ANSWER_COLUMN}.{field}" for field in fields}
+    if not (fields and is_record(schema)):
+        written.add(ANSWER_COLUMN)
+    return [name for name in input_columns if _is_named_like_answer(name) and name not in written]
+
+
+def _is_named_like_answer(column: str) -> bool:
+    return normalize_column(column).partition(".")[0] == ANSWER_COLUMN
+
+
+def iter_saved_rows(
+    table: InputTable, prefix: str = "", skipped_columns: Sequence[str] = ()
+) -> Iterator[SavedRow]:
     """Yield the rows of the output `table`, whose own columns start with `prefix`."""
     own = {
         name.removeprefix(prefix): index
         for index, name in enumerate(table.columns)
-        if name.startswith(prefix)
+        if name.startswith(prefix) and name not in skipped_columns
     }
     status_index = table.find_column(prefix + STATUS_COLUMN)
     fields = {
-        name.partition(".")[2]: index
-        for name, index in own.items()
-        if normalize_column(name).partition(".")[0] == ANSWER_COLUMN
+        name.partition(".")[2]: index for name, index in own.items() if _is_named_like_answer(name)
     }
 
     def read_cell(row: InputRow, column: str) -> str:

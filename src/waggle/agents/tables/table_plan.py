@@ -39,6 +39,7 @@ TO_TELL_ROWS_APART = (
     "such as an amount or an id. That starts a new table."
 )
 CELLS_EXAMINED_MAX = 100
+_MISFITS_NAMED_MAX = 10
 _PICTURE_SUFFIXES = (
     ".avif", ".bmp", ".gif", ".heic", ".jpeg", ".jpg", ".pdf", ".png", ".svg", ".tif", ".tiff",
     ".webp",
@@ -179,18 +180,38 @@ class TablePlan:
         known_format = find_known_format(self.body.schema, self.body.vote_on, column, first)
         read_answer = cache(known_format.read_answer)
         answers: list[str | None] = []
+        misfits: dict[str, tuple[InputRow, ValueError]] = {}
         for row, cell in zip(rows, cells, strict=True):
+            if cell in misfits:
+                continue
             try:
                 answers.append(read_answer(cell) if cell else None)
             except ValueError as error:
-                raise WaggleError(
-                    "invalid",
-                    f"the known answer {quote_untrusted(cell, 80)} on {row.place} of "
-                    f"{self.table.source} does not fit the schema ({sanitize_line(str(error))}); "
-                    "no model was asked",
-                    "Correct that cell, or leave it empty.",
-                ) from error
+                misfits[cell] = row, error
+            if len(misfits) > _MISFITS_NAMED_MAX:
+                break
+        if misfits:
+            raise _make_misfit_error(self.table.source, misfits)
         return answers, known_format.field
+
+
+def _make_misfit_error(
+    source: str, misfits: Mapping[str, tuple[InputRow, ValueError]]
+) -> WaggleError:
+    """Return the error for known answers that do not fit, given the first row of each."""
+    (cell, (row, error)), *others = islice(misfits.items(), _MISFITS_NAMED_MAX)
+    next_step = "Correct every cell with that value, or leave it empty."
+    if others:
+        named = [f"{quote_untrusted(text, 80)} on {other.place}" for text, (other, _) in others]
+        if len(misfits) > _MISFITS_NAMED_MAX:
+            named.append("and there are more")
+        next_step += f" Do the same for the other values that do not fit: {', '.join(named)}."
+    return WaggleError(
+        "invalid",
+        f"the known answer {quote_untrusted(cell, 80)} on {row.place} of {source} does not fit "
+        f"the schema ({sanitize_line(str(error))}); no model was asked",
+        next_step,
+    )
 
 
 def _is_picture_name(cell: str) -> bool:

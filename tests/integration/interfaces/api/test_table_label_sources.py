@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import warnings
 
 import pytest
@@ -218,3 +219,56 @@ def test_a_finished_output_is_kept_once_and_trials_are_not(labeller, space, top)
     labeller.run(prompt=THIRD, limit=3)
     assert list_copies(top) == ["out.kept-1.csv"]
     assert labeller.run(prompt=REWORDED, limit=2).kept_copies == ("out.kept-2.csv",)
+
+
+# --- input columns that are named like answers ---------------------------------------------------
+
+GRADE = {"type": "object", "properties": {"team": TEAMS}, "required": ["team"]}
+
+
+@pytest.mark.parametrize(
+    ("own_column", "schema", "answer_column", "label"),
+    [
+        ("answer", GRADE, "answer.team", {"team": "support"}),
+        ("answer.mood", GRADE, "answer.team", {"team": "support"}),
+        ("answer.mood", TEAMS, "answer", "support"),
+    ],
+)
+def test_an_input_column_is_not_read_as_a_part_of_the_answer(
+    labeller, own_column, schema, answer_column, label
+):
+    labeller.panel.reply = lambda *_: {"team": "billing"} if schema is GRADE else "billing"
+    rows = [{"text": f"ticket {row}", own_column: "calm"} for row in range(4)]
+    labeller.run(rows, schema=schema)
+    edit_output(labeller.out, {1: {answer_column: "support"}})
+    table = labeller.run(rows, schema=schema, labels_from="out.csv")
+    assert (read_labels(table), table.labels_not_taken) == ({1: label}, ())
+
+
+def test_an_answer_column_that_a_person_has_added_is_not_passed_over(labeller):
+    labeller.panel.reply = lambda *_: {"team": "billing"}
+    labeller.run(schema=GRADE)
+    header, first, *others = labeller.out.read_text().splitlines()
+    lines = [f"{header},answer", f"{first},legal", *(f"{line}," for line in others)]
+    labeller.out.write_text("\n".join(lines))
+    [refusal] = labeller.run(schema=GRADE, labels_from="out.csv").labels_not_taken
+    assert refusal.startswith('out.csv, line 2 ("legal")')
+
+
+def test_a_label_is_taken_from_a_known_column_that_is_named_answer(labeller):
+    labeller.panel.reply = lambda *_: {"team": "billing"}
+    rows = [{"text": f"ticket {row}", "answer": "" if row else "billing"} for row in range(4)]
+    labeller.run(rows, schema=GRADE, known="answer")
+    edit_output(labeller.out, {1: {"answer": "support"}})
+    table = labeller.run(rows, schema=GRADE, known="answer", labels_from="out.csv")
+    assert (read_labels(table), table.labels_not_taken) == ({1: {"team": "support"}}, ())
+
+
+@pytest.mark.parametrize("count", [3, 30])
+def test_known_answers_that_do_not_fit_are_named_together(labeller, count):
+    rows = [{"text": f"ticket {row}", "team": f"team-{row // 2}"} for row in range(2 * count)]
+    with pytest.raises(waggle.WaggleError) as raised:
+        labeller.run(rows, known="team")
+    text = f"{raised.value.message} {raised.value.next_step}"
+    assert re.findall(r'"team-(\d+)" on', text) == [str(value) for value in range(min(count, 10))]
+    assert ("there are more" in text, labeller.panel.asked) == (count > 10, [])

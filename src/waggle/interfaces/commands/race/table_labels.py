@@ -365,9 +365,10 @@ class TableOutput:
         return self._read_output(tables, path, saved_ms)
 
     def _read_output(self, tables: Sequence[InputTable], path: str, saved_ms: int) -> LabelSource:
+        columns = self._plan.table.columns
         with _open_tables(self._context) as open_table:
             blocks = [
-                SavedOutput(table, _iter_readable(self._context, open_table), prefix)
+                SavedOutput(table, _iter_readable(self._context, open_table), prefix, columns)
                 for table in tables
                 for prefix in list_output_prefixes(table)
             ]
