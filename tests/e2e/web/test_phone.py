@@ -118,6 +118,7 @@ def test_email_is_approved_from_a_notification_and_sent_once(
         wait_until(lambda: count_done_tasks() == 2, "the email has been sent")
         worker.process.terminate()
         worker.finish()
+        phone.locator(".menu summary").tap()
         phone.get_by_role("button", name="Sign out").tap()
         expect(phone.get_by_role("heading")).to_have_text("Your sign-in was revoked")
     ((recipients, message),) = mail_server.received

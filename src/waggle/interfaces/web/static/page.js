@@ -53,8 +53,13 @@ document.addEventListener("keydown", (event) => {
 
 // Focus the first field of a form when it opens, or else its button, so that Enter confirms.
 document.addEventListener("toggle", ({ target }) => {
-  if (target.open && target.matches(".popup")) target.querySelector("input:not([type=hidden]), textarea, button")?.focus();
+  if (target.open && target.matches(".popup")) target.querySelector("input:not([type=hidden], [hidden]), textarea, button")?.focus();
 }, true);
+
+document.addEventListener("click", ({ target }) => {
+  if (target.matches("[data-cancel]")) closeInnermost();
+  if (!target.closest(".menu")) document.querySelector(".menu[open]")?.removeAttribute("open");
+});
 
 // One form serves several decisions, and only a rejection needs a reason.
 for (const button of queryAll("#decision button")) {
