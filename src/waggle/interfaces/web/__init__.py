@@ -25,6 +25,7 @@
   log_page        the log, a page at a time
   answer_count    the count of a question's answers
   briefing_cards  the review, the report and the follow-ups of each candidate
+  answered_requests  what people had asked of the agent that made a candidate
   standing_cards  goals and routines on the overview
   result_matrix   per-test results as a grid
   diff_view       two candidates' changes side by side

@@ -48,6 +48,7 @@ from waggle.interfaces.commands.output.answer_text import format_untrusted_devic
 from waggle.interfaces.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
 from waggle.interfaces.commands.states.forge_links import list_state_labels, read_forge_links
 from waggle.interfaces.web import item_forms, shown
+from waggle.interfaces.web.answered_requests import AnsweredRequest, list_answered_requests
 from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
 from waggle.interfaces.web.header_state import read_header_state
 from waggle.interfaces.web.race_headline import fails_other_tests
@@ -146,6 +147,7 @@ class Site:
             digest_landing=shown.digest_landing,
             digest_item=shown.digest_item,
             list_later_questions=self._list_later_questions,
+            list_answered_requests=self._list_answered_requests,
             find_question_text=self._find_question_text,
             digest_subject=shown.digest_subject,
             list_choice_labels=list_choice_labels,
@@ -201,6 +203,10 @@ class Site:
     def _list_later_questions(self, item: AttentionItem) -> list[AgentQuestion]:
         with self.space.stored() as local_space:
             return shown.list_later_questions(local_space, item)
+
+    def _list_answered_requests(self, candidate: str) -> list[AnsweredRequest]:
+        with self.space.stored() as local_space:
+            return list_answered_requests(local_space, candidate)
 
     def _find_question_text(self, task: str | None) -> QuestionText | None:
         with self.space.stored() as local_space:
