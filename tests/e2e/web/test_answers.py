@@ -15,10 +15,11 @@ MARKUP = "<b id=injected>bold</b>"
 def test_from_asking_to_voting_and_choosing(web_project: WebProject, page: Page) -> None:
     url = web_project.start_web_ui()
     page.goto(f"{url}tasks")
-    page.get_by_text("Add a task").click()
-    page.get_by_label("Title", exact=True).fill("Which database?")
-    page.get_by_label("Ask for an answer").check()
-    page.get_by_label("Independent attempts").fill("3")
+    page.locator("summary", has_text="Add a task").click()
+    page.get_by_label("What should be done?").fill("Which database?")
+    page.get_by_text("Options").click()
+    page.get_by_label("Result").select_option("An answer")
+    page.get_by_label("Attempts to compare").fill("3")
     page.get_by_role("button", name="Add task").click()
     expect(page.locator(".notice.done")).to_be_visible()
     (task,) = web_project.json("task", "list")["tasks"]

@@ -163,7 +163,5 @@ def test_a_change_that_waits_for_judging_is_not_ready(web_project: WebProject) -
     with web_project.space() as space:
         space.append(Draft(body=RunPhase(task=task, slot=1, phase="tests", waits=True)), ANN)
     web_project.start_web_ui()
-    board = web_project.get("tasks").text
-    assert "In progress <b>1</b>" in board
-    assert "To do <b>0</b>" in board
+    assert "In progress <span>1</span>" in web_project.get("tasks").text
     assert ">unjudged<" in web_project.get().text

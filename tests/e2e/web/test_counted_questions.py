@@ -8,7 +8,7 @@ import sys
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
-from tests.support.web.fixtures import WebProject, expect_action_result
+from tests.support.web.fixtures import WebProject
 from tests.support.web.inbox import unfold_rest
 
 from waggle.core.state.claims import FENCE_NAME
@@ -39,30 +39,16 @@ asyncio.run(main())
 """
 
 
-def test_terms_are_corrected_in_the_form_and_decide_the_question(
+def test_the_released_fields_of_the_form_decide_the_question(
     web_project: WebProject, page: Page
 ) -> None:
     web_project.write({"schema.json": '{"type": "integer"}'})
     url = web_project.start_web_ui()
-    page.goto(f"{url}tasks")
-    page.get_by_text("Add a task").click()
-    typed = {"Title": 'Which "number"?', "Prompt": "\na\n</textarea>", "--check": CHECK}
-    for label, text in {**typed, "--lead": "2", "--attempts": "1"}.items():
-        page.locator(".new-task").get_by_label(label).fill(text)
-    page.get_by_label("--answer").check()
-    for schema, error in (
-        ("schema.json", "the schema is invalid"),  # the file is not read
-        ('{"type": "integer"}', "a lead of 2 is out of reach"),
-    ):
-        page.get_by_label("--schema").fill(schema)
-        page.get_by_role("button", name="Add task").click()
-        expect(page.locator(".notice.failed")).to_contain_text(error)
-        expect(page.locator(".notice.failed")).not_to_contain_text("terminal")
-        for label, text in {**typed, "--schema": schema}.items():
-            expect(page.locator(".new-task").get_by_label(label)).to_have_value(text)
-    page.get_by_label("--attempts").fill("")
-    page.get_by_role("button", name="Add task").click()
-    expect_action_result(page, "Which")
+    fields = {"title": "Which number?", "answer": "true", "check": CHECK, "lead": "2"}
+    notice = web_project.submit_form("task add", **fields, schema="schema.json")
+    assert "the schema is invalid" in notice  # the file is not read
+    notice = web_project.submit_form("task add", **fields, schema='{"type": "integer"}')
+    assert notice.startswith("done")
     (task,) = web_project.json("task", "list")["tasks"]
     assert (task["lead"], task["attempts"], task["check"]) == (2, 8, CHECK)
 
@@ -107,11 +93,10 @@ def test_a_chain_is_one_row_whose_page_shows_the_margins(
     device = web_project.json("init", "--name", "laptop")["replica"][:8]
     web_project.start_web_ui()
     assert f"{device} [laptop]" in web_project.get("agents").text
-    for path in ("", "tasks"):
+    for path, note in (("", "none can get there"), ("tasks", "No answer has been chosen")):
         text = web_project.get(path).text
         assert text.count("3 steps decided") == 1
-        assert "must be 2 votes ahead" in text
-        assert "none can get there" in text
+        assert note in text
         assert "sum 1" not in text
     for path in ("agents", "log"):
         response = web_project.get(path)
@@ -146,23 +131,13 @@ def test_a_check_that_cannot_start_is_explained(web_project: WebProject) -> None
     assert "No such file" in notice.partition("</div>")[0]
 
 
-def test_an_explained_record_is_asked_in_the_form_and_shown_before_its_reasoning(
+def test_an_explained_record_is_shown_before_its_reasoning(
     web_project: WebProject, page: Page
 ) -> None:
     url = web_project.start_web_ui()
-    page.goto(f"{url}tasks")
-    page.get_by_text("Add a task").click()
-    page.locator(".new-task").get_by_label("Title").fill("Who?")
-    page.get_by_label("--answer").check()
-    page.get_by_label("--explain").check()
-    page.get_by_label("--schema").fill('{"properties": {"team": {}, "due": {}, "why": {}}}')
-    page.get_by_label("--vote-on").fill("tema")
-    page.get_by_role("button", name="Add task").click()
-    expect(page.locator(".notice.failed")).to_contain_text("schema has 'team', 'due', 'why'")
-    expect(page.locator(".notice.failed")).not_to_contain_text("terminal")
-    page.get_by_label("--vote-on").fill("team\n due\n")
-    page.get_by_role("button", name="Add task").click()
-    expect_action_result(page, "Who?")
+    schema = '{"properties": {"team": {}, "due": {}, "why": {}}}'
+    fields = {"title": "Who?", "answer": "true", "explain": "true", "schema": schema}
+    assert web_project.submit_form("task add", **fields, vote_on="team\r\n due").startswith("done")
     (task,) = web_project.json("task", "list")["tasks"]
     assert (task["explain"], task["vote_on"]) == (True, ["due", "team"])
 

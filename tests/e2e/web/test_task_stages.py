@@ -17,8 +17,8 @@ def find_match(pattern: str, text: str) -> str | None:
     return found[1] if found else None
 
 
-def read_board_card(board: str, task: str) -> str | None:
-    return find_match(rf"{task}.*\n.*data-stage>(.*?)<", board)
+def read_list_row(task_list: str, task: str) -> str | None:
+    return find_match(rf'(?s)data-task="{task}".*?data-stage>(.*?)<', task_list)
 
 
 def read_overview_row(overview: str, task: str) -> str | None:
@@ -42,7 +42,7 @@ def assert_stage(project: WebProject, task: str, expected: str, *, summary: str 
         "show": find_match(heading, project.waggle("show", task).out),
         "choose": find_match(heading, project.waggle("choose", task).out),
         "JSON": project.json("task", "show", task)["task"]["stage"],
-        "board": read_board_card(project.get("tasks").text, task),
+        "list": read_list_row(project.get("tasks").text, task),
         "page": find_match(r'id="stage">(.*?)<', project.get(f"task/{task}").text),
     }
     status = project.waggle("status").out

@@ -19,7 +19,7 @@ TaskStage = Literal[
     "failed", "refused", "in doubt", "conflict",
     "accepted", "landed", "answered", "done", "dropped", "removed",
 ]  # fmt: skip
-"""Each value is the text that is printed. They are in the order of the task board."""
+"""Each value is the text that is printed. They are in the order of a task's life."""
 STAGES: tuple[TaskStage, ...] = get_args(TaskStage)
 IN_PROGRESS_STAGES: tuple[TaskStage, ...] = (
     "running", "claimed", "unjudged", "ready", "waiting", "held", "stopped",
@@ -154,7 +154,7 @@ def get_stage_tone(stage: TaskStage) -> Literal["done", "lost", "running", "warn
 
 
 def count_stages(stages: Iterable[TaskStage]) -> dict[str, int]:
-    """Return how often each of `stages` occurs, in the order of the task board."""
+    """Return how often each of `stages` occurs, in the order of `STAGES`."""
     counts = Counter(stages)
     return {stage: counts[stage] for stage in STAGES if counts[stage]}
 

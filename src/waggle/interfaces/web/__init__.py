@@ -15,6 +15,9 @@
   header_state    what the header of every page says about the workers
   item_page       one item that needs a person, to which a notification links
   effect_preview  what an effect will do, or what is known about its last attempt
+  task_list_page  the list of all tasks, with its search
+  task_groups     the groups of that list, in which a goal is one row
+  task_cards      the stage and the short note of each task in a list
   task_attempts   the runs of a task, with what their agents printed last
   activity_chart  when each agent worked
   compare_page    compares a task's candidates
@@ -40,6 +43,7 @@
   form_body       reads a submitted form
   form_reply      answers a form that a script has submitted
   shown           binds a form to what its page showed
+  new_task_form   the form that adds a task
   task_form       the form that edits a task
   live_updates    updates pages while they are open
 

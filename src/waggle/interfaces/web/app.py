@@ -31,6 +31,7 @@ from waggle.interfaces.web import (
     race_page,
     running_page,
     table_page,
+    task_list_page,
 )
 from waggle.interfaces.web.auth import AuthMiddleware
 from waggle.interfaces.web.public_auth import PublicAuthMiddleware
@@ -48,7 +49,7 @@ PAGES: dict[str, Page] = {
     "/": pages.build_overview_page,
     "/item/{item}": item_page.build_item_page,
     "/next": pages.build_merge_queue_page,
-    "/tasks": pages.build_task_board_page,
+    "/tasks": task_list_page.build_task_list_page,
     "/task/{task}": partial(running_page.add_running_agents, compare_page.build_task_page),
     "/race/{task}": partial(running_page.add_running_agents, race_page.build_race_page),
     "/chain/{task}": chain_page.build_chain_page,

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import AbstractContextManager, closing
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
 import msgspec
 from msgspec import Struct
@@ -30,6 +30,7 @@ from waggle.interfaces.commands.named_output import prepare_report
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.table_lookup import require_table
+from waggle.interfaces.web import new_task_form
 from waggle.interfaces.web.item_forms import (
     FORM_COMMANDS,
     ITEM_COMMANDS,
@@ -44,15 +45,12 @@ from waggle.interfaces.web.task_form import keep_edited_fields
 
 if TYPE_CHECKING:
     from waggle.core.events import Event
+    from waggle.interfaces.commands.tasks.add import TaskAddRequest
 
 OpenContext: TypeAlias = Callable[[str | None], AbstractContextManager[Context]]
 """Opens a context, with an optional idempotency key."""
 STOP_TRIAL_FORM = "try/stop"
 """The form that does for a running `try` what Ctrl-C does in a terminal."""
-TASK_FORM_FIELDS = (
-    "title", "prompt", "answer", "attempts", "lead", "check", "schema", "explain", "vote_on",
-)  # fmt: skip
-"""The options of `task add` that the form on the task board has."""
 RESPONSE_WAIT_S = 1.5
 HISTORY_MAX = 100
 """How many actions are remembered, so that a form that is submitted twice runs once."""
@@ -147,7 +145,7 @@ class ActionRunner:
                 "Reload the page; nothing was done.",
             )
         passphrase = (fields.get("passphrase") or [""])[0]
-        request = parse_form(operation, fields)
+        request = parse_form(operation, new_task_form.convert_details(fields))
         table = (fields.get("table") or [""])[0]
 
         def run_row_command(context: Context) -> Sequence[str]:
@@ -162,13 +160,12 @@ class ActionRunner:
         def run_command(context: Context) -> Sequence[str]:
             context.ask_secret = self._create_passphrase_prompt(context, passphrase)
 
-            arguments = request
             if has_item:
                 offered = require_offered_action(context, name, fields)
                 self._actions[key].label = offered.label
                 arguments = parse_form(operation, strip_typed_text(offered, fields))
-            elif name == "task edit" and "shown" in fields:
-                arguments = keep_edited_fields(context.space, request, fields)
+            else:
+                arguments = _apply_form_rules(context, name, request, fields)
             bind_to_shown(context, name, fields)
             result, last_notices = execute_for_person(context, operation, _inline_schema(arguments))
             if passphrase:
@@ -181,7 +178,7 @@ class ActionRunner:
         work = run_row_command if table and name == "approve" and not has_item else run_command
         action = self.start_action(key, name, work, writes=operation.writes)
         if name == "task add":
-            action.typed = {field: fields.get(field, [""])[0] for field in TASK_FORM_FIELDS}
+            action.typed = {field: fields.get(field, [""])[0] for field in new_task_form.FIELDS}
         action.ended.wait(RESPONSE_WAIT_S)
         return action
 
@@ -280,10 +277,7 @@ def needs_passphrase(environ: Mapping[str, str]) -> bool:
 def explain_options(next_step: str, command: str) -> str:
     """Return `next_step`, and where to pass an option that it names without its command."""
     without_commands = re.sub(r"`[^`]+ [^`]+`", "", next_step)
-    options = set(re.findall(r"(?<![\w-])--([a-z][\w-]*)", without_commands))
-    if command == "task add":
-        options.difference_update(field.replace("_", "-") for field in TASK_FORM_FIELDS)
-    if options:
+    if re.search(r"(?<![\w-])--[a-z]", without_commands):
         return f"{next_step} To pass an option, run `waggle {command}` in a terminal."
     return next_step
 
@@ -321,6 +315,17 @@ def parse_form(operation: AnyOperation, fields: Mapping[str, Sequence[str]]) -> 
             message = f"{field.name.replace('_', ' ')}: a value is required"
             raise WaggleError("invalid", message, "Fill it in; nothing was done.")
     return operation.request_type(**request_fields)
+
+
+def _apply_form_rules(
+    context: Context, command: str, request: Struct, fields: Mapping[str, Sequence[str]]
+) -> Struct:
+    """Return the request to run, after the rules that only the form for `command` has."""
+    if command == "task edit" and "shown" in fields:
+        return keep_edited_fields(context.space, request, fields)
+    if command == "task add":
+        new_task_form.require_valid_task(context, cast("TaskAddRequest", request), fields)
+    return request
 
 
 def _inline_schema(request: Struct) -> Struct:

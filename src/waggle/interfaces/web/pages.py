@@ -7,22 +7,16 @@ from functools import partial
 
 from msgspec import Struct
 
-from waggle.agents.races.running import list_running_agents
 from waggle.agents.records import runs
-from waggle.base.utils.clock import SAMPLES_MAX, timestamp_to_millis
+from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
-from waggle.base.utils.text import format_count, format_local_time
-from waggle.core.log.format.device_labels import label_writer
+from waggle.base.utils.text import format_local_time
 from waggle.core.log.format.entry import format_writer
 from waggle.core.state import task_lists
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.task_stage import (
-    ENDED_STAGES,
     FINISHED_STAGES,
     IN_PROGRESS_STAGES,
-    STAGES,
-    TaskStage,
-    get_stage_tone,
 )
 from waggle.core.state.tasks import read_latest_edits
 from waggle.core.votes.candidates import RECENT_CANDIDATES
@@ -46,25 +40,19 @@ from waggle.interfaces.commands.output.table_status import (
     needs_person,
 )
 from waggle.interfaces.commands.states.forge_links import list_active_linked_tasks
-from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 from waggle.interfaces.commands.states.stage_reader import read_stages
-from waggle.interfaces.commands.status.chain_status import ChainSummary, list_chains
-from waggle.interfaces.commands.tasks.output import TaskRow, build_task_rows
+from waggle.interfaces.commands.status.chain_status import list_chains
 from waggle.interfaces.web import inbox
 from waggle.interfaces.web.activity_chart import summarize_activity
-from waggle.interfaces.web.running_page import describe_running_tasks
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.standing_cards import (
     list_goal_cards,
     list_routine_cards,
 )
-from waggle.workqueue.attention.items import AttentionItem
+from waggle.interfaces.web.task_cards import TaskCard, list_task_cards
 from waggle.workqueue.attention.worker_states import list_worker_states
 from waggle.workqueue.integration.work_settings import load_settings
 
-CARDS_MAX = 100
-"""The maximum number of tasks shown in each column. The rest are only counted."""
-BOARD_COLUMNS = ("To do", "In progress", "Needs a person", "To land", "Finished")
 ROWS_MAX = 200
 ANSWERED_MAX = 5
 """The overview shows the answers to this many tasks."""
@@ -96,14 +84,18 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
 def _collect_standing_work(context: Context, request: PageRequest) -> dict[str, object]:
     """Return the template values for the work that goes on without a person."""
     attention = request.attention
-    listed = {item.task for item in attention.items}
-    cards = [card for card in _list_task_cards(context, request) if card.task not in listed]
+    db = context.space.refresh_view()
+    unfinished = task_lists.list_tasks(db, -1, steps=False, ids=attention.facts.unfinished)
+    cards = list_task_cards(context.space, attention, unfinished)
     linked = list_active_linked_tasks(context.space)
     return {
         "progress": inbox.describe_progress(attention.next_actors),
         "next_actors": attention.next_actors,
         "in_progress": [
-            card for stage in IN_PROGRESS_STAGES for card in cards if card.stage == stage
+            card
+            for stage in IN_PROGRESS_STAGES
+            for card in cards
+            if card.stage == stage and not card.item
         ],
         "pull_requests": [
             task for task in linked if task.pull_request and task.pull_request.state == "open"
@@ -149,118 +141,10 @@ def _list_finished_cards(context: Context, ids: Iterable[str]) -> list[TaskCard]
     tasks = task_lists.list_tasks(context.space.refresh_view(), -1, steps=False, ids=ids)
     stages = read_stages(context.space, tasks)
     return [
-        TaskCard(task.id, task.body.title, stages[task.id], "")
+        TaskCard(task.id, task.body.title, stages[task.id])
         for task in tasks
         if stages[task.id] in FINISHED_STAGES
     ]
-
-
-# --- tasks ---------------------------------------------------------------------------------------
-
-
-class TaskCard(Struct, frozen=True):
-    """A task's title and status note, as shown in lists and on the board."""
-
-    task: str
-    title: str
-    stage: TaskStage
-    why: str
-
-
-def _describe_item(item: AttentionItem) -> str:
-    """Return the note for a card whose task waits for a person because of `item`."""
-    if item.offered_answers:
-        return f"answered: {item.offered_answers[0].text}"
-    return item.cause
-
-
-def _list_task_cards(context: Context, request: PageRequest) -> list[TaskCard]:
-    """Return a card for each task, in the order of their stages."""
-    cached_tasks = read_queue_tasks(context.space)
-    rows = _list_task_rows(context, request.attention.items)
-    titles = {row.id: row.title for row in rows}
-    notes = {effect.task: effect.why for effect in request.attention.facts.effects}
-    notes |= {item.task: _describe_item(item) for item in request.attention.items if item.task}
-    running = describe_running_tasks(list_running_agents(context.space))
-    cards = []
-    for row in rows:
-        if row.removed or row.stage is None:
-            continue
-        cached = cached_tasks.get(row.id)
-        queue_note = cached.why if cached and cached.state != "running" else ""
-        if row.stage in {"running", "claimed"}:
-            note = running.get(row.id) or label_writer(row.holder or "", context.space.replica)
-        elif row.unknown:
-            note = f"waggle cannot tell the state of this task. {row.unknown}"
-        elif row.stage in FINISHED_STAGES:
-            note = ""
-        else:
-            note = notes.get(row.id) or queue_note or _describe_idle_task(row, titles)
-        cards.append(TaskCard(row.id, row.title, row.stage, note))
-    return sorted(cards, key=lambda card: STAGES.index(card.stage))
-
-
-def _list_task_rows(context: Context, items: Sequence[AttentionItem]) -> list[TaskRow]:
-    """Return the tasks to list. A chain has thousands of steps, so only those in `items` are."""
-    db = context.space.refresh_view()
-    tasks = task_lists.list_tasks(db, 5 * CARDS_MAX, removed=True, steps=False)
-    waiting = {item.task for item in items if item.task}
-    tasks += [task for task in task_lists.list_tasks(db, -1, ids=waiting) if task.body.step]
-    return build_task_rows(context, tasks)
-
-
-def _describe_idle_task(row: TaskRow, titles: Mapping[str, str]) -> str:
-    if row.stage == "unjudged":
-        return "Its change is waiting to be tested or reviewed."
-    if row.stage == "stopped":
-        return "race stopped"
-    if row.waits:
-        names = [titles.get(other.id, other.id[:8]) for other in row.waits]
-        return f"depends on {', '.join(names[:3])}"
-    return format_count(row.candidates, "candidate") if row.candidates else ""
-
-
-def build_task_board_page(context: Context, request: PageRequest) -> PageView:
-    """Build the task board."""
-    query = request.get_query_param("find")
-    columns: dict[str, list[TaskCard]] = {name: [] for name in BOARD_COLUMNS}
-    in_inbox = {item.task for item in request.attention.items}
-    for card in _list_task_cards(context, request):
-        if query.casefold() in card.title.casefold():
-            column = choose_board_column(card.stage, is_in_inbox=card.task in in_inbox)
-            columns[column].append(card)
-    return PageView(
-        template="tasks.html",
-        title="Tasks",
-        nav="tasks",
-        values={
-            "columns": columns,
-            "chains": _find_chains(context, query),
-            "cards_max": CARDS_MAX,
-            "samples_max": SAMPLES_MAX,
-            "find": query,
-        },
-    )
-
-
-def choose_board_column(stage: TaskStage, *, is_in_inbox: bool = False) -> str:
-    """Return the one of `BOARD_COLUMNS` that shows the tasks in `stage`."""
-    tone = get_stage_tone(stage)
-    if is_in_inbox or tone in {"warn", "lost"}:
-        return "Needs a person"
-    if tone == "running" or stage == "unjudged":
-        return "In progress"
-    if stage in {"accepted", "held"}:
-        return "To land"
-    if stage in ENDED_STAGES:
-        return "Finished"
-    return "To do"
-
-
-def _find_chains(context: Context, query: str) -> list[ChainSummary]:
-    """Return the latest chains whose newest step has `query` in its title."""
-    chains = list_chains(context.space)
-    return [chain for chain in chains if query.casefold() in chain.title.casefold()]
 
 
 # --- integration branch --------------------------------------------------------------------------

@@ -16,8 +16,9 @@ from waggle.agents.records.runs import Run, list_runs
 from waggle.agents.runs.checkpointer import find_unfinished_work
 from waggle.core.state.effect_tasks import build_effect_key
 from waggle.core.state.effects import list_logged_attempts
-from waggle.core.state.tasks import Task
+from waggle.core.state.tasks import Task, read_task_fields
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.tasks.output import encode_current_writes_token
 from waggle.interfaces.web.race_page import find_requested_run
 from waggle.interfaces.web.shown import can_withdraw_approval
 from waggle.interfaces.web.site import PageRequest, PageView
@@ -51,6 +52,7 @@ def add_running_agents(
         "running_details": _describe_agents(agents),
         "read_news": lambda slot: _read_news(context, task, runs[slot], 0, ""),
         "task_items": [item for item in request.attention.items if item.task == task.id],
+        "seen": encode_current_writes_token(read_task_fields(db, task.id)),
         "is_stopped": steering.list_stops(context.space.read_snapshot(), task.id),
     }
     live = f"?race={task.id}" if agents else view.live

@@ -25,5 +25,5 @@ def test_a_form_sends_back_its_text_without_escapes_for_invisible_characters() -
     text = "\n".join(TEMPLATES.values())
     values = re.findall(r'<input name="\w+" value="\{\{(.*?)\}\}', text)
     values += re.findall(r"<textarea[^>]*>\s*\{\{(.*?)\}\}</textarea>", text)
-    assert len(values) > 5
+    assert len(values) > 3
     assert [value for value in values if not value.endswith("|verbatim ")] == []

@@ -6,8 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from waggle.base.actions import Reason
-from waggle.core.state.task_stage import STAGES
-from waggle.interfaces.web import inbox, pages
+from waggle.interfaces.web import inbox
 from waggle.workqueue.attention.items import build_item
 from waggle.workqueue.attention.next_actors import NextActor
 
@@ -44,9 +43,3 @@ def test_tasks_that_nobody_takes_are_not_called_under_way() -> None:
     ]
     expected = "1 task under way or queued, 2 tasks that no running worker will start"
     assert inbox.describe_progress(actors) == expected
-
-
-def test_every_stage_has_a_column_on_the_board() -> None:
-    columns = {stage: pages.choose_board_column(stage) for stage in STAGES}
-    assert set(columns.values()) == set(pages.BOARD_COLUMNS)
-    assert {columns[stage] for stage in ("failed", "conflict", "in review")} == {"Needs a person"}
