@@ -12,6 +12,7 @@ BENCHMARKS = {
     "schemas": ("schemas", "schemas from Pydantic and Zod, against the verdicts of both"),
     "endpoints": ("endpoints", "what https and a rate limit cost a batch of steps"),
     "table-cost": ("table_cost", "a row of a table, beside a hand-written loop and the SDK"),
+    "table-page": ("table_page", "the page of a table with 10,000 rows, beside one with 1,000"),
     "workbooks": ("workbooks", "copying a workbook beside openpyxl, and public workbooks"),
     "routine-cost": ("routine_cost", "a period of a routine, at first and after 2,000 others"),
     "fleet": ("fleet", "many workers on one git remote, in simulation"),

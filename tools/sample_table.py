@@ -26,6 +26,12 @@ TICKETS = {
 TEAMS = sorted(set(TICKETS.values()))
 ACCURACIES = {"large": 0.92, "medium": 0.8, "small": 0.76, "tiny": 0.5}
 KNOWN_ROWS = 60
+REASONS = {
+    "billing": "The cause is a payment or an invoice, which only billing can correct.",
+    "sales": "The customer wants to buy or change a plan, so this is a chance for sales.",
+    "support": "Something in the product does not work, and that has to be fixed first.",
+}
+CUSTOMERS = ("Hartwell Ltd", "Okafor & Sons", "Lindqvist AB", "Northside School", "Café Aurora")
 
 
 def create_agent(name: str) -> Callable[[str], str]:
@@ -36,31 +42,44 @@ def create_agent(name: str) -> Callable[[str], str]:
         chance = random.Random(f"{name} {ticket}")  # noqa: S311 - nothing here is secret
         team = next(team for text, team in TICKETS.items() if text in ticket)
         if chance.random() < ACCURACIES[name]:
-            return f"ANSWER: {team}\nCONFIDENCE: {chance.randint(70, 98)}"
+            return f"{REASONS[team]}\nANSWER: {team}\nCONFIDENCE: {chance.randint(70, 98)}"
         wrong_team = chance.choice([other for other in TEAMS if other != team])
-        return f"ANSWER: {wrong_team}\nCONFIDENCE: {chance.randint(45, 80)}"
+        return f"{REASONS[wrong_team]}\nANSWER: {wrong_team}\nCONFIDENCE: {chance.randint(45, 80)}"
 
     answer_row.__name__ = name
     return answer_row
 
 
-async def decide_tickets(project: Path, count: int) -> None:
-    """Label `count` tickets in the initialized `project`."""
+async def decide_tickets(project: Path, count: int) -> str:
+    """Label `count` tickets in the initialized `project`, and return the name of their table."""
     rows = []
     for index in range(count):
         text = list(TICKETS)[index % len(TICKETS)]
         known = TICKETS[text] if index < KNOWN_ROWS else ""
-        rows.append({"text": f"{text} (#{4100 + index})", "team": known})
+        rows.append(
+            {
+                "received": f"2026-03-{1 + index % 28:02}",
+                "customer": CUSTOMERS[index % len(CUSTOMERS)],
+                "text": f"{text} (#{4100 + index})",
+                "team": known,
+            }
+        )
     path = project / "tickets.csv"
     with path.open("w", newline="") as file:
-        writer = csv.DictWriter(file, ["text", "team"])
+        writer = csv.DictWriter(file, list(rows[0]))
         writer.writeheader()
         writer.writerows(rows)
     agents = [create_agent(name) for name in ACCURACIES]
     with waggle.open(project) as space:
-        await space.decide_rows(
-            QUESTION, path.resolve(), agents=agents, schema={"enum": TEAMS}, known="team"
+        table = await space.decide_rows(
+            QUESTION,
+            path.resolve(),
+            agents=agents,
+            schema={"enum": TEAMS},
+            known="team",
+            explain=True,
         )
+    return table.name
 
 
 if __name__ == "__main__":

@@ -94,7 +94,7 @@ def capture_table(page: Page, path: Path) -> None:
         with serve_web_ui(project) as link:
             page.goto(link)
             page.locator("#tables").get_by_role("link").click()
-            page.locator("#live[data-connected]").wait_for()
+            page.locator("#live[data-connected]").wait_for(state="attached")
             page.screenshot(path=path)
 
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import math
+import re
 from pathlib import Path
 
 import pytest
@@ -10,19 +12,51 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, Route, expect
 from tests.support.ports import reserve_port
 from tests.support.web.fixtures import PASSPHRASE, WAIT_TIMEOUT_MS, WebProject, expect_action_result
-from tests.support.web.public import run_caddy, start_public_web_ui
+from tests.support.web.public import list_forms, run_caddy, start_public_web_ui, start_signed_in
 from tests.support.web.tables import decide_table, list_tickets, map_approved_values
+from tests.support.workbooks.readers import read_parts
+from tests.support.workbooks.samples import build_rows
 
 from waggle.agents.tables.spot_checks import CHECKS_MIN, bound_wrong_rows, list_rows_to_check
 from waggle.interfaces.web.table_page import ROWS_PER_PAGE
 
 MARKUP = "<b id=injected>bold</b>"
 PHONE_WIDTH_PX = 390
+REQUEST = {
+    "type": "object",
+    "properties": {
+        "wants": {"enum": ["part", "refund"]},
+        "count": {"type": "integer"},
+        "note": {"type": "string"},
+    },
+    "required": ["wants", "count", "note"],
+}
 
 
 def enter_passphrase(page: Page, passphrase: str) -> None:
-    page.get_by_label("Your passphrase").fill(passphrase)
+    page.locator("#unlock [autocomplete=current-password]").fill(passphrase)
     page.keyboard.press("Enter")
+
+
+def expect_row(page: Page, number: int) -> None:
+    expect(page.locator("#cards > :visible")).to_have_id(f"row-{number}")
+
+
+def expect_accessible(page: Page) -> None:
+    results = Axe().run(page)
+    assert results.violations_count == 0, results.generate_report()
+
+
+def download_file(page: Page) -> Path:
+    with page.expect_download() as download:
+        page.locator("#download form").get_by_role("button", name="Download").click()
+    return download.value.path()
+
+
+def write_tickets(directory: Path) -> Path:
+    path = directory / "tickets.csv"
+    path.write_text("customer,text\nOkafor,ticket 1\nLindqvist,ticket 2\nHartwell,ticket 1\n")
+    return path
 
 
 def test_rapid_keys_settle_rows_in_order_and_can_be_corrected(
@@ -33,17 +67,14 @@ def test_rapid_keys_settle_rows_in_order_and_can_be_corrected(
     table = decide_table(web_project, texts)
     page.goto(web_project.start_web_ui())
     expect(page.locator("#tables")).to_contain_text(f"{count} open")
-    expect(page.locator("h1")).to_have_text("A table needs you")
     page.locator("#tables").get_by_role("link").click()
-    expect(page.locator("#rows > li")).to_have_count(ROWS_PER_PAGE)
-    expect(page.locator("#scores")).to_contain_text("does not show whether it was right")
-    expect(page.locator("#row-1")).to_have_attribute("aria-current", "true")
+    expect_row(page, 1)
 
     page.keyboard.press("a")
     enter_passphrase(page, "wrong")
     expect(page.get_by_role("alert")).to_contain_text("Wrong passphrase")
     enter_passphrase(page, PASSPHRASE)
-    expect(page.locator("#row-1 .note")).to_have_text("Saved: billing")
+    expect(page.locator("#last")).to_have_text("Row 1: billing")
 
     held: list[Route] = []
 
@@ -51,53 +82,50 @@ def test_rapid_keys_settle_rows_in_order_and_can_be_corrected(
         held.append(route)
 
     page.route("**/do/approve", hold_request, times=1)
-    page.keyboard.type("23jak2")  # skips row 4, and corrects row 5 before it is saved
-    expect(page.locator("#progress")).to_have_text("Saving 3… · 1 saved")
-    expect(page.locator("#row-2 .pill")).to_have_text("open")
-    place = page.locator("#row-6").bounding_box()
+    page.keyboard.type("23jau2")  # skips row 4, and corrects row 5 before it is saved
+    expect_row(page, 6)
+    expect(page.locator("#link-2 .row-answer")).to_have_text("saving…")
     held[0].continue_()
-    expect(page.locator("#progress")).to_have_text("4 saved")
-    expect(page.locator("h1")).to_have_text(f"{count - 4} rows are open.")
-    assert page.locator("#row-6").bounding_box() == place
+    expect(page.locator("#last")).to_have_text("Row 5: sales")
+    expect(page.locator("#progress")).to_have_text(f"{count - 4} rows left 4 of {count} reviewed")
 
     # Rows that leave the list behind the page's back must not make it skip any of the next ones.
-    elsewhere = range(20, 25)
+    elsewhere = (20, ROWS_PER_PAGE + 1)
     for number in elsewhere:
         candidate = table.rows[number - 1].answers[0].candidate
         web_project.submit_form("approve", of=candidate, passphrase=PASSPHRASE)
-    page.keyboard.type("j" * (ROWS_PER_PAGE - 6))
-    expect(page.locator("#rows h3")).to_have_text([f"Row {n + 1}" for n in range(count)])
-    page.keyboard.type("jjja2")  # the last key has no row left
-    expect(page.locator("#progress")).to_have_text("5 saved")
-    approved = map_approved_values(decide_table(web_project, texts))
-    by_keys = {1: "billing", 2: "sales", 3: "support", 5: "sales", count: "billing"}
-    assert approved == by_keys | dict.fromkeys(elsewhere, "billing")
-
-    page.get_by_role("link", name="Approved").click()
-    expect(page.locator(".choice[aria-pressed=true] b")).to_have_text(
-        [*map(str, approved.values())]
-    )
+    page.locator(f"#link-{ROWS_PER_PAGE} a").click()
+    expect(page.locator("#rows .row-number")).to_have_text([str(n + 1) for n in range(count)])
+    page.get_by_role("link", name="Skip").click()
+    page.keyboard.press("j")
+    page.get_by_role("button", name="support").dblclick()  # it must not answer the next row too
+    expect_row(page, count)
+    page.keyboard.type("a2")  # the last key has no row left
+    page.get_by_role("link", name="Your answers").click()
+    by_keys = {1: "billing", 2: "sales", 3: "support", 5: "sales", count - 1: "support"}
+    expected = by_keys | dict.fromkeys((*elsewhere, count), "billing")
+    expect(page.locator("#rows .row-answer")).to_have_text([expected[n] for n in sorted(expected)])
+    assert map_approved_values(decide_table(web_project, texts)) == expected
 
 
 def test_typed_answers_untrusted_text_and_errors_at_their_rows(
     web_project: WebProject, page: Page
 ) -> None:
     secret = "ghp_" + "a1B2c3D4e5F6g7H8i9J0k1L2m3N4o5P6q7R8"
-    texts = [f"ticket 1 {MARKUP}\u202e", "ticket 2", "ticket 3 easy", f"ticket 4 {secret}"]
+    texts = [f"ticket 1 {MARKUP}\u202e", "ticket 2", "ticket 3", f"ticket 4 {secret}"]
     table = decide_table(web_project, texts, None)
-    url = f"{web_project.start_web_ui()}table/{table.name}"
     page.emulate_media(color_scheme="dark")
-    page.goto(url)
+    page.goto(f"{web_project.start_web_ui()}table/{table.name}")
     expect(page.locator("#text-1")).to_have_text(rf"ticket 1 {MARKUP}\u202e")
     page.keyboard.type(f"ta jk 2 {MARKUP}\n")
     enter_passphrase(page, PASSPHRASE)
-    expect(page.locator("#row-1 .note")).to_have_text(f"Saved: a jk 2 {MARKUP}")
+    expect(page.locator("#last")).to_have_text(f"Row 1: a jk 2 {MARKUP}")
     expect(page.locator("#injected")).to_have_count(0)
 
     elsewhere = {"table": table.name, "result": table.rows[1].task, "text": "legal"}
-    assert "Approved" in web_project.submit_form("approve", passphrase=PASSPHRASE, **elsewhere)
+    assert "row 2" in web_project.submit_form("approve", passphrase=PASSPHRASE, **elsewhere)
     page.keyboard.press("a")
-    expect(page.locator("#row-2 .note")).to_contain_text("It was decided elsewhere")
+    expect(page.locator("#last")).to_have_text("Row 2: not saved")
 
     def lose_reply(route: Route) -> None:
         route.fetch()
@@ -105,60 +133,108 @@ def test_typed_answers_untrusted_text_and_errors_at_their_rows(
 
     page.route("**/do/approve", lose_reply, times=1)
     page.keyboard.press("a")
-    expect(page.locator("#row-3 .note")).to_contain_text("The server did not confirm this")
     expect(page.locator("#unsaved")).to_have_text("2 not saved: show")
-    assert Axe().run(page).violations_count == 0
-    page.keyboard.type("ka")
-    expect(page.locator("#row-3 .note")).to_have_text("Saved: billing")
-    approved = map_approved_values(decide_table(web_project, texts, None))
-    assert approved == {1: f"a jk 2 {MARKUP}", 2: "legal", 3: "billing"}
-
-    page.get_by_role("link", name="Could not be asked (1)").click()
+    page.get_by_role("link", name="1 row could not be asked").click()
     expect(page.locator("#row-4")).to_contain_text("secret")
     assert secret not in page.content()
+    page.locator("#unsaved").click()
+    expect(page.get_by_role("alert")).to_contain_text("It was decided elsewhere")
+    page.locator("#unsaved").click()
+    expect(page.get_by_role("alert")).to_contain_text("The server did not confirm this")
+    expect_accessible(page)
+    page.keyboard.press("a")
+    expect(page.locator("#last")).to_have_text("Row 3: billing")
+    approved = map_approved_values(decide_table(web_project, texts, None))
+    assert approved == {1: f"a jk 2 {MARKUP}", 2: "legal", 3: "billing"}
     assert web_project.get("table/table-000000000000").status == 404
+
+    expect(page.locator("#live")).to_be_hidden()
+    web_project.stop_web_ui()
+    expect(page.locator("#live")).to_be_in_viewport()
 
 
 def test_random_checks_follow_the_open_rows_and_bound_the_wrong_ones(
     web_project: WebProject, page: Page
 ) -> None:
-    decided = ROWS_PER_PAGE + 9
+    decided = CHECKS_MIN + 4
     table = decide_table(web_project, ["ticket 1", *(f"ticket {n} easy" for n in range(decided))])
     order = [row.number for row in list_rows_to_check(table.rows)]
     page.goto(f"{web_project.start_web_ui()}table/{table.name}")
-    offer = page.get_by_role("link", name="Check rows at random")
-    expect(page.locator("#row-1")).to_have_attribute("aria-current", "true")
-    expect(offer).to_be_hidden()
     page.keyboard.press("a")
     enter_passphrase(page, PASSPHRASE)
-    expect(page.locator("#progress")).to_have_text("1 saved")
-    page.keyboard.type("j" * 8)
-    expect(offer).to_be_in_viewport()
-    assert Axe().run(page).violations_count == 0
+    expect(page.locator("#end h2")).to_have_text("No row needs you")
+    expect(page.locator("#progress")).to_contain_text(f"{CHECKS_MIN} spot checks left")
+    page.locator("#scores summary").click()
+    expect_accessible(page)
+    page.get_by_role("link", name="Read the most doubtful decided rows").click()
+    expect_row(page, 2)
 
-    offer.click()
+    page.keyboard.press("s")
+    expect(page.locator("#list-random")).to_have_attribute("aria-current", "page")
+    expect_row(page, order[0])
     page.set_viewport_size({"width": PHONE_WIDTH_PX, "height": 844})
-    expect(page.locator(f"#row-{order[0]}")).to_have_attribute("aria-current", "true")
-    expect(page.locator("#order-rule")).to_contain_text("a skipped row stops the count")
-    page.keyboard.press("2")
-    enter_passphrase(page, PASSPHRASE)
-    expect(page.locator("#progress")).to_have_text("1 saved")
-    page.keyboard.type("ajaaaaa")
-    expect(page.locator("#progress")).to_have_text("7 saved")
-    expect(page.locator("[data-number^=table-counts]")).to_contain_text("8 approved")
-    checks = page.locator("#checks")
-    expect(checks).to_contain_text("You checked 2 random rows and corrected 1.")
-    page.keyboard.type("kkkkkkajjjjj" + "a" * (CHECKS_MIN - 8))
+    page.keyboard.type("2aja")  # the page still has the passphrase
+    expect(page.locator("#last")).to_have_text(f"Row {order[3]}: billing")
+    expect(page.locator("#progress")).to_contain_text(f"2 of {CHECKS_MIN} checked")
+    page.keyboard.type("kka" + "a" * (CHECKS_MIN - 4))
     percent = math.ceil(100 * (bound_wrong_rows(decided, CHECKS_MIN, 1) - 1) / (decided + 1))
-    expect(checks).to_have_text(
-        "You checked 20 random rows and corrected 1. About 2 % of the 50 rows are still wrong. "
-        f"With 95 % confidence it is at most {percent} %, if you noticed every error."
-    )
+    checks = page.locator("#checks")
+    expect(checks).to_contain_text("You checked 20 random rows and corrected 1.")
+    expect(checks).to_contain_text(f"at most {percent} %")
     expect(checks).to_be_in_viewport(ratio=1)
-    # The rest was loaded while checked rows were leaving the list.
-    expect(page.locator("#rows h3")).to_have_text([f"Row {number}" for number in order])
     assert page.evaluate("document.documentElement.scrollWidth") <= PHONE_WIDTH_PX
-    assert Axe().run(page).violations_count == 0
+    expect_accessible(page)
+
+
+@pytest.mark.filterwarnings("ignore:waggle reads the sheet")
+def test_a_download_is_what_the_next_run_writes(
+    web_project: WebProject, page: Page, tmp_path: Path
+) -> None:
+    path = tmp_path / "tickets.xlsx"
+    rows = [["customer", "text"], ["Okafor", "ticket 1"], ["Lindqvist", "ticket 2 easy"]]
+    path.write_bytes(build_rows([*rows, ["Hartwell", "ticket 1"]]))
+    out = tmp_path / "labelled.xlsx"
+    table = decide_table(web_project, path, out=out, explain=True)
+    written = out.read_bytes()
+    page.goto(f"{web_project.start_web_ui()}table/{table.name}")
+    expect(page.locator("h1")).to_have_text("tickets.xlsx")
+    expect(page.locator("#row-1")).to_contain_text(re.compile("Okafor.*1 other row", re.DOTALL))
+    expect(page.get_by_role("button", name="billing")).to_contain_text("It is about money.")
+    page.keyboard.type("/lindqv\n")
+    expect_row(page, 2)
+    page.keyboard.press("3")
+    enter_passphrase(page, PASSPHRASE)
+    expect(page.locator("#last")).to_have_text("Row 3: support")  # as its sheet numbers it
+
+    page.locator("#download summary").click()
+    expect_accessible(page)
+    downloaded = download_file(page).read_bytes()
+    assert out.read_bytes() == written
+    decide_table(web_project, path, out=out, explain=True)
+    assert read_parts(downloaded) == read_parts(out.read_bytes()) != read_parts(written)
+
+    path.write_bytes(build_rows([*rows, ["Another customer", "ticket 1"]]))
+    page.locator("#download summary").click()
+    page.locator("#download form").get_by_role("button", name="Download").click()
+    expect(page.get_by_role("alert")).to_contain_text("the rows of tickets.xlsx have changed")
+    assert "Okafor" not in web_project.get(f"table/{table.name}").text
+
+
+def test_a_cookie_alone_gets_no_other_columns(web_project: WebProject, tmp_path: Path) -> None:
+    path = write_tickets(tmp_path)
+    page = f"/table/{decide_table(web_project, path).name}"
+    client = start_signed_in(web_project)
+    assert "Okafor" not in client.get(f"{page}?rows=all").text
+    assert "<article" not in client.get(f"{page}?find=okafor").text
+    signed = {"passphrase": PASSPHRASE}
+    url = f"{page}/download"
+    assert client.get(url).status == 405
+    assert client.post(url, {}).status == 403
+    assert client.post(url, signed, Origin="https://other.example").status == 403
+    assert client.post(url, {**signed, "file": str(path)}).status == 400
+    assert "Okafor,ticket 1,billing,open" in client.post(url, signed).text
+    path.unlink()
+    assert client.post(url, signed).status == 400
 
 
 @pytest.mark.filterwarnings("ignore:waggle saved a copy")
@@ -172,40 +248,63 @@ def test_an_open_page_says_that_a_later_table_has_replaced_its_output(
     url = f"{web_project.start_web_ui()}table/{table.name}"
     page.goto(url)
     expect(page.locator("#live")).to_have_attribute("data-connected", "")
-    page.keyboard.type("j" * 8)
     notice = page.locator("#replaced")
     expect(notice).to_be_hidden()
 
     later = decide_table(web_project, texts, prompt="Who? {{text}}", out=out)
     expect(notice).to_be_in_viewport()
     expect(notice).to_contain_text("another table has since written its output, labels.csv")
-    expect(notice).to_contain_text(f"--labels-from {table.name}")
-    expect(page.locator("#to-output")).to_be_hidden()
     assert Axe().run(page).violations_count == 0
     page.get_by_role("link", name="Open the later table").click()
-    expect(page.locator("blockquote")).to_have_text(later.question)
+    expect(page.locator("#row-1 h3")).to_have_text("Who?")
     expect(notice).to_be_hidden()
     assert f'<a href="{later.name}"' in web_project.get(f"table/{table.name}").text
 
     decide_table(web_project, texts, out=out)
-    expect(notice).to_contain_text(f"--labels-from {later.name}")
+    expect(notice.get_by_role("link")).to_have_attribute("href", table.name)
     expect(notice).to_be_visible()
+    assert f" · {later.name}" in web_project.get().text  # the inbox tells the tables apart
 
 
-def test_rows_are_plain_forms_without_scripts(web_project: WebProject, chromium: Browser) -> None:
-    texts = list_tickets(2)
-    table = decide_table(web_project, texts)
+def test_rows_are_plain_forms_without_scripts(
+    web_project: WebProject, chromium: Browser, tmp_path: Path
+) -> None:
+    def ant(_prompt: str) -> str:
+        return "ANSWER: " + json.dumps({"wants": "part", "count": 1, "note": "007"})
+
+    def bee(_prompt: str) -> str:
+        return "ANSWER: " + json.dumps({"wants": "refund", "count": 1, "note": "cracked"})
+
+    path = write_tickets(tmp_path)
+    options = {"agents": (ant, bee), "vote_on": ["wants", "count"], "out": tmp_path / "out.csv"}
+    table = decide_table(web_project, path, REQUEST, **options)
     with chromium.new_context(java_script_enabled=False) as context:
         page = context.new_page()
         page.goto(f"{web_project.start_web_ui()}table/{table.name}")
-        for number, answer in ((1, "sales"), (2, "support")):
-            row = page.locator(f"#row-{number}")
-            row.get_by_label("Your passphrase").fill(PASSPHRASE)
-            page.keyboard.press("Enter")  # it must not choose an answer
-            row.get_by_role("button", name=answer).click()
-            expect_action_result(page, f"ticket {number}")
-        expect(page.locator("h1")).to_have_text("No row is open.")
-    assert map_approved_values(decide_table(web_project, texts)) == {1: "sales", 2: "support"}
+        row = page.locator("#row-1")
+        expect(row.locator("mark")).to_have_text(["part", "refund"])
+        row.get_by_label("Your passphrase").first.fill(PASSPHRASE)
+        page.keyboard.press("Enter")  # it must not choose an answer
+        row.get_by_role("button", name="Take this").first.click()
+        expect_action_result(page, "row 1")
+        expect_row(page, 2)
+
+        page.get_by_role("link", name="Back").click()
+        row.get_by_text("Correct the answer").click()
+        fields = list_forms(page.content())[1][1]
+        refusal = web_project.post("approve", {**fields, "answer.0": '"part"', "answer.1": "many"})
+        assert (refusal.status, "count" in refusal.text) == (400, True)
+        row.get_by_label("count").fill("3")
+        row.get_by_label("Your passphrase").last.fill(PASSPHRASE)
+        row.get_by_role("button", name="Save the answer").click()
+        expect(page.locator("#last")).to_have_text("Row 1: part · 3 · 007")
+        page.get_by_role("link", name="Skip").click()
+        expect(page.locator("#end h2")).to_have_text("1 row left to review")
+        page.locator("#download summary").click()
+        downloaded = download_file(page).read_bytes()
+    approved = map_approved_values(decide_table(web_project, path, REQUEST, **options))
+    assert approved == {number: {"wants": "part", "count": 3, "note": "007"} for number in (1, 3)}
+    assert downloaded == options["out"].read_bytes()
 
 
 def test_a_phone_is_asked_for_the_passphrase_once(
@@ -228,16 +327,25 @@ def test_a_phone_is_asked_for_the_passphrase_once(
         phone.goto(start_public_web_ui(web_project, port, origin))
         phone.get_by_role("button", name="Sign in").tap()
         phone.locator("#tables").get_by_role("link").tap()
-        expect(phone.locator("#row-1")).to_have_attribute("aria-current", "true")
+        expect_row(phone, 1)
         assert phone.evaluate("document.documentElement.scrollWidth") <= PHONE_WIDTH_PX
-        phone.locator("#row-1").get_by_role("button", name="sales").tap()
+        phone.get_by_role("button", name="billing").tap()
         enter_passphrase(phone, "wrong")
         expect(phone.get_by_role("alert")).to_contain_text("wrong passphrase")
         enter_passphrase(phone, PASSPHRASE)
-        expect(phone.locator("#progress")).to_have_text("1 saved")
-        phone.locator("#row-2").get_by_role("button", name="support").tap()
-        expect(phone.locator("#progress")).to_have_text("2 saved")
+        expect(phone.locator("#last")).to_have_text("Row 1: billing")
+        phone.get_by_role("link", name="Back").tap()
+        phone.get_by_role("button", name="sales").tap()
+        expect(phone.locator("#last")).to_have_text("Row 1: sales")
+        phone.get_by_role("link", name="All rows").tap()
+        expect(phone.locator("#list-all")).to_have_attribute("aria-current", "page")
+        phone.locator("#link-2 a").tap()
+        phone.get_by_role("button", name="support").tap()
+        expect(phone.locator("#last")).to_have_text("Row 2: support")
         assert phone.evaluate("localStorage.length + sessionStorage.length") == 0
+        phone.locator(".menu summary").tap()
+        phone.get_by_role("button", name="Sign out").tap()
+        expect(phone.locator("#table-page")).to_have_count(0)
     assert map_approved_values(decide_table(web_project, texts)) == {1: "sales", 2: "support"}
 
 

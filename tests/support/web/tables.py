@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -20,7 +20,7 @@ TEAMS = {"enum": ["billing", "sales", "support"]}
 def ant(prompt: str) -> str:
     """Answer more confidently on later tickets, so that the order of review is that of the rows."""
     number = int(re.findall(r"ticket (\d+)", prompt)[0])
-    return f"ANSWER: billing\nCONFIDENCE: {10 + number}"
+    return f"It is about money.\nANSWER: billing\nCONFIDENCE: {10 + number}"
 
 
 def bee(prompt: str) -> str:
@@ -34,18 +34,19 @@ def list_tickets(count: int) -> list[str]:
 
 def decide_table(
     project: WebProject,
-    texts: Sequence[str],
+    texts: Sequence[str] | Path,
     schema: Mapping[str, Any] | None = TEAMS,
     *,
     prompt: str = "Team? {{text}}",
-    out: Path | None = None,
+    agents: Sequence[Callable[[str], str]] = (ant, bee),
+    **options: Any,
 ) -> DecidedTable:
-    """Run the table of `texts`. A second call asks nothing, and returns the decisions so far."""
+    """Run the table of `texts`, or of a file. A second call asks nothing, and has the decisions."""
 
     async def decide_rows() -> DecidedTable:
-        rows = [{"text": text} for text in texts]
+        rows = texts if isinstance(texts, Path) else [{"text": text} for text in texts]
         with waggle.open(project.repo_root) as space:
-            return await space.decide_rows(prompt, rows, agents=[ant, bee], schema=schema, out=out)
+            return await space.decide_rows(prompt, rows, agents=agents, schema=schema, **options)
 
     # Playwright's event loop counts as running in this thread.
     with ThreadPoolExecutor(1) as pool:

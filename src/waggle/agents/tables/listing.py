@@ -42,6 +42,19 @@ class LeftOutAgent(Struct, frozen=True, kw_only=True):
     right: int
 
 
+class RecordedInput(Struct, frozen=True, kw_only=True):
+    """The file that a run has read, and what it takes to make that run's output from it again."""
+
+    path: str
+    """Its real path."""
+    sheet: str | None
+    needed_columns: tuple[str, ...]
+    rows_digest: str
+    out_name: str
+    """The name of the output without its directory, or "" if the run has written none."""
+    explains: bool
+
+
 class TableListing(Struct, frozen=True, kw_only=True):
     """The rows of a run, and the terms on which they are decided."""
 
@@ -75,6 +88,8 @@ class TableListing(Struct, frozen=True, kw_only=True):
     earlier_inputs: list[EarlierInput] = []
     left_out: dict[str, LeftOutAgent] = {}
     """By name, also for the agents that this run was not given."""
+    input: RecordedInput | None = None
+    """None if the rows came from a program or a pipe, or an earlier version has listed them."""
 
     def get_shown_number(self, index: int) -> int:
         """Return the number by which messages name the row with `index`."""

@@ -100,6 +100,16 @@ def check_output_format(path: str, table: InputTable, schema: str, *, explains: 
     raise WaggleError("usage", f"{problem}; no model was asked", next_step)
 
 
+def list_output_names(input_name: str, out_name: str, *, is_workbook: bool) -> list[str]:
+    """Return a name for the output in each of its main formats. `out_name`, if any, is first."""
+    suffixes = [".csv", ".jsonl"]
+    if is_workbook:
+        suffixes.insert(0, _get_suffix(input_name))
+    stem = os.path.splitext(out_name)[0] or f"{os.path.splitext(input_name)[0]}-answers"
+    names = [out_name, *(stem + suffix for suffix in suffixes)]
+    return list(dict.fromkeys(filter(None, names)))
+
+
 def encode_rows(
     path: str, table: InputTable, rows: Sequence[DecidedRow], schema: str, *, explains: bool = False
 ) -> EncodedRows:

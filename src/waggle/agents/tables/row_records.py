@@ -187,6 +187,11 @@ class RowRecords:
         self.added_cost_microusd = 0
         """By how much the cost of all records has grown. The caller may reset it."""
 
+    @property
+    def has_unread(self) -> bool:
+        """Whether a record can still change without a new entry in the log."""
+        return bool(self._unread)
+
     def refresh(self, space: LocalSpace, deferred: AbstractSet[str] = frozenset()) -> None:
         """Bring `by_step` up to date with the log, but leave the `deferred` steps for later."""
         with space.hold_snapshot():

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import os
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from waggle.agents.tables.listing import RULES_VERSION, load_listing
+from waggle.agents.tables.listing import RULES_VERSION, TableListing, load_listing
 from waggle.agents.tables.table_result import DecidedTable, TableSummary
 from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.mentions import get_mention_cursor
+
+if TYPE_CHECKING:
+    from waggle.agents.tables.row_records import RowRecords
 
 
 class _SavedSummary(Struct, frozen=True):
@@ -18,8 +22,22 @@ class _SavedSummary(Struct, frozen=True):
     summary: TableSummary
 
 
+class TableReading(Struct, frozen=True):
+    """A report, with what it was made from."""
+
+    table: DecidedTable
+    listing: TableListing
+    records: RowRecords
+
+
 def read_table(space: LocalSpace) -> DecidedTable | None:
     """Return the table whose space is `space`, or None if no run has listed its rows yet."""
+    reading = read_table_with_sources(space)
+    return reading.table if reading else None
+
+
+def read_table_with_sources(space: LocalSpace) -> TableReading | None:
+    """Do as `read_table`, and also return the listing and the records."""
     # `status` usually needs none of these, which are slow to load.
     from waggle.agents.records.query_costs import sum_usage_by_agent
     from waggle.agents.tables.row_records import RowRecords
@@ -34,7 +52,8 @@ def read_table(space: LocalSpace) -> DecidedTable | None:
     records.save()
     standing = TableStanding(listing, records.by_step)
     usages = sum_usage_by_agent(space.view.db)
-    return standing.build_report(usages, describe_ignored_decisions(space))
+    table = standing.build_report(usages, describe_ignored_decisions(space))
+    return TableReading(table, listing, records)
 
 
 def summarize_table(table: DecidedTable) -> TableSummary:
@@ -42,18 +61,36 @@ def summarize_table(table: DecidedTable) -> TableSummary:
     return TableSummary(**{name: getattr(table, name) for name in TableSummary.__struct_fields__})
 
 
-def read_table_summary(space: LocalSpace) -> TableSummary | None:
-    """Return the summary of `read_table`, stored until the log, listing or rules change."""
+def read_last_run_ms(store_dir: str) -> int:
+    """Return when a run has last listed the rows of the table at `store_dir`, or 0."""
+    try:
+        return os.stat(local_files.TABLE_LISTING.get_path(store_dir)).st_mtime_ns // 1_000_000
+    except FileNotFoundError:
+        return 0
+
+
+def read_report_premises(space: LocalSpace) -> str:
+    """Return a text that changes with the log, the listing and the rules, or "" without a listing.
+
+    The caller holds a snapshot of `space`.
+    """
     try:
         listed = os.stat(local_files.TABLE_LISTING.get_path(space.store_dir))
     except FileNotFoundError:
-        return None
+        return ""
+    view = space.read_snapshot()
+    cursor = get_mention_cursor(view.db)
+    listing_stamp = f"{listed.st_ino} {listed.st_mtime_ns}"
+    # Every version compares the whole text, so none uses a summary made under other rules.
+    return f"{view.trust_digest} {cursor} {listing_stamp} {RULES_VERSION}"
+
+
+def read_table_summary(space: LocalSpace) -> TableSummary | None:
+    """Return the summary of `read_table`, stored until the log, listing or rules change."""
     with space.hold_snapshot():
-        view = space.read_snapshot()
-        cursor = get_mention_cursor(view.db)
-        listing_stamp = f"{listed.st_ino} {listed.st_mtime_ns}"
-        # Every version compares the whole text, so none uses a summary made under other rules.
-        premises = f"{view.trust_digest} {cursor} {listing_stamp} {RULES_VERSION}"
+        premises = read_report_premises(space)
+        if not premises:
+            return None
         saved = local_files.TABLE_SUMMARY.load(space.store_dir, _SavedSummary)
         if saved and saved.premises == premises:
             return saved.summary

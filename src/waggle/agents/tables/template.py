@@ -41,6 +41,12 @@ class RowTemplate:
         """The question with the normalized name in each placeholder."""
         return self.fill({name: f"{{{{{name}}}}}" for name in self.columns})
 
+    @property
+    def shared_text(self) -> str:
+        """What `extract_row_text` leaves out, with an ellipsis where it has a gap."""
+        parts = (self._start.strip(), self._texts[-1].strip())
+        return " … ".join(filter(None, parts))
+
     def fill(self, cells: Mapping[str, str]) -> str:
         """Return the prompt for a row. A placeholder within one of its `cells` stays text."""
         prompt = self._texts[0]
@@ -50,8 +56,12 @@ class RowTemplate:
 
     def extract_row_text(self, prompt: str) -> str:
         """Return `prompt` without the start and the end that all rows share."""
+        return prompt.removeprefix(self._start).removesuffix(self._texts[-1]).strip()
+
+    @property
+    def _start(self) -> str:
         start = self._texts[0]
         label = start.rpartition("\n")[2]
         if len(self._slots) > 1 and len(label) <= _LABEL_CHARS_MAX:
-            start = start.removesuffix(label)  # the later cells keep theirs, too
-        return prompt.removeprefix(start).removesuffix(self._texts[-1]).strip()
+            return start.removesuffix(label)  # the later cells keep theirs, too
+        return start

@@ -23,8 +23,12 @@
   compare_page    compares a task's candidates
   race_headline   who won a race, or why nobody has
   chain_page      the margin of each step of a chain
-  table_page      a table's scores and its rows, a page at a time
+  table_page      a table's rows, one at a time beside their list
+  table_lists     the lists of a table's rows, and the search in them
   table_rows      the answers that a row offers, and why it is doubtful
+  table_fields    a record or a list as the fields of a form, and back
+  table_form      turns a row's form into the arguments of `approve`
+  table_download  a table's output as a download
   log_page        the log, a page at a time
   answer_count    the count of a question's answers
   briefing_cards  the review, the report and the follow-ups of each candidate

@@ -30,6 +30,7 @@ from waggle.interfaces.web import (
     pages,
     race_page,
     running_page,
+    table_download,
     table_page,
     task_list_page,
 )
@@ -108,6 +109,7 @@ def _create_guarded_app(site: Site, access_control: Middleware) -> Starlette:
             for path, page in PAGES.items()
         ),
         Route("/do/{name:path}", _submit_form_and_redirect, methods=["POST"]),
+        Route("/table/{name}/download", _download_table, methods=["POST"]),
         Route("/live", live_updates.stream_events, methods=["GET"]),
         Mount("/static", static),
     ]
@@ -121,7 +123,8 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
         # Read the actions before the data. Otherwise an action that ends in between would be shown
         # as finished on a page that lacks its result, and that page would not reload.
         actions = site.actions.list_running_and_recent(request.query_params.get("action", ""))
-        render_page = partial(site.render_page, is_public="public_origin" in request.scope)
+        is_public = "public_origin" in request.scope
+        render_page = partial(site.render_page, is_public=is_public)
         with site.open_context() as context, prepare_report(context):
             try:
                 attention = site.get_attention(context)
@@ -129,7 +132,10 @@ def _create_endpoint(site: Site, page: Page) -> Callable[[Request], Response]:
                 message = f"This page could not be read: {error.message}. Reload it to try again."
                 return PlainTextResponse(site.hide_secret(message), 500)
             page_request = PageRequest(
-                path=request.path_params, query=request.query_params, attention=attention
+                path=request.path_params,
+                query=request.query_params,
+                attention=attention,
+                is_public=is_public,
             )
             try:
                 view = page(context, page_request)
@@ -173,18 +179,38 @@ async def _submit_form_and_redirect(request: Request) -> Response:
             site.actions.submit_form, request.path_params["name"], fields
         )
     except Exception as error:  # noqa: BLE001 - as above
-        status = 400 if isinstance(error, WaggleError) else 500
-        if form_reply.is_from_script(request):
-            return form_reply.build_refusal(_report_error(error), status)
-        is_public = public_origin is not None
-        html = await run_in_threadpool(_render_error_page, site, error, is_public=is_public)
-        return HTMLResponse(html, status)
+        return await _refuse_form(request, error)
     if form_reply.is_from_script(request):
         return form_reply.build_action_reply(action)
     path = form_body.get_back_path(fields)
     separator = "&" if "?" in path else "?"
     root = public_origin or site.root
     return RedirectResponse(f"{root}{path}{separator}action={action.key}", 303)
+
+
+async def _download_table(request: Request) -> Response:
+    """Return a table's output as a file. It is a POST, so that the guards of a write apply."""
+    site: Site = request.app.state.site
+    body = await form_body.read_body(request)
+    if body is None:
+        return Response(form_body.TOO_LARGE_MESSAGE, 413)
+    fields = form_body.parse_fields(body)
+    try:
+        return await run_in_threadpool(
+            table_download.build_download, site, request.path_params["name"], fields
+        )
+    except Exception as error:  # noqa: BLE001 - as above
+        return await _refuse_form(request, error)
+
+
+async def _refuse_form(request: Request, error: Exception) -> Response:
+    site: Site = request.app.state.site
+    status = 400 if isinstance(error, WaggleError) else 500
+    if form_reply.is_from_script(request):
+        return form_reply.build_refusal(_report_error(error), status)
+    is_public = "public_origin" in request.scope
+    html = await run_in_threadpool(_render_error_page, site, error, is_public=is_public)
+    return HTMLResponse(html, status)
 
 
 def _render_error_page(site: Site, error: Exception, *, is_public: bool) -> str:

@@ -30,7 +30,7 @@ from waggle.interfaces.commands.named_output import prepare_report
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.table_lookup import require_table
-from waggle.interfaces.web import new_task_form
+from waggle.interfaces.web import new_task_form, table_form
 from waggle.interfaces.web.item_forms import (
     FORM_COMMANDS,
     ITEM_COMMANDS,
@@ -145,6 +145,7 @@ class ActionRunner:
                 "Reload the page; nothing was done.",
             )
         passphrase = (fields.get("passphrase") or [""])[0]
+        fields = table_form.join_answer_fields(self._open_context, name, fields)
         request = parse_form(operation, new_task_form.convert_details(fields))
         table = (fields.get("table") or [""])[0]
 
@@ -153,9 +154,9 @@ class ActionRunner:
             task = (fields.get("result") or [""])[0]
             with closing(context.create_child(table)) as child:
                 require_shown_row(child.space, task, fields)
-                lines = run_command(child)
+                _, *lines = run_command(child)  # the first line names ids, and not the row
                 self._actions[key].shown = digest_row(child.space, task)
-            return lines
+                return [table_form.describe_saved_row(child.space, task), *lines]
 
         def run_command(context: Context) -> Sequence[str]:
             context.ask_secret = self._create_passphrase_prompt(context, passphrase)

@@ -13,6 +13,7 @@ import jinja2
 from markupsafe import Markup, escape
 from msgspec import Struct
 
+from waggle.agents.tables.table_reader import read_last_run_ms
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import (
     end_sentence,
@@ -47,6 +48,7 @@ from waggle.interfaces.commands.output import verdict_text
 from waggle.interfaces.commands.output.answer_text import format_untrusted_devices
 from waggle.interfaces.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
 from waggle.interfaces.commands.states.forge_links import list_state_labels, read_forge_links
+from waggle.interfaces.commands.table_lookup import find_table_stores
 from waggle.interfaces.web import item_forms, shown
 from waggle.interfaces.web.answered_requests import AnsweredRequest, list_answered_requests
 from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
@@ -75,6 +77,8 @@ class PageRequest(Struct, frozen=True, kw_only=True):
     path: Mapping[str, str]
     query: Mapping[str, str]
     attention: Attention
+    is_public: bool = False
+    """Whether it has come through the public origin."""
 
     def get_query_param(self, name: str) -> str:
         """Return a query parameter, or "" if it is absent."""
@@ -154,6 +158,7 @@ class Site:
             list_item_forms=item_forms.list_forms,
             list_item_instructions=item_forms.list_instructions,
             bind_action=self._bind_action,
+            read_table_run_ms=self._read_table_run_ms,
         )
         templates.globals.update(
             verdict_label=verdict_text.format_label,
@@ -215,6 +220,10 @@ class Site:
     def _bind_action(self, item: AttentionItem, action: UserAction) -> dict[str, str]:
         with self.space.stored() as local_space:
             return item_forms.build_binding(local_space, item, action)
+
+    def _read_table_run_ms(self, name: str) -> int:
+        store_dir = find_table_stores(self._context).get(name)
+        return read_last_run_ms(store_dir) if store_dir else 0
 
     def hide_secret(self, text: str) -> str:
         """Return `text` without the local secret, which a task or a transcript may quote."""

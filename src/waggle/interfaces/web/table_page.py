@@ -1,164 +1,207 @@
-"""The page of a table, on which a person settles its doubtful rows and checks random ones."""
+"""The page of a table, on which a person settles its doubtful rows and checks random ones.
+
+It shows one row, but also has the next ones of its list, so that table.js never has to wait.
+"""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Sequence
 from contextlib import closing
+from urllib.parse import urlencode
 
 from msgspec import Struct
 
 from waggle.agents.races.running import format_usage
+from waggle.agents.tables.input_rows import InputTable
 from waggle.agents.tables.output_history import load_places
-from waggle.agents.tables.spot_checks import list_rows_to_check
-from waggle.agents.tables.table_reader import read_table, read_table_summary
-from waggle.agents.tables.table_report import list_rows_to_review
+from waggle.agents.tables.spot_checks import CHECKS_MIN
+from waggle.agents.tables.table_reader import read_last_run_ms
 from waggle.agents.tables.table_result import AgentScore, DecidedRow, TableSummary
-from waggle.agents.tables.template import RowTemplate
+from waggle.agents.tables.template import RowTemplate, normalize_column
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_count, sanitize_line
+from waggle.base.utils.text import format_count, format_local_time, join_sentences, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.prompts import load_full_prompt
 from waggle.core.state.tasks import find_task
+from waggle.core.votes.json_values import format_json
 from waggle.core.votes.typed_answers import list_allowed_values
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output import table_status
 from waggle.interfaces.commands.output.spot_check_text import describe_spot_checks
 from waggle.interfaces.commands.table_lookup import find_table_stores, require_table
-from waggle.interfaces.web import shown, table_rows
+from waggle.interfaces.web import shown, table_fields, table_lists, table_rows
 from waggle.interfaces.web.site import PageRequest, PageView
+from waggle.interfaces.web.table_download import list_download_names
+from waggle.interfaces.web.table_lists import RowLists
 
 ROWS_PER_PAGE = 40
+END_OF_LIST = "end"
+"""The value of the query parameter `row` that follows the last row."""
 
 
 class RowCard(Struct, frozen=True, kw_only=True):
-    """A row on the page. One without a task has only a number and a doubt."""
+    """A row on the page. One without a task has no text, and takes no answer."""
 
     row: DecidedRow
     doubt: str
+    cells: Sequence[tuple[str, str]]
+    """Those of the input that `text` does not have, each with its column."""
     text: str = ""
+    equal_rows: int = 0
+    takes_answer: bool = False
+    """False if the input's known answer would take the place of any other."""
     choices: Sequence[table_rows.AnswerButton] = ()
+    grid: Sequence[table_rows.GridLine] = ()
     suggestions: Sequence[str] = ()
     """The allowed values that have no button."""
     can_type: bool = False
     """Whether the schema allows an answer that has no button."""
+    form: table_fields.AnswerField | None = None
+    """The fields in which to correct a record or a list."""
     draft: str = ""
-    """The leading record or list, which is easier to correct than to type again."""
+    """The answer that fills them, as JSON."""
     shown: str = ""
 
 
-class ScoreBar(Struct, frozen=True, kw_only=True):
-    """An agent in the chart."""
-
-    agent: AgentScore
-    part: int
-    whole: int
-    notes: Sequence[str]
-
-
 def build_table_page(context: Context, request: PageRequest) -> PageView:
-    """Build one page of a list of a table's rows."""
+    """Build the page that shows one row of one of a table's lists."""
     name = request.path["name"]
     require_table(context, name)
+    query = request.get_query_param("find").strip()
     # With one snapshot, each form is bound to the state that its row shows.
     with closing(context.create_child(name)) as child, child.space.hold_snapshot():
-        table = read_table(child.space)
-        if table is None:
-            hint = (
-                "Run the `waggle race --rows` command that created the table again, and then "
-                "reload this page."
-            )
-            raise WaggleError(
-                "not_found",
-                f"waggle cannot show the table {name}, because no run on this device has recorded "
-                "its list of rows yet",
-                hint,
-            )
-        lists = _group_rows(table.rows)
+        lists = table_lists.read_row_lists(child.space)
+        table = lists.table
+        # Like a download, the other columns must not be readable with a browser's cookie alone.
+        given = None if request.is_public else table_lists.find_input(lists.listing)
         selected = request.get_query_param("rows")
-        if selected not in lists:
-            selected = "review"
-        rows = lists[selected]
-        skip = request.get_query_int("skip", 0, len(rows))
-        template = RowTemplate(table.question)
-        cards = [_build_card(child.space, template, row) for row in rows[skip:][:ROWS_PER_PAGE]]
+        if query:
+            selected = "found"
+            rows: Sequence[DecidedRow] = table_lists.search_rows(child.space, table, given, query)
+        else:
+            selected = selected if selected in lists.by_name else "review"
+            rows = lists.by_name[selected]
+        start, window = _select_window(request, table.rows, rows)
+        cards = [_build_card(child.space, lists, given, row) for row in window[:ROWS_PER_PAGE]]
+        run_ms = read_last_run_ms(child.space.store_dir)
     return PageView(
         template="table.html",
-        title=f"Table: {table.source}",
-        nav="overview",
+        title=table.source,
         live=f"?table={name}",
         values={
+            "project": "waggle",  # a table's page is about its file, wherever that is stored
             "table": table,
-            "numbers": _format_numbers(context, table),
-            "bars": [_build_bar(table, agent) for agent in table.agents],
-            "scores_heading": table_status.describe_scores(table),
-            "classes": table_status.list_class_scores(table),
-            "accuracy": table_status.describe_accuracy(table),
-            "usage": format_usage(table.tokens, table.cost_microusd),
-            "format_share": table_status.format_share,
+            "last_run": format_local_time(run_ms, 0),
+            "question": RowTemplate(table.question).shared_text,
+            "numbers": _format_numbers(context, lists),
             "selected": selected,
-            "unasked": len(lists["unasked"]),
-            "cards": cards,
-            "skip": skip,
+            "find": query,
+            "list_query": urlencode({"find": query} if query else {"rows": selected}),
             "total": len(rows),
-            "per_page": ROWS_PER_PAGE,
+            "unasked": len(lists.by_name["unasked"]),
+            "cards": cards,
+            "earlier": rows[max(start - ROWS_PER_PAGE, 0)].number if start else None,
+            "later": window[ROWS_PER_PAGE].number if window[ROWS_PER_PAGE:] else END_OF_LIST,
+            "last": _find_row(request, "last", table.rows),
+            "format_answer": table_rows.format_answer,
+            "summarize_answer": table_rows.summarize_answer,
+            **_describe_downloads(lists),
+            **_describe_models(table),
         },
     )
 
 
-def _group_rows(rows: Sequence[DecidedRow]) -> dict[str, list[DecidedRow]]:
-    """Return the rows of each list that the page offers."""
-    approved: dict[str, DecidedRow] = {}
-    for row in rows:
-        if row.status == "approved":
-            approved.setdefault(row.task, row)  # equal rows share a decision
-    return {
-        "review": list_rows_to_review(rows),
-        "random": list_rows_to_check(rows),
-        "approved": list(approved.values()),
-        "unasked": [row for row in rows if row.status == "failed" and not row.task],
-    }
+def _find_row(request: PageRequest, name: str, rows: Sequence[DecidedRow]) -> DecidedRow | None:
+    """Return the one of all `rows` whose number is the query parameter `name`."""
+    number = request.get_query_int(name, 0, len(rows) + 1)
+    return rows[number - 1] if 0 < number <= len(rows) else None
 
 
-def _build_card(space: LocalSpace, template: RowTemplate, row: DecidedRow) -> RowCard:
+def _select_window(
+    request: PageRequest, all_rows: Sequence[DecidedRow], rows: Sequence[DecidedRow]
+) -> tuple[int, Sequence[DecidedRow]]:
+    """Return where the page starts in the list `rows`, and its rows with the one that follows."""
+    if request.get_query_param("row") == END_OF_LIST:
+        return len(rows), []
+    start = request.get_query_int("skip", 0, len(rows))
+    if wanted := _find_row(request, "row", all_rows):
+        positions = [index for index, row in enumerate(rows) if row is wanted]
+        if not positions:  # it was answered, and so has left the list
+            return 0, [wanted, *rows[:ROWS_PER_PAGE]]
+        start = positions[0]
+    return start, rows[start : start + ROWS_PER_PAGE + 1]
+
+
+def _build_card(
+    space: LocalSpace, lists: RowLists, given: InputTable | None, row: DecidedRow
+) -> RowCard:
     doubt = table_rows.explain_doubt(row)
+    cells = table_lists.list_cells(given, row)
     if not row.task:
-        return RowCard(row=row, doubt=doubt)
+        return RowCard(row=row, doubt=doubt, cells=cells)
+    template = RowTemplate(lists.table.question)
     task = find_task(space.refresh_view(), row.task)
     schema = task.body.schema or ""
     choices, suggestions = table_rows.list_choices(row, schema)
-    is_compound = isinstance(row.value, dict | list)
+    can_type = bool(suggestions) or not list_allowed_values(schema)
     return RowCard(
         row=row,
         doubt=doubt,
+        cells=[cell for cell in cells if normalize_column(cell[0]) not in template.columns],
         text=template.extract_row_text(load_full_prompt(space, task)),
+        equal_rows=lists.copies[row.task] - 1,
+        takes_answer=row.status != "known" or bool(lists.listing.voted_fields),
         choices=choices,
+        grid=table_rows.build_grid(choices, schema, task.body.vote_on),
         suggestions=suggestions,
-        can_type=bool(suggestions) or not list_allowed_values(schema),
-        draft=table_rows.format_value(row.value) if is_compound else "",
+        can_type=can_type,
+        form=table_fields.find_form(schema, row.value),
+        draft=format_json(row.value),
         shown=shown.digest_row(space, task.id),
     )
 
 
-def _build_bar(table: TableSummary, agent: AgentScore) -> ScoreBar:
+def _describe_downloads(lists: RowLists) -> dict[str, object]:
+    """Return the template's values for the files that can be downloaded, or why there are none."""
+    try:
+        return {"downloads": list_download_names(lists.listing), "download_problem": ""}
+    except WaggleError as error:
+        return {"downloads": [], "download_problem": join_sentences(error.message, error.next_step)}
+
+
+def _describe_models(table: TableSummary) -> dict[str, object]:
+    """Return the template's values for the scores of the models."""
+    return {
+        "scores_heading": table_status.describe_scores(table),
+        "scores": [_describe_score(table, agent) for agent in table.agents],
+        "classes": table_status.list_class_scores(table),
+        "accuracy": table_status.describe_accuracy(table),
+        "usage": format_usage(table.tokens, table.cost_microusd),
+    }
+
+
+def _summarize_models(table: TableSummary) -> str:
+    decided = f"The models decided {format_count(table.counts['decided'], 'row')}."
+    estimate = table.estimate
+    # An estimate with a reservation needs the whole of `describe_accuracy`.
+    has_reservation = table.scored_field or table.decided_otherwise or table.has_other_evidence
+    if estimate is None or has_reservation or table.scores_from or not table.counts["decided"]:
+        return decided
+    share = table_status.format_share(estimate.right, estimate.decided)
+    return (
+        f"{decided} Judging by your {format_count(table.scored, 'known row')}, about {share} of "
+        f"them are right ({100 * estimate.low:.0f} to {100 * estimate.high:.0f} %)."
+    )
+
+
+def _describe_score(table: TableSummary, agent: AgentScore) -> tuple[str, str, str]:
+    """Return the name of `agent`, its score, and the notes on it."""
     part, whole = table_status.get_score(table, agent)
+    score = f"{part:,} of {whole:,}" if whole else ""
     usage = format_usage(agent.tokens, agent.cost_microusd)
     notes = [usage, *table_status.list_agent_notes(table, agent), agent.problem]
-    return ScoreBar(agent=agent, part=part, whole=whole, notes=list(filter(None, notes)))
-
-
-def describe_open_rows(count: int) -> str:
-    """Return the headline for `count` open rows."""
-    if count == 0:
-        return "No row is open."
-    return f"{count:,} row{'s are' if count != 1 else ' is'} open."
-
-
-def _offer_spot_checks(table: TableSummary) -> str:
-    """Return why to check random rows now, or "" if open rows come first or none is left."""
-    if table.counts["open"] or not table.counts["decided"]:
-        return ""
-    return "No row is open. Random checks show how many rows are still wrong."
+    return agent.name, score, " · ".join(filter(None, notes))
 
 
 def _find_later_table(context: Context, name: str) -> tuple[str, str]:
@@ -175,10 +218,45 @@ def _find_later_table(context: Context, name: str) -> tuple[str, str]:
     return latest, path
 
 
-def _format_numbers(context: Context, table: TableSummary) -> dict[str, str]:
+def _describe_checks(table: TableSummary) -> dict[str, str]:
+    """Return the progress of the spot checks, up to the number that gives a first result."""
+    checks = table.spot_checks
+    goal = min(CHECKS_MIN, checks.checked + checks.unchecked)
+    if checks.checked >= goal:
+        return {"left": "Spot checks", "done": f"{checks.checked:,} checked", "share": "1"}
+    return {
+        "left": f"{format_count(goal - checks.checked, 'spot check')} left",
+        "done": f"{checks.checked} of {goal} checked",
+        "share": f"{checks.checked / goal:.3f}",
+    }
+
+
+def _describe_review(lists: RowLists) -> dict[str, str]:
+    """Return the progress of the rows that need a person, and after those of the spot checks."""
+    left = len(lists.by_name["review"])
+    if not left and lists.table.spot_checks.unchecked:
+        return _describe_checks(lists.table)
+    total = left + lists.reviewed
+    return {
+        "left": f"{format_count(left, 'row')} left" if left else "No row left",
+        "done": f"{lists.reviewed:,} of {total:,} reviewed",
+        "share": f"{lists.reviewed / max(total, 1):.3f}",
+    }
+
+
+def _format_numbers(context: Context, lists: RowLists) -> dict[str, str]:
     """Return the texts that live updates replace. The rows stay as they were loaded."""
-    rows = format_count(sum(table.counts.values()), "row")
-    checks = describe_spot_checks(table).replace(" %", "\N{NO-BREAK SPACE}%")
+    table = lists.table
+    left = len(lists.by_name["review"])
+    rows = format_count(len(table.rows), "row")
+    own = {
+        "end": f"{format_count(left, 'row')} left to review" if left else "No row needs you",
+        "counts": f"{rows}: {table_status.format_row_counts(table)}",
+        "bound": describe_spot_checks(table),
+        "models": _summarize_models(table),
+        **{f"review-{name}": text for name, text in _describe_review(lists).items()},
+        **{f"checks-{name}": text for name, text in _describe_checks(table).items()},
+    }
     later_table, path = _find_later_table(context, table.name)
     replaced = ""
     if later_table:
@@ -187,11 +265,10 @@ def _format_numbers(context: Context, table: TableSummary) -> dict[str, str]:
             f"{sanitize_line(os.path.basename(path))}."
         )
     # A page that shows the rows of one file must not get the numbers of the next.
+    suffix = shown.digest_subject([table.source])[:8]
     return {
-        f"table-headline {table.source}": describe_open_rows(table.counts["open"]),
-        f"table-counts {table.source}": f"{rows}: {table_status.format_row_counts(table)}",
-        f"table-checks {table.source}": checks,
-        f"table-offer {table.source}": _offer_spot_checks(table),
+        **{f"table-{name}-{suffix}": text for name, text in own.items()},
+        "table-suffix": suffix,
         "table-earlier": " ".join(table.earlier_inputs),
         "table-replaced": replaced,
         "table-later": later_table,
@@ -203,7 +280,7 @@ def collect_live_values(context: Context, name: str) -> dict[str, str]:
     try:
         require_table(context, name)
         with closing(context.create_child(name)) as child:
-            table = read_table_summary(child.space)
+            lists = table_lists.read_row_lists(child.space)
     except WaggleError:  # it was deleted, which the next decision or reload reports
         return {}
-    return _format_numbers(context, table) if table else {}
+    return _format_numbers(context, lists)

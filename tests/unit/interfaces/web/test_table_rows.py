@@ -41,22 +41,23 @@ def test_a_digit_means_the_same_value_whatever_the_answers() -> None:
     assert [choice.candidate or choice.text for choice in choices[:4]] == ["true", '"1"', "c1", "2"]
     (leader,) = choices[table_rows.DIGIT_KEYS :]
     assert [choice for choice in choices if choice.is_leading] == [leader]
-    assert (leader.support, suggestions) == ("ant (2 times) · 70 % confident", ["8"])
+    assert (leader.support, suggestions) == ("ant (2 times) · 70 % sure", ["8"])
 
 
-def test_a_record_marks_the_fields_that_differ() -> None:
-    values = [{"a": 1, "b": 1, "c": 1}, {"a": 1, "b": True}]
-    answers = tuple(RowAnswer(value=v, candidate="c", agents=(), confidence=None) for v in values)
-    choices, _ = table_rows.list_choices(DecidedRow(number=1, status="open", answers=answers), "")
-    assert choices[0].fields == [('"a": 1', False), ('"b": 1', True), ('"c": 1', True)]
+@pytest.mark.parametrize(("vote_on", "differing"), [((), ["b", "c"]), (("a", "c"), ["c"])])
+def test_a_grid_marks_the_fields_that_differ_and_count(vote_on: tuple, differing: list) -> None:
+    values = [{"a": 1, "b": 1, "c": ["x", "y"]}, {"a": 1, "b": True}]
+    grid = table_rows.build_grid([table_rows.AnswerButton(value=v) for v in values], "", vote_on)
+    assert [line.name for line in grid if line.differs] == differing
+    assert [line.cells for line in grid] == [["1", "1"], ["1", "yes"], ["x\ny", "(not given)"]]
 
 
 @pytest.mark.parametrize(
     ("row", "reason"),
     [
-        (build_row("open", 3, 2, 1), "The models disagree, with 2 to 1 votes."),
+        (build_row("open", 3, 2, 1), "The models disagree, 2 to 1."),
         (build_row("open", 3, 1), "Only 1 of 3 attempts gave a usable answer."),
-        (build_row("decided", 2, 2), "No model disagrees, and the stated confidence is 70 %."),
+        (build_row("decided", 2, 2), ""),
     ],
 )
 def test_doubt_is_explained(row: DecidedRow, reason: str) -> None:

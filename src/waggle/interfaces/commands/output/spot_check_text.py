@@ -48,7 +48,7 @@ def _describe_partly_known(checks: SpotChecks) -> str:
         return ""
     return (
         f" Only one field is known on {format_count(checks.partly_known, 'row')}, so the upper "
-        'bound counts such rows as wrong until you accept them under "Most doubtful first".'
+        'bound counts such rows as wrong until you accept them under "To review".'
     )
 
 

@@ -19,6 +19,7 @@ from waggle.agents.steps.step_request import StepRequest
 from waggle.agents.tables import input_rows, output_file, output_history, output_rows, table_store
 from waggle.agents.tables.input_rows import InputTable
 from waggle.agents.tables.listing import load_listing, save_listing
+from waggle.agents.tables.recorded_input import record_input
 from waggle.agents.tables.table_file import parse_file
 from waggle.agents.tables.table_plan import TablePlan, TableRequest
 from waggle.agents.tables.table_result import DecidedTable
@@ -130,6 +131,10 @@ class TableJob:
                 "its row's answer_status column, and run the command again."
             )
         plan = TablePlan(request, table, known_rows)
+        if isinstance(self._files.rows, str):
+            path = os.path.join(self._context.cwd, self._files.rows)
+            recorded = record_input(path, plan, self._files.out or "")
+            plan.listing = replace(plan.listing, input=recorded)
         for warning in plan.list_warnings():
             self._warn(warning)
         return plan

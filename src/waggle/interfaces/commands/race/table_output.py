@@ -198,7 +198,7 @@ def _format_next_steps(table: TableSummary) -> Iterator[str]:
             "file. Then run this command again to update the table and its output."
         )
     if table.spot_checks.unchecked and not table.spot_checks.checked:
-        yield 'To learn how many rows are still wrong, check some "At random" in `waggle web`.'
+        yield 'To learn how many rows are still wrong, do some "Spot checks" in `waggle web`.'
     if table.not_shared:
         yield f"This run's results are saved here, but were not shared. {table.not_shared}"
     if table.shared_with:

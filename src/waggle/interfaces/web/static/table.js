@@ -1,169 +1,182 @@
-// Settles the rows of a table without a reload. The page's forms also work without this script.
+// Settles the rows of a table without a reload. The page's links and forms also work without it.
 //
-// A key press acts on the current row and moves on immediately. Its decision joins a queue, which is
-// sent in order. Rows are only ever appended, so each one stays where the person has seen it.
+// An answer moves on to the next row immediately, and joins a queue that is sent in order. Other
+// lists are loaded into the same page, which thus keeps the passphrase and the way back.
 
-// A large table takes seconds to load while decisions are being saved, so loading starts early.
-const ROWS_AHEAD_MIN = 30;
-const OVERLAP_ROWS = 3;
-const SEARCH_STEP_ROWS = 20; // less than a page, so that a search cannot jump over its goal
-const list = document.getElementById("rows");
-const end = document.getElementById("end");
-const dock = document.getElementById("dock");
-const unsaved = document.getElementById("unsaved");
-const unlock = document.getElementById("unlock");
+// A large table takes seconds to load while answers are being saved, so loading starts early.
+const ROWS_AHEAD_MIN = 20;
+const byId = (id) => document.getElementById(id);
+const unlock = byId("unlock");
 const queue = [];
-let current = null;
+const answered = []; // the rows to which Back returns, the latest last
+const unsaved = new Set();
+const links = new WeakMap(); // each row's item in the list
+let current = null; // a row, or the end of the list
 let passphrase = "";
-let isSending = false;
-let isLoading = false;
-let isPointing = false;
-let firstUnseen = null;
+let sending = null;
+let isLoadingMore = false;
+let loads = 0;
 
-const getNumber = (row) => row.dataset.numberInTable;
-const listRows = (state) => [...list.querySelectorAll(`:scope > [data-state="${state}"]`)];
-const announce = (text) => (document.getElementById("announcement").textContent = text);
+const listRows = (page = document) => [...page.querySelectorAll("#cards > article")];
+
+function showLast(name, text) {
+  const label = Object.assign(document.createElement("span"), { className: "muted", textContent: name });
+  byId("last").replaceChildren(label, " ", Object.assign(document.createElement("b"), { textContent: text }));
+}
 
 // --- moving ---
 
-function setCurrent(target) {
-  current?.removeAttribute("aria-current");
+function show(target) {
+  for (const element of [...listRows(), byId("end")]) element.hidden = element !== target;
+  document.querySelector("#rows [aria-current]")?.removeAttribute("aria-current");
   current = target;
-  current.setAttribute("aria-current", "true");
+  byId("skip").hidden = !links.has(target);
+  const link = links.get(target);
+  if (link) {
+    link.firstElementChild.setAttribute("aria-current", "true");
+    // Only the list scrolls. On a phone it is below the row, which has to stay in view.
+    const list = link.closest("nav");
+    list.scrollTop = Math.min(Math.max(list.scrollTop, link.offsetTop - list.clientHeight * 0.6), link.offsetTop);
+  }
+  const rows = listRows();
+  if (!link || rows.length - rows.indexOf(target) <= ROWS_AHEAD_MIN) loadMoreRows();
 }
 
-function moveTo(target, { scroll = true } = {}) {
-  setCurrent(target);
+function moveTo(target) {
+  if (!target.isConnected) restoreRow(target);
+  show(target);
   target.tabIndex = -1;
   target.focus({ preventScroll: true });
-  if (scroll) reveal(target);
-  const position = target === end ? list.children.length : [...list.children].indexOf(target);
-  if (list.children.length - position <= ROWS_AHEAD_MIN) loadMoreRows();
+  if (target.getBoundingClientRect().top < 0) scrollTo(0, 0);
 }
 
-// The last row is followed by the end, or one more key press would change its decision.
-const findNext = (row) => (row === end ? end : row.nextElementSibling ?? end);
-const findPrevious = (row) => (row === end ? list.lastElementChild : row.previousElementSibling ?? row);
-
-// Keep the previous row in view if there is room, so that its result can be seen.
-function reveal(target) {
-  const { top, bottom, height } = target.getBoundingClientRect();
-  const room = innerHeight - dock.offsetHeight;
-  const restingTop = Math.max(0, Math.min(room * 0.35, room - height));
-  if (top < 0 || bottom > Math.max(room * 0.8, restingTop + height)) scrollBy(0, top - restingTop);
-}
-
-function isInView(row) {
-  const { top, bottom } = row.getBoundingClientRect();
-  return bottom > 0 && top < innerHeight - dock.offsetHeight - 40;
-}
-
-// Safari has no scroll anchoring, and other browsers may anchor to another row than the current one.
-function keepInPlace(change) {
-  const anchor = isInView(current) ? current : [...list.children].find(isInView) ?? current;
-  const before = anchor.getBoundingClientRect().top;
-  change();
-  scrollBy(0, anchor.getBoundingClientRect().top - before);
-}
-
-async function loadMoreRows() {
-  const more = document.getElementById("more");
-  if (!more || isLoading || list.querySelector("button:disabled")) return;
-  isLoading = true;
-  const keepsSavedRows = list.dataset.list === "approved";
-  const staying = [...list.children].filter((row) => keepsSavedRows || row.dataset.state !== "saved");
-  const page = await fetchNewRows(new URL(more.href), staying.length - OVERLAP_ROWS);
-  isLoading = false;
-  const extent = document.getElementById("extent");
-  if (!page) {
-    extent.textContent = "The next rows could not be loaded.";
-    return;
+// Put a row of an earlier list into this one, in place of its copy there.
+function restoreRow(row) {
+  const copy = byId(row.id);
+  if (copy) {
+    links.get(copy).replaceWith(links.get(row));
+    copy.replaceWith(row);
+  } else {
+    byId("rows").prepend(links.get(row));
+    byId("cards").prepend(row);
   }
-  list.append(...page.rows);
-  extent.textContent = page.extent;
-  if (!page.hasMore) more.remove();
-  // The person has yet to see the new rows, so only a further move makes one of them current.
-  if (current === end && page.rows.length) waitAt(page.rows[0]);
-}
-
-// Return the rows that follow those on the page, or null on an error. Settled rows leave the server's
-// list at any time, so only a reply that starts with a row from this page is known to skip none.
-async function fetchNewRows(url, skip) {
-  const firstSkip = Number(list.dataset.skip);
-  url.searchParams.set("skip", firstSkip + Math.max(skip, 0));
-  const response = await fetch(url).catch(() => null);
-  const html = response?.ok && (await response.text().catch(() => ""));
-  if (!html) return null;
-  const page = new DOMParser().parseFromString(html, "text/html");
-  for (const element of page.querySelectorAll("noscript")) element.remove();
-  const known = new Set([...list.children].map((row) => row.dataset.task));
-  const received = [...page.querySelectorAll("#rows > li")];
-  if (skip > 0 && !known.has(received[0]?.dataset.task)) return fetchNewRows(url, skip - SEARCH_STEP_ROWS);
-  const rows = received.filter((row) => !known.has(row.dataset.task));
-  const hasMore = Boolean(page.getElementById("more"));
-  if (hasMore && !rows.length) return fetchNewRows(url, Math.max(skip, 0) + SEARCH_STEP_ROWS);
-  return { rows, hasMore, extent: page.getElementById("extent")?.textContent ?? "This is the end of the list." };
-}
-
-function waitAt(row) {
-  firstUnseen = row;
-  const text = "More rows were loaded. Press j to continue.";
-  document.getElementById("progress").textContent = text;
-  announce(text);
 }
 
 function moveBy(step) {
-  const from = current === end ? firstUnseen : null;
-  firstUnseen = null;
-  showProgress();
-  if (step > 0) moveTo(from ?? findNext(current));
-  else moveTo(findPrevious(from ?? current));
+  const stops = [...listRows(), byId("end")];
+  moveTo(stops[stops.indexOf(current) + step] ?? current);
 }
 
-// --- deciding ---
-
-function showState(row, state, text) {
-  keepInPlace(() => {
-    const note = row.querySelector(".note");
-    note.style.minHeight = `${note.offsetHeight}px`;
-    note.textContent = text;
-    row.dataset.state = state;
-    showProgress();
-  });
+// After Back, this returns to where the person had been.
+function moveOn() {
+  const rows = listRows();
+  moveTo(rows.slice(rows.indexOf(current) + 1).find((row) => !row.dataset.state || unsaved.has(row)) ?? byId("end"));
 }
 
-function showProgress() {
-  const [saving, saved, failed] = ["saving", "saved", "failed"].map((state) => listRows(state).length);
-  const parts = [saving && `Saving ${saving}…`, saved && `${saved} saved`];
-  document.getElementById("progress").textContent = parts.filter(Boolean).join(" · ");
-  unsaved.hidden = !failed;
-  unsaved.textContent = `${failed} not saved: show`;
+function goBack() {
+  const position = answered.indexOf(current);
+  moveTo(position < 0 ? answered.at(-1) : answered[Math.max(position - 1, 0)]);
 }
 
-function markButtons(row, sent) {
+// --- loading ---
+
+async function fetchPage(url) {
+  const response = await fetch(url).catch(() => null);
+  const html = response?.ok && (await response.text().catch(() => ""));
+  if (!html) {
+    showLast("", response?.status === 401 ? "You are signed out. Sign in again." : "The rows could not be loaded.");
+    return null;
+  }
+  const page = new DOMParser().parseFromString(html, "text/html");
+  for (const element of page.querySelectorAll("noscript")) element.remove();
+  pairLinks(page);
+  return page;
+}
+
+function pairLinks(page) {
+  for (const row of listRows(page)) links.set(row, page.getElementById(`link-${row.dataset.row}`));
+}
+
+async function loadList(url) {
+  const load = ++loads;
+  await sending; // the list depends on those answers
+  const page = await fetchPage(url);
+  if (!page || load !== loads) return;
+  byId("table-page").replaceWith(page.getElementById("table-page"));
+  byId("find").value = page.getElementById("find").value;
+  history.replaceState(null, "", url);
+  moveTo(listRows()[0] ?? byId("end"));
+}
+
+// If the next row has left the list meanwhile, the server starts over, so that no row is missed.
+async function loadMoreRows() {
+  const more = byId("more");
+  // page.js disables the buttons once the server has stopped, and its address is no longer safe.
+  if (!more || isLoadingMore || document.querySelector("#download button:disabled")) return;
+  isLoadingMore = true;
+  const page = await fetchPage(more.href);
+  isLoadingMore = false;
+  if (!page || !more.isConnected) return;
+  const rows = listRows(page).filter((row) => !byId(row.id));
+  for (const row of rows) {
+    row.hidden = true;
+    links.get(row).firstElementChild.removeAttribute("aria-current");
+    byId("rows").append(links.get(row));
+    byId("cards").append(row);
+  }
+  const next = page.getElementById("more");
+  if (next) more.replaceWith(next);
+  else more.remove();
+  if (!rows.length) loadMoreRows();
+  else if (current === byId("end")) moveTo(rows[0]);
+}
+
+// --- answering ---
+
+function showState(row, state, label, problem = "") {
+  row.dataset.state = state;
+  if (state === "failed") unsaved.add(row);
+  else unsaved.delete(row);
+  const text = { saving: "saving…", saved: label, failed: "not saved" }[state];
+  const tone = { saving: "", saved: "good", failed: "bad" }[state];
+  Object.assign(links.get(row).querySelector(".row-answer"), { className: `row-answer ${tone}`, textContent: text });
+  Object.assign(row.querySelector("[role=alert]"), { hidden: !problem, textContent: problem });
+  if (row === answered.at(-1)) showLast(`${row.dataset.name}:`, text);
+  byId("unsaved").hidden = !unsaved.size;
+  byId("unsaved").textContent = `${unsaved.size} not saved: show`;
+}
+
+function markSent(row, sent) {
   for (const button of row.querySelectorAll(".choice")) button.classList.toggle("sent", button === sent);
 }
 
-function queueDecision(form, submitter, { scroll }) {
-  const row = form.closest("li");
+function queueAnswer(form, submitter) {
+  const row = form.closest("article");
   const button = submitter?.closest(".choice");
   const fields = new URLSearchParams(new FormData(form));
   if (button) fields.set(button.name, button.value);
-  const label = button ? button.querySelector("b").textContent : fields.get("text");
+  const label = button?.dataset.label ?? fields.get("text") ?? "corrected";
   queue.push({ row, button, fields, label, url: form.action });
-  markButtons(row, button);
-  showState(row, "saving", `Saving: ${label}`);
-  row.querySelector(".own")?.removeAttribute("open");
-  moveTo(findNext(row), { scroll });
-  sendQueue();
+  if (answered.includes(row)) answered.splice(answered.indexOf(row), 1);
+  answered.push(row);
+  byId("back").hidden = false;
+  markSent(row, button);
+  showState(row, "saving", label);
+  moveOn();
+  startSending();
+}
+
+function startSending() {
+  sending ??= sendQueue().finally(() => {
+    sending = null;
+    if (queue.length && !unlock.open) askForPassphrase("");
+  });
 }
 
 async function sendQueue() {
-  if (isSending) return;
-  isSending = true;
   while (queue.length && (passphrase || !unlock)) {
-    const reply = await sendDecision(queue[0]);
-    // The other decisions wait, as each would count as one more wrong guess.
+    const reply = await sendAnswer(queue[0]);
+    // The other answers wait, as each would count as one more wrong guess.
     if (reply.needs_passphrase && unlock) {
       askForPassphrase(reply.message);
     } else {
@@ -171,19 +184,17 @@ async function sendQueue() {
       showReply(queue.shift(), reply);
     }
   }
-  isSending = false;
-  if (queue.length && !unlock.open) askForPassphrase("");
 }
 
-// A decision whose reply was lost keeps its key, so that repeating it reports what became of it.
+// An answer whose reply was lost keeps its key, so that repeating it reports what became of it.
 const unansweredKeys = new Map();
-async function sendDecision({ row, fields, url }) {
-  const identity = JSON.stringify([row.dataset.task, row.dataset.shown, fields.get("of"), fields.get("text")]);
+async function sendAnswer({ row, fields, url }) {
+  const body = new URLSearchParams(fields);
+  body.set("shown", row.dataset.shown);
+  const identity = body.toString();
   const key = unansweredKeys.get(identity) ?? crypto.getRandomValues(new Uint32Array(3)).join("-");
   unansweredKeys.set(identity, key);
-  const body = new URLSearchParams(fields);
   body.set("key", key);
-  body.set("shown", row.dataset.shown);
   body.set("passphrase", passphrase);
   try {
     let reply;
@@ -195,121 +206,143 @@ async function sendDecision({ row, fields, url }) {
     unansweredKeys.delete(identity);
     return reply;
   } catch {
-    return { message: "The server did not confirm this. Choose the answer again once it is reachable." };
+    return { message: "The server did not confirm this answer. Give it again once the server is reachable." };
   }
 }
 
 function showReply({ row, button, label }, reply) {
   const isSaved = reply.status === "done";
-  if (isSaved) {
-    row.dataset.shown = reply.shown;
-    for (const other of row.querySelectorAll(".choice")) other.setAttribute("aria-pressed", other === button);
-    Object.assign(row.querySelector(".pill"), { className: "pill done", textContent: "approved" });
+  // Equal rows share the answer, and several of them can be in one list.
+  const equalRows = new Set([row, ...listRows(), ...answered].filter((other) => other.dataset.task === row.dataset.task));
+  for (const other of isSaved ? equalRows : []) {
+    other.dataset.shown = reply.shown;
+    for (const choice of other.querySelectorAll(".choice")) choice.setAttribute("aria-pressed", choice.value === button?.value);
+    other.querySelector(".own")?.toggleAttribute("open", !button && other === row);
+    Object.assign(other.querySelector(".pill"), { className: "pill done", textContent: "approved" });
+    if (other !== row) showState(other, "saved", label);
   }
   if (queue.some((later) => later.row === row)) return; // a correction is on its way
-  const text = isSaved ? `Saved: ${label}` : reply.message;
-  markButtons(row, null);
-  showState(row, isSaved ? "saved" : "failed", text);
-  announce(`Row ${getNumber(row)}: ${text}`);
+  markSent(row, null);
+  showState(row, isSaved ? "saved" : "failed", label, reply.message);
 }
 
 // --- the passphrase ---
 
 // The dialog stays open until the server has accepted the passphrase, so that a second try is never
 // typed into the rows, where its letters would accept answers.
+const passphraseField = unlock?.querySelector("[type=password]");
 function askForPassphrase(error) {
   passphrase = "";
-  const input = unlock.querySelector("input");
-  input.value = "";
-  input.readOnly = false;
+  passphraseField.value = "";
+  passphraseField.readOnly = false;
   unlock.querySelector("[role=alert]").textContent = error;
   if (!unlock.open) unlock.showModal();
-  input.focus();
+  passphraseField.focus();
 }
 
 function dropQueue(event) {
-  if (isSending) return event.preventDefault();
+  if (sending) return event.preventDefault();
   const dropped = queue.splice(0);
   unlock.close();
-  for (const decision of dropped) showReply(decision, { message: "Not saved: this needs your passphrase." });
+  for (const answer of dropped) showReply(answer, { message: "Not saved: this needs your passphrase." });
   if (dropped.length) moveTo(dropped[0].row);
 }
 
 unlock?.addEventListener("submit", (event) => {
   event.preventDefault();
-  const input = unlock.querySelector("input");
-  if (input.readOnly) return;
-  passphrase = input.value;
-  input.readOnly = true;
-  sendQueue();
+  if (passphraseField.readOnly) return;
+  passphrase = passphraseField.value;
+  passphraseField.readOnly = true;
+  startSending();
 });
-unlock?.addEventListener("close", () => (unlock.querySelector("input").value = ""));
+unlock?.addEventListener("close", () => (passphraseField.value = ""));
 unlock?.addEventListener("cancel", dropQueue);
 unlock?.querySelector("[type=button]").addEventListener("click", dropQueue);
 // A browser can keep a page in memory for its back button.
 addEventListener("pagehide", () => (passphrase = ""));
 
+// --- the download ---
+
+// Fetching it keeps the page, and with it the answers that are not saved, if it is refused.
+async function download(form) {
+  const alert = form.querySelector("[role=alert]");
+  alert.textContent = "";
+  await sending; // the file has to have those answers
+  const body = new URLSearchParams(new FormData(form));
+  try {
+    const response = await fetch(form.action, { method: "POST", body, headers: { Accept: "application/json" } });
+    if (response.status === 401) alert.textContent = "You are signed out. Sign in again.";
+    else if (!response.ok) alert.textContent = (await response.json()).message;
+    if (!response.ok) return;
+    const href = URL.createObjectURL(await response.blob());
+    Object.assign(document.createElement("a"), { href, download: body.get("file") }).click();
+    byId("download").open = false;
+    form.reset();
+  } catch {
+    alert.textContent = "Nothing was downloaded, because the server did not reply.";
+  }
+}
+
 // --- input ---
 
 function findControl(key) {
   if (key === "a") return current.querySelector(".choice.leading");
-  if (key === "t") return current.querySelector(".own input[name=text]");
+  if (key === "t") return current.querySelector(".own");
+  if (key === "u") return byId("back").hidden ? null : byId("back");
+  if (key === "s") return byId("list-random");
   return /^[1-9]$/.test(key) ? current.querySelectorAll(".choice")[key - 1] : null;
 }
 
 document.addEventListener("keydown", (event) => {
-  if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || unlock?.open) return;
+  if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || unlock?.open || byId("download").open) return;
   const own = event.target.closest(".own");
-  if (event.key === "Escape" && own) {
-    own.open = false;
-    moveTo(own.closest("li"));
+  if (event.key === "Escape") {
+    if (own) own.open = false;
+    moveTo(current);
   }
-  if (event.target.closest("input")) return;
-  const step = { j: 1, ArrowDown: 1, k: -1, ArrowUp: -1 }[event.key];
+  if (event.target.closest("input, select, textarea")) return;
+  const step = { j: 1, ArrowRight: 1, k: -1, ArrowLeft: -1 }[event.key];
   const control = event.repeat ? null : findControl(event.key);
   if (!step && !control) return;
   event.preventDefault();
   if (step) moveBy(step);
-  else if (!isInView(current)) moveTo(current); // nobody decides on a row that is out of sight
-  else if (control.matches("input")) openField(control);
-  else if (!control.disabled) queueDecision(control.form, control, { scroll: true });
+  else if (control.matches(".own")) openFields(control);
+  else control.click();
 });
 
-function openField(input) {
-  input.closest("details").open = true;
-  input.focus();
-  // A draft is there to be corrected, and an earlier try to be replaced.
-  if (!input.defaultValue) input.select();
+function openFields(own) {
+  own.open = true;
+  own.querySelector("input:not([type=hidden]), select, textarea").focus();
+  own.querySelector("[name=text]")?.select(); // an earlier try is there to be replaced
 }
 
-list.addEventListener("submit", (event) => {
+document.addEventListener("submit", (event) => {
+  const form = event.target;
+  if (form.closest("#cards")) queueAnswer(form, event.submitter);
+  else if (form.closest("#download")) download(form);
+  else if (form.id === "search") loadList(`${form.action}?${new URLSearchParams(new FormData(form))}`);
+  else return;
   event.preventDefault();
-  // After a click nothing scrolls, or the second half of a double click would hit the next row.
-  queueDecision(event.target, event.submitter, { scroll: !isPointing });
 });
 
-document.addEventListener("pointerdown", () => (isPointing = true), true);
-document.addEventListener("keydown", () => (isPointing = false), true);
-for (const type of ["click", "focusin"]) {
-  list.addEventListener(type, (event) => setCurrent(event.target.closest("li") ?? current));
-}
-unsaved.addEventListener("click", () => {
-  const failed = listRows("failed");
-  moveTo(failed[(failed.indexOf(current) + 1) % failed.length]);
-});
-document.getElementById("more")?.addEventListener("click", (event) => {
+document.addEventListener("click", (event) => {
+  // The second half of a double click would answer the next row, which nobody has read yet.
+  if (event.target.closest(".choice") && event.detail > 1) return event.preventDefault();
+  const link = event.target.closest("a");
+  if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  if (link.closest("#rows")) moveTo(listRows().find((row) => links.get(row).contains(link)));
+  else if (link.id === "back" && answered.length) goBack();
+  else if (link.id === "back" || "load" in link.dataset) loadList(link.href);
+  else if (link.id === "skip") moveBy(1);
+  else if (link.id === "more") loadMoreRows();
+  else return;
   event.preventDefault();
-  loadMoreRows();
+});
+byId("unsaved").addEventListener("click", () => {
+  const rows = [...unsaved];
+  moveTo(rows[(rows.indexOf(current) + 1) % rows.length]);
 });
 addEventListener("beforeunload", (event) => queue.length && event.preventDefault());
 
-// Live counts can wrap onto another line, which would push the rows down.
-const intro = document.querySelector(".intro");
-let introHeight = intro.offsetHeight;
-new ResizeObserver(() => {
-  scrollBy(0, intro.offsetHeight - introHeight);
-  introHeight = intro.offsetHeight;
-}).observe(intro);
-
-document.getElementById("controls").hidden = false;
-setCurrent(list.firstElementChild);
+pairLinks(document);
+show(listRows()[0] ?? byId("end"));

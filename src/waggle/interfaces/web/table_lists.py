@@ -1,0 +1,160 @@
+"""The lists of a table's rows that its page offers, and the search in them."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from waggle.agents.tables.input_rows import InputTable, format_cell
+from waggle.agents.tables.listing import RecordedInput, TableListing
+from waggle.agents.tables.recorded_input import read_recorded_input
+from waggle.agents.tables.spot_checks import list_rows_to_check
+from waggle.agents.tables.table_reader import (
+    TableReading,
+    read_report_premises,
+    read_table_with_sources,
+)
+from waggle.agents.tables.table_report import list_rows_to_review
+from waggle.agents.tables.table_result import DecidedRow, DecidedTable
+from waggle.agents.tables.template import RowTemplate
+from waggle.base.errors import WaggleError
+from waggle.core.log.space import LocalSpace
+from waggle.core.state.prompts import load_full_prompt
+from waggle.core.state.tasks import list_tasks_by_id
+from waggle.interfaces.web.table_rows import summarize_answer
+
+TABLES_REMEMBERED_MAX = 3
+
+
+class RowLists(Struct, frozen=True, kw_only=True):
+    """A table with its rows in each order. Equal rows appear once, except in the list `all`."""
+
+    table: DecidedTable
+    listing: TableListing
+    by_name: Mapping[str, Sequence[DecidedRow]]
+    copies: Mapping[str, int]
+    """How many rows share each task."""
+    reviewed: int
+    """How many different rows have left the list `review` with a person's answer."""
+
+
+_remembered: dict[str, tuple[str, RowLists]] = {}
+"""The latest lists of each table with their premises, by its store."""
+_lock = threading.Lock()
+
+
+def read_row_lists(space: LocalSpace) -> RowLists:
+    """Return the lists of the table in `space`, kept until it changes. Raise `not_found`."""
+    # A page and its live updates ask at the same time, and one of them can wait for the other.
+    with space.hold_snapshot(), _lock:
+        premises = read_report_premises(space)
+        earlier_premises, lists = _remembered.pop(space.store_dir, ("", None))
+        if lists is None or premises != earlier_premises:
+            reading = _require_reading(space)
+            lists = _build_lists(reading)
+            if reading.records.has_unread:
+                return lists
+        _remembered[space.store_dir] = premises, lists
+        if len(_remembered) > TABLES_REMEMBERED_MAX:
+            del _remembered[next(iter(_remembered))]
+        return lists
+
+
+def _require_reading(space: LocalSpace) -> TableReading:
+    reading = read_table_with_sources(space)
+    if reading is None:
+        raise WaggleError(
+            "not_found",
+            "no run on this device has recorded the rows of this table yet",
+            "Run the command that created the table again, and then reload this page.",
+        )
+    return reading
+
+
+def _build_lists(reading: TableReading) -> RowLists:
+    rows = reading.table.rows
+    approved: dict[str, DecidedRow] = {}
+    reviewed = set()
+    for listed, row in zip(reading.listing.rows, rows, strict=True):
+        record = reading.records.by_step.get(listed.step)
+        if record is None or not record.is_approved:
+            continue
+        is_accepted_known = row.status == "known" and reading.listing.voted_fields
+        if row.status == "approved" or (is_accepted_known and not row.is_partly_known):
+            approved.setdefault(row.task, row)
+            if row.status == "known" or not record.was_decided:
+                reviewed.add(row.task)
+    by_doubt = list_rows_to_review(rows)
+    return RowLists(
+        table=reading.table,
+        listing=reading.listing,
+        by_name={
+            "review": [row for row in by_doubt if row.status != "decided"],
+            "random": list_rows_to_check(rows),
+            "approved": list(approved.values()),
+            "all": rows,
+            "doubtful": [row for row in by_doubt if row.status == "decided"],
+            "unasked": [row for row in rows if row.status == "failed" and not row.task],
+        },
+        copies=Counter(row.task for row in rows if row.task),
+        reviewed=len(reviewed),
+    )
+
+
+def find_input(listing: TableListing) -> InputTable | None:
+    """Return the rows of the input of `listing`, or None if it is unknown, gone or changed."""
+    if listing.input is None:
+        return None
+    try:
+        status = os.stat(listing.input.path)
+    except OSError:  # a download explains that
+        return None
+    return _find_input(listing.input, listing.source, (status.st_ctime_ns, status.st_size))
+
+
+@lru_cache(maxsize=1)
+def _find_input(recorded: RecordedInput, source: str, _stamp: object) -> InputTable | None:
+    try:
+        table = read_recorded_input(recorded, source)
+    except WaggleError:  # a download explains that
+        return None
+    return replace(table, origin=None)  # a whole workbook is too large to keep
+
+
+def list_cells(given: InputTable | None, row: DecidedRow) -> list[tuple[str, str]]:
+    """Return the name and the text of each filled cell of `row` in the input `given`."""
+    # A row that waggle has refused to record may contain a secret.
+    if given is None or (row.status == "failed" and not row.task):
+        return []
+    texts = map(format_cell, given.rows[row.number - 1].cells)
+    return [(name, text) for name, text in zip(given.columns, texts, strict=True) if text.strip()]
+
+
+def search_rows(
+    space: LocalSpace, table: DecidedTable, given: InputTable | None, query: str
+) -> list[DecidedRow]:
+    """Return the row with the number `query`, and those that have all its words.
+
+    A word can be in the row's text, in its answer, or in a cell of the input `given`.
+    """
+    template = RowTemplate(table.question)
+    tasks = list_tasks_by_id(space.refresh_view(), {row.task for row in table.rows})
+    texts = {task.id: template.extract_row_text(load_full_prompt(space, task)) for task in tasks}
+    words = query.casefold().split()
+    found: list[DecidedRow] = []
+    for row in table.rows:
+        parts = [texts.get(row.task, ""), *(text for _, text in list_cells(given, row))]
+        if row.value is not None:
+            parts.append(summarize_answer(row.value))
+        content = "\n".join(parts).casefold()
+        if query.replace(",", "") == str(row.sheet_row or row.number):
+            found.insert(0, row)
+        elif all(word in content for word in words):
+            found.append(row)
+    return found
