@@ -15,6 +15,7 @@ BENCHMARKS = {
     "table-page": ("table_page", "the page of a table with 10,000 rows, beside one with 1,000"),
     "workbooks": ("workbooks", "copying a workbook beside openpyxl, and public workbooks"),
     "routine-cost": ("routine_cost", "a period of a routine, at first and after 2,000 others"),
+    "queue-page": ("queue_page", "the page of the merge queue, with 5 changes and with 50"),
     "fleet": ("fleet", "many workers on one git remote, in simulation"),
     "sandbox": ("sandbox", "the cost of starting a run in each sandbox backend"),
     "services": ("services", "the cost and the isolation of a PostgreSQL server for every run"),

@@ -11,7 +11,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.race.workspace import TEST
 from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
-from tests.support.web.inbox import find_row, press_row_button, unfold_rest
+from tests.support.web.inbox import find_row, press_row_button
 from tests.support.web.races import run_fixing_race
 
 from waggle.core.log.journal import web_url
@@ -115,35 +115,6 @@ def test_candidate_is_applied_and_undone(web_project: WebProject, page: Page) ->
     assert {path: path.read_bytes() for path in web_project.repo_root.glob("*.py")} != before
     web_project.json("apply", "--undo")
     assert {path: path.read_bytes() for path in web_project.repo_root.glob("*.py")} == before
-
-
-@pytest.mark.timeout(900)  # it takes minutes on a loaded machine
-def test_queue_run_is_reviewed_and_landed(web_project: WebProject, page: Page) -> None:
-    before = web_project.git("rev-parse", "main")
-    for name in ("ant", "bee", "cat"):
-        web_project.json("task", "add", f"write {name}.txt")
-    writer = web_project.write_agent(
-        "writer", "import os; open(os.environ['WAGGLE_PROMPT'].split()[1], 'w')"
-    )
-    assert web_project.waggle("work", "--agent", writer, "--test", "true").status == 0
-    page.goto(web_project.start_web_ui())
-    expect(page.locator("#to-land h2")).to_have_text("Ready to land")
-    page.get_by_role("link", name="3 changes for main").click()
-    row = page.locator(".change", has_text="bee.txt")
-    row.locator("summary").click()
-    row.get_by_label("Reason").fill("no bees, please")
-    row.get_by_label("Your passphrase").fill(PASSPHRASE)
-    row.get_by_role("button", name="Reject").click()
-    expect_action_result(page, "Rejected")
-    heading = page.get_by_role("heading", level=1)
-    expect(heading).to_have_text("2 changes would land on main")
-    page.get_by_role("button", name="Land on main").click()
-    expect_action_result(page, "Landed 2 changes")
-    expect(heading).to_have_text("Nothing to land: main is up to date")
-    assert web_project.git("diff", "--name-only", before, "main").split() == ["ant.txt", "cat.txt"]
-    page.get_by_role("link", name="Inbox").click()
-    unfold_rest(page)
-    expect(page.get_by_role("heading", name="Finished")).to_be_visible()
 
 
 def test_fact_conflict_is_resolved_by_keyboard(web_project: WebProject, page: Page) -> None:

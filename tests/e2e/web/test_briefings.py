@@ -12,6 +12,7 @@ from playwright.sync_api import Page, expect
 from tests.conftest import ANN
 from tests.support.queue.queue_scenario import TEST
 from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
+from tests.support.web.sheets import confirm_sheet
 
 from waggle.agents.records.runs import RunPhase
 from waggle.agents.reviews.reviewer import ReviewerVote, record_review
@@ -63,12 +64,13 @@ def test_the_riskiest_change_is_rejected_and_the_rest_lands(
     page.goto(link)
     expect(page.locator("#to-land")).to_contain_text("on them together · 1 with high risk")
     page.get_by_role("link", name="3 changes for main").click()
-    expect(first).to_contain_text(re.compile(r"high risk\s+Double the tax\s+Check: Old inv"))
-    expect(main).not_to_contain_text("test_is_doubled")
+    expect(first).to_contain_text(
+        re.compile(r"Double the tax\s+high risk.*check: Old inv", re.DOTALL)
+    )
     assert_failing_branch_is_not_ready(web_project)
 
-    candidate = first.locator(".id").inner_text()
-    first.get_by_role("link").click()
+    candidate = first.get_attribute("data-read")
+    first.get_by_role("link", name="Double the tax").click()
     expect(page.locator(".briefing")).to_contain_text("I left the rounding alone.")
     assert main.inner_text().count("T.test_is_doubled") == 1
     ran = re.findall(r"(\d+)/\d+ passed", web_project.waggle("show", candidate).out)[0]
@@ -85,7 +87,7 @@ def test_the_riskiest_change_is_rejected_and_the_rest_lands(
 
     page.get_by_role("link", name="Queue", exact=True).click()
     expect(page.locator(".change")).to_have_count(2)
-    page.get_by_role("button", name="Land on main").click()
+    confirm_sheet(page.locator(".landing-bar"), "Land on main")
     expect_action_result(page, "Landed 2 changes")
     assert [name for name in names if "2" in web_project.git("show", f"main:{name}.py")] == [
         "fee",

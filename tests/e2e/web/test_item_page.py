@@ -71,14 +71,13 @@ def test_a_review_shows_its_diff_and_says_what_is_cut(web_project: WebProject, p
     expect(page.locator(".lines .gone", has_text="CENTS = 500")).to_be_visible()
     expect(page.locator(".lines .new", has_text="<b id=injected>")).to_be_visible()
     expect(page.locator(".file-name", has_text="test_price.py")).to_contain_text("edits a test")
-    expect(page.locator(".item .notice")).to_contain_text("2 files are cut short or not shown")
+    expect(page.locator(".item .is-cut")).to_contain_text("2 files are cut short or not shown")
     expect(page.locator(".item")).to_contain_text("Not shown: binary file")
     expect(page.locator(".item-actions summary").first).to_be_in_viewport()
     assert_readable(page)
     page.get_by_role("link", name="7 more changed lines").click()
-    expect(page.locator(".lines .new").last).to_contain_text(f"ITEM_{LINES_MAX + 6}")
+    expect(page.locator(".lines .new", has_text=f"ITEM_{LINES_MAX + 6}")).to_be_visible()
 
-    page.wait_for_load_state()  # the script that handles keys runs after the text is shown
     page.keyboard.press("j")
     page.keyboard.press("a")
     confirm_open_form(page)

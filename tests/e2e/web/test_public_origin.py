@@ -35,7 +35,8 @@ FORWARDED = {
 
 
 def list_page_paths(task: str) -> list[str]:
-    return [path.format(task=task, slot=1, item="0" * 12, name=f"table-{0:012}") for path in PAGES]
+    unknown = {"item": "0" * 12, "candidate": "0" * 12, "name": f"table-{0:012}"}
+    return [path.format(task=task, slot=1, **unknown) for path in PAGES]
 
 
 def read_log(project: WebProject) -> object:

@@ -9,6 +9,7 @@ from playwright.sync_api import Page, expect
 from tests.support.queue.queue_scenario import run_queue
 from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
 from tests.support.web.inbox import find_row, press_row_button
+from tests.support.web.sheets import confirm_sheet
 
 
 @pytest.mark.timeout(900)  # it takes minutes on a loaded machine
@@ -16,9 +17,10 @@ def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page
     tasks = run_queue(web_project)
     link = web_project.start_web_ui()
     page.goto(f"{link}next")
-    expect(page.locator(".land").first).to_contain_text("test_old_bug")
+    expect(page.locator(".tests-state")).to_contain_text("test_old_bug")
     expect(page.locator("main")).not_to_contain_text("All tests pass")
-    expect(page.locator(".change", has_text="add a banner")).to_contain_text("Blocked")
+    expect(page.locator(".change", has_text="add a banner")).to_have_count(0)
+    expect(page.locator(".elsewhere")).to_contain_text("will not land until you have reviewed")
     expect(page.locator(".change", has_text="export as CSV")).to_contain_text("no code change")
     page.goto(f"{link}task/{tasks['greet with hi']}")
     expect(page.locator(".verdicts .diff .gone").last).to_contain_text("'hello'")
@@ -49,7 +51,7 @@ def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page
     page.get_by_role("link", name="6 changes for main").click()
     greeting = page.locator(".change", has=page.get_by_role("link", name="greet with hi"))
     expect(greeting).to_contain_text("by a person")
-    page.get_by_role("button", name="Land on main").click()
+    confirm_sheet(page.locator(".landing-bar"), "Land on main")
     expect_action_result(page, "Landed 6 changes")
     assert "ciao" in web_project.git("show", "main:farewell.py")
     assert "welcome" in web_project.git("show", "main:banner.py")

@@ -49,10 +49,12 @@ def test_land_covers_only_the_candidates_that_were_shown(web_project: WebProject
     current = read_form(client, "land", "/next")
     assert "Landed 2 changes" in client.submit_form(web_project, "land", current)
 
-    candidate = web_project.json("choose")["winner"]["id"]
-    client.submit_form(web_project, "reject", {"results": candidate, "reason": "no"})
+    for _ in range(2):
+        stale = client.get("/next").text
+        client.submit_form(web_project, "reject", {**find_form(stale, "reject"), "reason": "no"})
+    assert CHANGED in client.submit_form(web_project, "land", find_form(stale, "land"))
     reverting = read_form(client, "land", "/next")
-    assert "reverts 1 rejected change" in client.submit_form(web_project, "land", reverting)
+    assert "reverts 2 rejected changes" in client.submit_form(web_project, "land", reverting)
 
 
 def test_answer_does_not_go_to_a_later_question(web_project: WebProject) -> None:
@@ -109,8 +111,9 @@ def test_pages_leave_out_what_needs_a_pull_request(web_project: WebProject) -> N
     web_project.waggle("work", "--agent", writer, "--test", "true")
     client = start_signed_in(web_project)
     assert "1 change for main" in client.get("/").text
-    landing, _, others = client.get("/next").text.partition("2 changes through pull requests")
-    assert "1 change would land" in landing
+    heading, _, cards = client.get("/next").text.partition("</ol></nav>")
+    landing, _, others = cards.partition("2 changes through pull requests")
+    assert "1 change for main" in heading
     assert ("write later.txt" in landing, "write later.txt" in others) == (False, True)
     (item,) = list_items(web_project, "landing")
     page = client.get(f"/item/{item['id']}").text

@@ -14,6 +14,9 @@
   inbox           the heading and the rows of the overview
   header_state    what the header of every page says about the workers
   item_page       one item that needs a person, to which a notification links
+  queue_page      what would land, as one reading
+  change_buttons  the buttons that say no to a change, and their guard
+  candidate_diffs one candidate's diff against its own base
   effect_preview  what an effect will do, or what is known about its last attempt
   task_list_page  the list of all tasks, with its search
   task_groups     the groups of that list, in which a goal is one row

@@ -20,6 +20,7 @@ from waggle.base.unexpected import wrap_unexpected_error
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.named_output import prepare_report
 from waggle.interfaces.web import (
+    candidate_diffs,
     chain_page,
     compare_page,
     form_body,
@@ -28,6 +29,7 @@ from waggle.interfaces.web import (
     live_updates,
     log_page,
     pages,
+    queue_page,
     race_page,
     running_page,
     table_download,
@@ -49,7 +51,8 @@ Page: TypeAlias = Callable[[Context, PageRequest], PageView]
 PAGES: dict[str, Page] = {
     "/": pages.build_overview_page,
     "/item/{item}": item_page.build_item_page,
-    "/next": pages.build_merge_queue_page,
+    "/next": queue_page.build_queue_page,
+    "/diff/{candidate}": candidate_diffs.build_diff_page,
     "/tasks": task_list_page.build_task_list_page,
     "/task/{task}": partial(running_page.add_running_agents, compare_page.build_task_page),
     "/race/{task}": partial(running_page.add_running_agents, race_page.build_race_page),

@@ -31,6 +31,7 @@ from waggle.interfaces.commands.operation import AnyOperation, build_validation_
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.table_lookup import require_table
 from waggle.interfaces.web import new_task_form, table_form
+from waggle.interfaces.web.change_buttons import CHANGE_FIELD, bind_change_request, is_from_worker
 from waggle.interfaces.web.item_forms import (
     FORM_COMMANDS,
     ITEM_COMMANDS,
@@ -85,6 +86,8 @@ class FormAction(Struct, kw_only=True):
     """For `try`: its warnings, and the latest event of each candidate."""
     stop: Callable[[], object] = lambda: None
     """Asks the command to stop."""
+    unsent: str = ""
+    """The text that a person wrote for an agent, to show it again if the form is refused."""
     typed: Mapping[str, str] = {}
     """For `task add`: the fields as they were submitted, to fill the form again if it fails."""
 
@@ -173,11 +176,13 @@ class ActionRunner:
                 self._failed_attempts = 0
             self._actions[key].is_partial = operation.status(result) != 0
             with prepare_report(context):
-                is_retry = has_item and name == "task edit" and "note" in fields
+                has_note = name == "task edit" and "note" in fields
+                is_retry = has_note and (has_item or is_from_worker(context, fields))
                 return [*list_result_lines(operation, result, is_retry=is_retry), *last_notices]
 
         work = run_row_command if table and name == "approve" and not has_item else run_command
         action = self.start_action(key, name, work, writes=operation.writes)
+        action.unsent = "".join([*fields.get("note", ()), *fields.get("reason", ())])
         if name == "task add":
             action.typed = {field: fields.get(field, [""])[0] for field in new_task_form.FIELDS}
         action.ended.wait(RESPONSE_WAIT_S)
@@ -322,6 +327,8 @@ def _apply_form_rules(
     context: Context, command: str, request: Struct, fields: Mapping[str, Sequence[str]]
 ) -> Struct:
     """Return the request to run, after the rules that only the form for `command` has."""
+    if CHANGE_FIELD in fields:
+        return bind_change_request(context, request, fields)
     if command == "task edit" and "shown" in fields:
         return keep_edited_fields(context.space, request, fields)
     if command == "task add":

@@ -32,7 +32,7 @@ FORM_COMMANDS = frozenset(
 """The commands that the web UI has forms for."""
 ITEM_COMMANDS = frozenset({"files restore", "race", "sync", "task take"})
 """The commands that it runs only with the arguments that an item offers."""
-RESERVED_FIELDS = frozenset({"key", "passphrase", "back", "shown", "table", ITEM_FIELD})
+RESERVED_FIELDS = frozenset({"key", "passphrase", "back", "shown", "table", "change", ITEM_FIELD})
 """Form fields that are not command arguments."""
 _SIGNING_COMMANDS = frozenset(
     {
@@ -104,7 +104,7 @@ def build_binding(space: LocalSpace, item: AttentionItem, action: UserAction) ->
     elif action.command == "question" and item.call:
         fields["shown"] = shown.digest_tie_break(item)
     elif action.command == "land":
-        fields["shown"] = shown.digest_landing(item.to_land, item.has_revert)
+        fields["shown"] = shown.digest_item_landing(item)
     return fields
 
 

@@ -11,8 +11,6 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from waggle.agents.records.runs import list_runs
-from waggle.base.errors import WaggleError
-from waggle.base.shared_types import ReviewDiff
 from waggle.base.utils.parsing import decode_json
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes.ballot import BallotCandidate
@@ -22,18 +20,14 @@ from waggle.core.winners import leaderboard
 from waggle.core.winners.task_answers import build_task_answers
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.tasks.listing import task_show
-from waggle.interfaces.web import diff_view, effect_preview
-from waggle.interfaces.web.compare_page import decode_candidate_text
-from waggle.interfaces.web.diff_view import SideBySide
+from waggle.interfaces.web import effect_preview
+from waggle.interfaces.web.candidate_diffs import read_change
 from waggle.interfaces.web.effect_preview import EffectPreview
 from waggle.interfaces.web.inbox import describe_progress
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.task_attempts import list_attempts
-from waggle.testrunner.changes.path_classifier import is_test_path
 from waggle.testrunner.runs import case_store
 from waggle.workqueue.attention.items import AttentionItem, sort_for_inbox
-from waggle.workqueue.decisions.review_diffs import read_review_diff
-from waggle.workqueue.decisions.selection import resolve_candidate_revision
 
 if TYPE_CHECKING:
     from waggle.interfaces.commands.context import Context
@@ -44,19 +38,6 @@ CHANGES_MAX = 4
 UNTRUSTED_CANDIDATES_MAX = 20
 _LATEST = 2**63 - 1
 _CHANGE_KINDS = frozenset({"review", "winner", "objection", "tie"})
-
-
-class ShownChange(Struct, frozen=True, kw_only=True):
-    """A candidate that a button on the page would take."""
-
-    candidate: BallotCandidate
-    diff: SideBySide | None = None
-    """None if the candidate is a text, or if its files cannot be read."""
-    text: str = ""
-    error: str = ""
-    test_paths: frozenset[str] = frozenset()
-    test_diff: ReviewDiff | None = None
-    """The changes to test files, if `diff` leaves some of them out."""
 
 
 class LastFailure(Struct, frozen=True):
@@ -97,7 +78,7 @@ def build_item_page(context: Context, request: PageRequest) -> PageView:
         "replica": context.space.replica,
         "preview": _preview_effect(context, subject, request.attention.facts),
         **_read_device_details(context, subject, request.attention.facts),
-        **(_read_task_details(context, request, subject, task) if task else {}),
+        **(_read_task_details(context, subject, task) if task else {}),
     }
     return PageView(template="item.html", title=item.title, nav="overview", values=values)
 
@@ -110,9 +91,7 @@ def _find_subject(item: AttentionItem, items: Sequence[AttentionItem]) -> Attent
     return next(causes, item)
 
 
-def _read_task_details(
-    context: Context, request: PageRequest, item: AttentionItem, task: Task
-) -> dict[str, object]:
+def _read_task_details(context: Context, item: AttentionItem, task: Task) -> dict[str, object]:
     if item.effect or (item.goal and item.goal.missing):
         return {}
     if item.kind == "task conflict":
@@ -123,7 +102,7 @@ def _read_task_details(
     elif item.kind in _CHANGE_KINDS:
         candidates = _list_offered_candidates(context, item, task)
         shown = candidates[:CHANGES_MAX]
-        details["changes"] = [_read_change(context, request, other) for other in shown]
+        details["changes"] = [read_change(context, other) for other in shown]
         details["more_changes"] = len(candidates) - len(shown)
     elif item.kind == "failed":
         details["failure"] = _read_last_failure(context, task)
@@ -177,36 +156,6 @@ def _list_offered_candidates(
         outcome = leaderboard.rank_candidates(context.space, task.id)
         ids += [candidate.id for candidate in outcome.equals]
     return [lookup.load_candidate(context, name, task.id) for name in dict.fromkeys(ids) if name]
-
-
-def _read_change(context: Context, request: PageRequest, candidate: BallotCandidate) -> ShownChange:
-    """Return the diff of `candidate`, or the part of one file that `request` asks for."""
-    file = None
-    if request.get_query_param("of") == candidate.id:
-        file = request.get_query_int("file", 0, 10**6)
-    try:
-        leaderboard.require_candidate_files(context.space, candidate)
-        commit = resolve_candidate_revision(context.space, candidate)
-        if commit is None:
-            return ShownChange(candidate=candidate, text=decode_candidate_text(candidate))
-        diff = diff_view.build_side_by_side(
-            context.repository.common_dir,
-            candidate.base,
-            (commit, None),
-            file=file,
-            part=request.get_query_int("part", 0, 10**6),
-        )
-    except WaggleError as error:
-        return ShownChange(candidate=candidate, error=f"{error.message}. {error.next_step}")
-    edited = candidate.verdict.edited_tests if candidate.verdict else ()
-    tests = [file for file in diff.files if file.path in edited or is_test_path(file.path)]
-    test_diff = None
-    # A large file must not push a weakened assertion out of sight.
-    if diff.part is None and any(file.is_cut for file in tests):
-        space, repository = context.space, context.repository
-        test_diff = read_review_diff(space, repository, candidate.id, candidate.verdict)
-    test_paths = frozenset(file.path for file in tests)
-    return ShownChange(candidate=candidate, diff=diff, test_paths=test_paths, test_diff=test_diff)
 
 
 def _read_last_failure(context: Context, task: Task) -> LastFailure | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from functools import partial
 
 from msgspec import Struct
@@ -21,17 +21,10 @@ from waggle.core.state.task_stage import (
 from waggle.core.state.tasks import read_latest_edits
 from waggle.core.votes.candidates import RECENT_CANDIDATES
 from waggle.core.votes.track_records import JudgedCandidate, list_recent_candidate_outcomes
-from waggle.core.winners import leaderboard
 from waggle.core.winners.answer_news import list_latest_answers
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.facts.facts import fact_conflicts
 from waggle.interfaces.commands.facts.search import fact_search
-from waggle.interfaces.commands.landing.land import refresh_queue_snapshot
-from waggle.interfaces.commands.landing.output import (
-    QueuedTaskState,
-    build_branch_model,
-    list_unfinished_tasks,
-)
 from waggle.interfaces.commands.members.trust import describe_name, members
 from waggle.interfaces.commands.output.queue_summary import DAY_MS
 from waggle.interfaces.commands.output.table_status import (
@@ -51,13 +44,10 @@ from waggle.interfaces.web.standing_cards import (
 )
 from waggle.interfaces.web.task_cards import TaskCard, list_task_cards
 from waggle.workqueue.attention.worker_states import list_worker_states
-from waggle.workqueue.integration.work_settings import load_settings
 
 ROWS_MAX = 200
 ANSWERED_MAX = 5
 """The overview shows the answers to this many tasks."""
-REPLACEMENTS_MAX = 100
-"""The maximum number of candidates on the integration branch whose runner-up is shown."""
 
 
 def build_overview_page(context: Context, request: PageRequest) -> PageView:
@@ -145,57 +135,6 @@ def _list_finished_cards(context: Context, ids: Iterable[str]) -> list[TaskCard]
         for task in tasks
         if stages[task.id] in FINISHED_STAGES
     ]
-
-
-# --- integration branch --------------------------------------------------------------------------
-
-
-def build_merge_queue_page(context: Context, _request: PageRequest) -> PageView:
-    """Build the page that shows what would land, its test status and its dependencies."""
-    values: dict[str, object] = {"branch": None}
-    if load_settings(context.space.store_dir) is not None:  # otherwise the queue never ran here
-        snapshot = refresh_queue_snapshot(context, "", is_complete=False)
-        integration_branch = build_branch_model(context.space, snapshot)
-        landing = integration_branch
-        if snapshot.local:  # that is another branch, with other files and its own test run
-            landing = build_branch_model(context.space, snapshot.local)
-        taken = {entry.result for entry in landing.results}
-        left_out = [entry for entry in integration_branch.results if entry.result not in taken]
-        results = [*landing.results, *left_out]
-        values = {
-            "branch": integration_branch,
-            "landing": landing,
-            "via_pull_requests": left_out,
-            "titles": {entry.task: entry.title for entry in results},
-            "dependents": _find_dependents(results),
-            "replacements": {
-                entry.task: _find_runner_up_author(context, entry)
-                for entry in results[:REPLACEMENTS_MAX]
-            },
-            "unmerged": list_unfinished_tasks(integration_branch),
-        }
-    return PageView(
-        template="merge_queue.html", title="Merge queue", nav="merge_queue", values=values
-    )
-
-
-def _find_dependents(results: Sequence[QueuedTaskState]) -> Mapping[str, set[str]]:
-    """Return the direct and indirect dependents of each of `results`, which are in merge order."""
-    dependents: dict[str, set[str]] = {entry.task: set() for entry in results}
-    for entry in reversed(results):
-        for dependency in entry.stands_on:
-            dependents[dependency] |= {entry.task, *dependents[entry.task]}
-    return dependents
-
-
-def _find_runner_up_author(context: Context, entry: QueuedTaskState) -> str:
-    """Return the author of the task's next best candidate, or an empty string."""
-    places = [
-        place.candidate for place in leaderboard.rank_candidates(context.space, entry.task).places
-    ]
-    own_content = next((place.result for place in places if place.id == entry.result), None)
-    others = (place for place in places if place.rejected is None and place.result != own_content)
-    return next((place.name for place in others), "")
 
 
 # --- agents and facts ----------------------------------------------------------------------------

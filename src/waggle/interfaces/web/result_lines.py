@@ -12,6 +12,7 @@ from waggle.base.actions import UserAction, format_lines
 from waggle.base.utils.text import join_sentences
 from waggle.interfaces.commands.landing.landed import Landed, format_landing_outcome
 from waggle.interfaces.commands.operation import AnyOperation
+from waggle.interfaces.commands.tasks.edit_text import TaskWritten, format_edited_task
 from waggle.interfaces.web.item_forms import FORM_COMMANDS
 
 if TYPE_CHECKING:
@@ -30,6 +31,8 @@ def list_result_lines(
     lines = operation.show(result)
     if isinstance(result, Landed):  # the Markdown for a pull request would bury the outcome
         lines = format_landing_outcome(result)
+    elif operation.name == "task edit":
+        lines = format_edited_task(cast("TaskWritten", result), with_details=False)
     return list(format_lines(line for line in lines if not _is_on_a_page(line)))
 
 

@@ -21,7 +21,7 @@ from waggle.core.state.effect_tasks import list_current_reports
 from waggle.core.state.tasks import find_task, list_tasks_by_id
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.interfaces.commands.attention.reader import read_attention
-from waggle.interfaces.commands.landing.land import describe_landing
+from waggle.interfaces.commands.landing.land import REVERT_MARK, describe_landing
 from waggle.interfaces.commands.tasks.given_answers import QuestionText, read_question_text
 from waggle.workqueue.attention.items import AttentionItem
 from waggle.workqueue.effects.deployments import list_started_effects
@@ -35,6 +35,7 @@ _SUBJECTS = {
     "answer": "the request for input",
     "approve": "the question",
     "approve several": "one of these changes",
+    "change": "this change",
     "effects approve": "this request",
     "effects resolve": "this effect",
     "land": "the merge queue",
@@ -50,9 +51,17 @@ def digest_subject(subject: Iterable[str]) -> str:
     return hashlib.sha256(msgspec.json.encode(list(subject))).hexdigest()
 
 
-def digest_landing(candidates: Iterable[str], reverts: object) -> str:
-    """Return the `shown` field for landing `candidates`, and a commit that `reverts` others."""
-    return digest_subject(describe_landing(candidates, reverts=bool(reverts)))
+def digest_landing(candidates: Iterable[str], reverted: Iterable[str]) -> str:
+    """Return the `shown` field for landing `candidates`, and reverting those in `reverted`."""
+    return digest_subject(describe_landing(candidates, reverted))
+
+
+def digest_item_landing(item: AttentionItem) -> str:
+    """Return the `shown` field for the landing of `item`, which does not name what it reverts."""
+    subject = describe_landing(item.to_land, ())
+    if item.has_revert:
+        subject.append(REVERT_MARK)
+    return digest_subject(subject)
 
 
 def digest_item(item: AttentionItem) -> str:
@@ -116,6 +125,8 @@ def bind_to_shown(context: Context, command: str, fields: Mapping[str, Sequence[
     shown = fields.get("shown", [""])[0]
 
     def require_shown(subject: Sequence[str]) -> None:
+        if command == "land" and "item" in fields and REVERT_MARK in subject:
+            subject = subject[: subject.index(REVERT_MARK) + 1]  # as in `digest_item_landing`
         if shown and digest_subject(subject) != shown:
             raise build_changed_error(command)
 

@@ -56,7 +56,6 @@ from waggle.interfaces.web.header_state import read_header_state
 from waggle.interfaces.web.race_headline import fails_other_tests
 from waggle.interfaces.web.table_rows import list_choice_labels
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
-from waggle.workqueue.integration.reverts import describe_revert
 from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
@@ -168,7 +167,6 @@ class Site:
             verdict_evidence=verdict_text.format_evidence,
             verdict_counts=verdict_text.format_label_counts,
             list_warnings=list_warnings,
-            describe_revert=describe_revert,
             verdict_key=verdict_text.get_label_key,
             describe_next_actor=describe_next_actor,
             pull_request_labels=list_state_labels,

@@ -76,6 +76,8 @@ from waggle.workqueue.settings.git_policy import requires_signature
 from waggle.workqueue.settings.precedence import load_or_create_work_settings
 
 _ID = re.compile("[0-9a-f]{8,64}")
+REVERT_MARK = "revert"
+"""In `describe_landing`, this comes before the candidates that are reverted."""
 OntoOpt = Annotated[
     str | None,
     opt(
@@ -325,11 +327,11 @@ def _build_empty_report(snapshot: Snapshot) -> Landed:
     )
 
 
-def describe_landing(candidates: Iterable[str], *, reverts: bool) -> list[str]:
-    """Return what a person agrees to by landing `candidates`, for `Context.require_shown`."""
+def describe_landing(candidates: Iterable[str], reverted: Iterable[str]) -> list[str]:
+    """Return what a person agrees to by a landing, for `Context.require_shown`."""
     subject = sorted(candidates)
-    if reverts:
-        subject.append("revert")
+    if taken_out := sorted(reverted):
+        subject += [REVERT_MARK, *taken_out]
     return subject
 
 
@@ -339,7 +341,7 @@ def _take_tested_snapshot(
     def refresh() -> Snapshot:
         snapshot = refresh_queue_snapshot(context, onto).for_landing()
         branch = snapshot.branch
-        context.require_shown(describe_landing(branch.candidates, reverts=bool(branch.reverted)))
+        context.require_shown(describe_landing(branch.candidates, branch.reverted))
         return snapshot
 
     def may_be_behind(tested: str, current: str) -> bool:

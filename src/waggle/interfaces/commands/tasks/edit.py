@@ -457,6 +457,8 @@ def _append_text_edit(
     else:
         changed = [] if before == hash_task_text(space, task) else [task]
         effect = "".join(text_edits.explain_text_changes(context, changed))
+    if body.state == "dropped":
+        effect = join_sentences(effect, text_edits.explain_drop(context, task))
     return replace(_describe_written_task(context, entry, task.id), effect=effect)
 
 

@@ -49,7 +49,9 @@ def format_task_summaries(result: TaskList) -> Iterator[str]:
         yield f"{shorten_id(task.id)}  {task.at}  {count}  {stage}  {sanitize_line(task.title, 70)}"
 
 
-def format_edited_task(result: TaskWritten) -> Iterator[str | UserAction]:
+def format_edited_task(
+    result: TaskWritten, *, with_details: bool = True
+) -> Iterator[str | UserAction]:
     task = result.task
     name = _name_task(result)
     if task.removed:
@@ -58,7 +60,9 @@ def format_edited_task(result: TaskWritten) -> Iterator[str | UserAction]:
         yield f"Gave up {name}. Its state is “dropped”, so no worker will attempt it."
     else:
         yield f"Saved {name}. {_describe_state(result)}"
-        yield f"Details: {', '.join([f'priority {task.priority}', *output.list_annotations(task)])}"
+        if with_details:
+            details = [f"priority {task.priority}", *output.list_annotations(task)]
+            yield f"Details: {', '.join(details)}"
     if result.effect:
         yield result.effect
     yield from _format_warnings(result)

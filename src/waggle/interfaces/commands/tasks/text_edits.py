@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from waggle.base.utils.text import shorten_id
 from waggle.core.state import claims
 from waggle.core.state.task_lists import add_all_dependents
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes import candidates
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.chosen_answers import AnswerReader
+from waggle.core.winners.representatives import find_landed_candidate
 from waggle.interfaces.commands import unsent_writes
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
@@ -52,6 +54,17 @@ def explain_text_changes(context: Context, tasks: Sequence[Task]) -> list[str]:
 
     effects = (explain_text_change(space, task, holders[task.id]) for task in worked_on)
     return list(filter(None, effects))
+
+
+def explain_drop(context: Context, task: Task) -> str:
+    """Return a warning if dropping `task` comes too late to keep its change out, or else ""."""
+    landed = find_landed_candidate(context.space, task.id)
+    if landed is None:
+        return ""
+    return (
+        "Its change has already landed, and dropping the task does not revert it. To revert it, "
+        f"run `waggle reject {shorten_id(landed)} --reason TEXT`."
+    )
 
 
 def has_worker(context: Context) -> bool | None:

@@ -82,7 +82,23 @@ for (const selectAll of queryAll("[data-selects]")) {
 // Reload when the submitted form's action ends, unless that would discard the user's input.
 const submitted = new URLSearchParams(location.search).get("action");
 let edited = false;
-document.addEventListener("input", () => (edited = true));
+document.addEventListener("input", ({ target }) => (edited ||= !target.closest(".read")));
+
+// Load a folded diff, or more of one of its files, in place of the link to it.
+document.addEventListener("click", async (event) => {
+  const link = event.target.closest("a[data-loads]");
+  if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  if (link.ariaBusy) return;
+  link.ariaBusy = "true";
+  const selector = link.dataset.loads === "diff" ? ".whole-diff" : ".diff-file";
+  const text = await fetch(link.href).then((response) => response.text()).catch(() => "");
+  const fresh = new DOMParser().parseFromString(text, "text/html").querySelector(selector);
+  link.ariaBusy = null;
+  if (!fresh) location.assign(link.href); // that page says what went wrong
+  else if (link.dataset.loads === "part") link.replaceWith(...queryAll(":scope > :not(.file-name)", fresh));
+  else link.closest(selector).replaceWith(fresh);
+});
 
 // Show a test cell's tooltip text immediately. The arrow keys move through the cells of a row.
 const selectCell = (cell) => {

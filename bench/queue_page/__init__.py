@@ -1,0 +1,1 @@
+"""What the page of the merge queue costs with few changes and with many."""

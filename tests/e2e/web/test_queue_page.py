@@ -1,0 +1,193 @@
+"""The page of the merge queue in a real browser: one reading, and every way to say no."""
+
+from __future__ import annotations
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Browser, Locator, Page, expect
+from tests.support.web.fixtures import WAIT_TIMEOUT_MS, WebProject, expect_action_result
+from tests.support.web.inbox import unfold_rest
+from tests.support.web.public import find_form, list_forms, start_signed_in
+from tests.support.web.sheets import confirm_sheet, open_sheet, submit_sheet
+
+from waggle.interfaces.web.diff_view import PART_LINES
+
+LONG_LINES = PART_LINES + 5
+WRITER = f"""\
+import os, re
+prompt = os.environ["WAGGLE_PROMPT"]
+name = re.search(r"write (\\w+)", prompt)[1]
+lines = [f"<b>{{name}}</b>", *dict.fromkeys(re.findall(r"add the word (\\w+)", prompt))]
+if name == "long":
+    lines = [f"line {{number}}" for number in range({LONG_LINES})]
+open(f"{{name}}.txt", "w").write("\\n".join(lines) + "\\n")
+"""
+REVIEWER = """\
+import sys
+risk = "high" if "b/wasp.txt" in sys.stdin.read() else "low"
+print(f"It works.\\nRISK: {risk}\\nAPPROVE")
+"""
+
+
+def add_task(project: WebProject, name: str, *options: str) -> str:
+    return project.json("task", "add", f"write {name}", *options)["task"]["id"]
+
+
+def run_worker(project: WebProject) -> None:
+    writer = project.write_agent("writer", WRITER)
+    reviewer = project.write_agent("critic", REVIEWER)
+    project.waggle("work", "--agent", writer, "--reviewer", reviewer, "--test", "true")
+
+
+def find_card(page: Page, title: str) -> Locator:
+    return page.locator(".change", has=page.get_by_role("link", name=title, exact=True))
+
+
+def list_files(project: WebProject) -> list[str]:
+    names = project.git("ls-tree", "--name-only", "main").split()
+    return [name.removesuffix(".txt") for name in names if name.endswith(".txt")]
+
+
+def reload_after_action(project: WebProject, page: Page) -> None:
+    """Reload as the link "Refresh" does, because no script notices the action's end."""
+    page.wait_for_url("**action=*")
+    assert project.wait_for_action(page.url.partition("action=")[2]).startswith("done")
+    page.goto(page.url.partition("?")[0])
+
+
+@pytest.mark.timeout(900)  # it takes minutes on a loaded machine
+def test_eight_changes_are_read_and_landed_in_three_page_loads(
+    web_project: WebProject, page: Page
+) -> None:
+    names = ["ant", "bee", "cat", "dog", "eel", "fox", "long", "wasp"]
+    for name in names:
+        add_task(web_project, name)
+    run_worker(web_project)
+    link = web_project.start_web_ui()
+    loads: list[Page] = []
+    page.on("load", lambda loaded: loads.append(loaded))  # noqa: PLW0108 - it sets an attribute
+    page.goto(f"{link}next")
+    expect(page.locator(".change h2").first).to_have_text("write wasp")
+    # Later changes were made on top of earlier ones, and still show only their own file.
+    for name in ("ant", "fox", "wasp"):
+        expect(find_card(page, f"write {name}").locator(".text")).to_have_text(f"<b>{name}</b>")
+    assert Axe().run(page).violations_count == 0
+
+    long = find_card(page, "write long")
+    expect(long.locator(".new")).to_have_count(0)
+    long.get_by_role("link", name="Show the diff").click()
+    long.get_by_role("link", name="more changed lines").click()
+    expect(long.locator(".new")).to_have_count(PART_LINES)
+    long.get_by_role("link", name="more changed lines").click()
+    expect(long.locator(".new")).to_have_count(LONG_LINES)
+
+    bar = page.locator(".landing-bar")
+    form = open_sheet(bar, "Land on main")
+    expect(form.locator("[data-unread]")).to_contain_text("write wasp")
+    form.get_by_role("button", name="Cancel").click()
+    page.locator(".change").first.focus()
+    for _ in names:
+        page.keyboard.press("x")
+    expect(bar).to_contain_text("8 of 8 read")
+    other_tab = page.context.new_page()
+    other_tab.goto(page.url)
+    expect(other_tab.locator("#read-count")).to_have_text("8 of 8 read")
+    other_tab.close()
+    form = open_sheet(bar, "Land on main")
+    expect(form.locator("[data-unread]")).to_be_hidden()
+    submit_sheet(form)
+    expect_action_result(page, "Landed 8 changes")
+    assert len(loads) <= 3
+    assert list_files(web_project) == names
+    page.get_by_role("link", name="Inbox").click()
+    unfold_rest(page)
+    expect(page.get_by_role("heading", name="Finished")).to_be_visible()
+
+
+@pytest.mark.timeout(900)
+def test_a_phone_without_scripts_says_no_in_every_way(
+    web_project: WebProject, chromium: Browser
+) -> None:
+    ant = add_task(web_project, "ant")
+    add_task(web_project, "bee", "--depends", ant)
+    cat = add_task(web_project, "cat")
+    web_project.json("task", "edit", cat, "--note", "add the word soft", "--as", "colleague")
+    run_worker(web_project)
+    size = {"width": 390, "height": 844}
+    with chromium.new_context(viewport=size, is_mobile=True, java_script_enabled=False) as context:
+        context.set_default_timeout(WAIT_TIMEOUT_MS)
+        page = context.new_page()
+        page.goto(f"{web_project.start_web_ui()}next")
+        heading = page.get_by_role("heading", level=1)
+
+        form = open_sheet(find_card(page, "write ant"), "Drop")
+        expect(form).to_contain_text("write bee depends on it")
+        submit_sheet(form)
+        reload_after_action(web_project, page)
+        expect(heading).to_have_text("1 change for main")
+        page.locator(".dropped").get_by_role("button", name="Undo").click()
+        reload_after_action(web_project, page)
+        expect(heading).to_have_text("3 changes for main")
+
+        confirm_sheet(find_card(page, "write cat"), "Ask for changes", "add the word black")
+        reload_after_action(web_project, page)
+        expect(page.locator(".sent-back")).to_contain_text("write cat stays out of main")
+        confirm_sheet(page.locator(".lead"), "Pause")
+        reload_after_action(web_project, page)
+        confirm_sheet(page.locator(".landing-bar"), "Land on main")
+        reload_after_action(web_project, page)
+        assert list_files(web_project) == ["ant", "bee"]
+        confirm_sheet(page.locator("#pause"), "Resume")
+        reload_after_action(web_project, page)
+
+        run_worker(web_project)
+        page.reload()
+        revision = find_card(page, "write cat")
+        expect(revision.locator(".requests")).to_contain_text("add the word black")
+        expect(revision.locator(".new .text")).to_have_text(["<b>cat</b>", "soft", "black"])
+        assert web_project.json("task", "show", cat)["conflicts"] == []
+
+        page.locator("#landed > summary").click()
+        landed = page.locator("#landed .strip", has=page.get_by_role("link", name="write bee"))
+        confirm_sheet(landed, "Revert", "It stings.")
+        reload_after_action(web_project, page)
+        revert = find_card(page, "Revert “write bee”")
+        expect(revert).to_contain_text("It stings.")
+        expect(revert.locator(".gone .text")).to_have_text("<b>bee</b>")
+        expect(page.locator(".landing-bar form")).to_contain_text("This reverts write bee")
+        confirm_sheet(revert, "Keep it on main")
+        reload_after_action(web_project, page)
+        expect(heading).to_have_text("1 change for main")
+
+
+def test_a_button_does_nothing_once_its_change_has_changed(web_project: WebProject) -> None:
+    task = add_task(web_project, "ant")
+    run_worker(web_project)
+    client = start_signed_in(web_project)
+
+    def read_buttons() -> list[dict[str, str]]:
+        forms = list_forms(client.get("/next").text)
+        return [fields for name, fields in forms if name == "task edit"]
+
+    def submit(command: str, fields: dict[str, str]) -> str:
+        return client.submit_form(web_project, command, fields)
+
+    ask, drop = read_buttons()
+    assert "the request is empty" in submit("task edit", {**ask, "note": " "})
+    assert submit("task edit", {**ask, "note": "add the word red"}).startswith("done")
+    run_worker(web_project)
+    assert "has changed since the page" in submit("task edit", drop)
+
+    ask, drop = read_buttons()
+    web_project.json("land")
+    assert "has landed since" in submit("task edit", drop)
+    assert "has landed since" in submit("task edit", {**ask, "note": "add the word late"})
+    assert web_project.json("task", "show", task)["note"] == "add the word red"
+    assert "does not revert it" in web_project.waggle("task", "edit", task, "--state=dropped").out
+
+    revert = {**find_form(client.get("/next").text, "reject"), "reason": "no"}
+    assert submit("reject", revert).startswith("done")
+    html = client.get("/next").text
+    assert submit("land", find_form(html, "land")).startswith("done")
+    assert "is no longer on main" in submit("approve", find_form(html, "approve"))
+    assert list_files(web_project) == []
