@@ -10,6 +10,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 import pytest
+from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 from tests.support.race.workspace import BUG, FIX
 from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
@@ -212,3 +213,49 @@ def test_selected_candidate_is_applied_and_undone(
     assert (
         "reason: a value is required" in web_project.post("reject", {"key": "k2", "of": task}).text
     )
+
+
+RETRYING_AGENT = """
+import os
+prompt = os.environ["WAGGLE_PROMPT"]
+if prompt.startswith("Other"):
+    open("other.txt", "w").write("another task\\n")
+    open("calc.py", "a").write("# another task\\n")
+else:
+    value = "retry" if "rejected" in prompt else "first"
+    open("own.txt", "w").write(value)
+    text = open("calc.py").read()
+    open("calc.py", "w").write(f"# {value}\\n{text}")
+"""
+
+
+def test_a_retry_shows_its_request_and_no_change_of_other_tasks(
+    web_project: WebProject, page: Page
+) -> None:
+    agent = web_project.write_agent("ant", RETRYING_AGENT)
+
+    def work() -> str:
+        web_project.waggle("work", "--agent", agent, "--test", "true")
+        return web_project.json("status")["attention"][0]["candidate"]
+
+    task = web_project.json("task", "add", "Own", "--review")["task"]["id"]
+    web_project.json("task", "add", "Other")
+    first = work()
+    web_project.json("land")
+    url = web_project.start_web_ui()
+    web_project.submit_form("reject", of=first, reason=HOSTILE[:-1], passphrase=PASSPHRASE)
+    retry = work()
+
+    page.goto(f"{url}task/{task}")
+    expect(page.locator(".requests blockquote")).to_have_text(HOSTILE[:-1])
+    # The two have changed different versions of calc.py, which therefore cannot be aligned.
+    expect(page.locator(".file .path b")).to_have_text(["calc.py", "calc.py", "own.txt"])
+    expect(page.locator(".code .l.new")).to_have_text(["+# retry", "+retry"])
+    expect(page.locator(".code .r.new")).to_have_text(["+# first", "+first"])
+    assert Axe().run(page).violations_count == 0
+    page.locator(".code .r.new a").first.click()
+    expect(page.locator("#remark [name=result]")).to_have_value(first)
+
+    lines = web_project.waggle("diff", retry, first).out.splitlines()
+    added = [line for line in lines if re.match(r"[+][^+]", line)]
+    assert added == ["+# retry", "+retry", "+# first", "+first"]

@@ -490,8 +490,9 @@ def _build_side_by_side(
             )
         return diff_view.build_side_by_side(
             context.repository.common_dir,
-            left.base if {row.base for row in pair} == {left.base} else task.body.base,
+            left.base,
             (left.commit or "", right.commit if right else None),
+            right_base=pair[-1].base,
             file=request.get_query_int("file", 0, 10**6)
             if request.get_query_param("file")
             else None,

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import groupby
 
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 from msgspec.structs import replace
 
 from waggle.base.git.locate import Repository
@@ -176,6 +176,13 @@ class SideBySide(Struct, frozen=True, kw_only=True):
     part: int | None = None
     """The part that is shown, in the single-file view."""
 
+    @property
+    def contested_paths(self) -> list[str]:
+        """The files that both candidates change, but not in the same way."""
+        different = [file for file in self.files if not file.is_same]
+        right_paths = {file.path for file in different if file.right}
+        return [file.path for file in different if file.left and file.path in right_paths]
+
 
 @lru_cache(8)
 def build_side_by_side(
@@ -183,16 +190,25 @@ def build_side_by_side(
     base: str | None,
     commits: tuple[str, str | None],
     *,
+    right_base: str | UnsetType | None = UNSET,
     file: int | None = None,
     part: int = 0,
 ) -> SideBySide:
-    """Compare one or two candidates with their base, or show one part of a single file."""
-    sides = [read_changed_files(git_dir, base, item) if item else {} for item in commits]
-    paths = dict.fromkeys([*sides[0], *sides[1]])
-    pairs = [(sides[0].get(path), sides[1].get(path)) for path in paths]
-    sensitive = _find_sensitive_files(git_dir, base, commits)
-    files = [_build_compared_file(pair, sensitive) for pair in pairs]
-    files.sort(key=_compute_review_priority_key, reverse=True)
+    """Compare one or two candidates with their base, or show one part of a single file.
+
+    `right_base` is the base of the second candidate, if that is not `base`.
+    """
+    bases = (base, base if right_base is UNSET else right_base)
+    sides: list[Mapping[str, CandidateFileChange]] = [{}, {}]
+    sensitive: dict[str, str] = {}
+    for side, commit in enumerate(commits):
+        if commit:
+            sides[side] = read_changed_files(git_dir, bases[side], commit)
+            sensitive |= _find_sensitive_files(git_dir, bases[side], commit)
+    files = [_build_compared_file(pair, sensitive) for pair in _pair_changes(*sides)]
+    # The two entries of one file stay together.
+    priorities = {item.path: _compute_review_priority_key(item) for item in files}
+    files.sort(key=lambda item: priorities[item.path], reverse=True)
     files = [replace(item, n=n) for n, item in enumerate(files)]
     if file is not None:
         skip, max_lines = part * PART_LINES, PART_LINES
@@ -202,6 +218,19 @@ def build_side_by_side(
         return SideBySide(files=item, part=part)
     first = _attach_hunks(git_dir, files[:FILES_MAX], 0, LINES_MAX, PAGE_LINES_MAX, CHARS_MAX)
     return SideBySide(files=[*first, *files[FILES_MAX:]])
+
+
+def _pair_changes(
+    left: Mapping[str, CandidateFileChange], right: Mapping[str, CandidateFileChange]
+) -> Iterator[tuple[CandidateFileChange | None, CandidateFileChange | None]]:
+    """Yield both sides' changes to each file."""
+    for path in dict.fromkeys([*left, *right]):
+        if path in left and path in right and left[path].old_blob != right[path].old_blob:
+            # Edits of different versions of a file have no lines on which they could be aligned.
+            yield left[path], None
+            yield None, right[path]
+        else:
+            yield left.get(path), right.get(path)
 
 
 def _build_compared_file(
@@ -217,14 +246,9 @@ def _build_compared_file(
 
 
 @lru_cache(8)
-def _find_sensitive_files(
-    git_dir: str, base: str | None, commits: tuple[str, str | None]
-) -> Mapping[str, str]:
-    repository = Repository(git_dir, None)
-    per_commit = (
-        find_sensitive_files_in_commit(repository, base, item) for item in commits if item
-    )
-    return {item.path: item.why for sensitive_files in per_commit for item in sensitive_files}
+def _find_sensitive_files(git_dir: str, base: str | None, commit: str) -> Mapping[str, str]:
+    sensitive = find_sensitive_files_in_commit(Repository(git_dir, None), base, commit)
+    return {item.path: item.why for item in sensitive}
 
 
 def _compute_review_priority_key(file: ComparedFile) -> tuple[bool, bool, float]:
