@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.clock import timestamp_to_millis
@@ -44,7 +45,8 @@ class UnrunCommit(Struct, frozen=True):
 class RunHistory(Struct, frozen=True, kw_only=True):
     """How a commit differs from the one on which an effect last succeeded."""
 
-    last_run_ms: int
+    last_run_ms: int | None
+    """None if the log shows no earlier success, so that every commit is new."""
     commits: Sequence[UnrunCommit] | None = None
     """Newest first; None if this clone lacks one of the two commits."""
     omitted: int = 0
@@ -65,7 +67,7 @@ class EffectPreview(Struct, frozen=True, kw_only=True):
     """The other devices that have reported on it, each of which has its own command."""
     commit: str | None = None
     history: RunHistory | None = None
-    """None if the log shows no earlier success."""
+    """None if it has no `commit`."""
     test_runs: Sequence[TreeTestResult] = ()
     attempt: LoggedAttempt | None = None
     given_answers: Sequence[EffectAnswer] | None = ()
@@ -160,31 +162,33 @@ def _find_commit(space: LocalSpace, effect: EffectTask) -> str | None:
     return None
 
 
-def _read_history(space: LocalSpace, effect: EffectTask, commit: str) -> RunHistory | None:
+def _read_history(space: LocalSpace, effect: EffectTask, commit: str) -> RunHistory:
     successes = [
         start
         for start, is_done in list_started_effects(space)
         if is_done and start.body.offer == effect.offer
     ]
+    git = open_common_git(space.repository)
+    new = git.find_commit(commit)
     if not successes:
-        return None
+        return _list_commits(space, new) if new else RunHistory(last_run_ms=None)
     last = max(successes, key=lambda start: start.at)
     last_run_ms = timestamp_to_millis(last.at)
-    git = open_common_git(space.repository)
     old = git.find_commit(last.body.commit) if last.body.commit else ""
-    new = git.find_commit(commit)
     if not old or not new:
         return RunHistory(last_run_ms=last_run_ms)
+    dropped = int(git.run_text("rev-list", "--no-merges", "--count", f"{new}..{old}", "--"))
+    return replace(_list_commits(space, f"{old}..{new}"), last_run_ms=last_run_ms, dropped=dropped)
+
+
+def _list_commits(space: LocalSpace, revisions: str) -> RunHistory:
+    """Return the newest commits of the range `revisions`, and count the others."""
+    git = open_common_git(space.repository)
     options = ("--no-merges", "--no-commit-header", "--format=%x00%B", f"-n{COMMITS_MAX}")
-    messages = git.run_text("rev-list", *options, f"{old}..{new}", "--").split("\0")[1:]
-    counts = git.run_text("rev-list", "--no-merges", "--left-right", "--count", f"{old}...{new}")
-    dropped, added = map(int, counts.split())
-    return RunHistory(
-        last_run_ms=last_run_ms,
-        commits=[_describe_commit(space, message) for message in messages],
-        omitted=added - len(messages),
-        dropped=dropped,
-    )
+    messages = git.run_text("rev-list", *options, revisions, "--").split("\0")[1:]
+    total = int(git.run_text("rev-list", "--no-merges", "--count", revisions, "--"))
+    commits = [_describe_commit(space, message) for message in messages]
+    return RunHistory(last_run_ms=None, commits=commits, omitted=total - len(commits))
 
 
 def _describe_commit(space: LocalSpace, message: str) -> UnrunCommit:
