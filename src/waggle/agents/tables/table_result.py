@@ -224,6 +224,8 @@ class TableSummary(Model, frozen=True, kw_only=True):
     scored_field: str = ""
     """The one field that the scores and `estimate` measure, if other fields count too."""
     spot_checks: SpotChecks = SpotChecks()
+    replaced_by: str = ""
+    """The table that has since written its last output. Only `status` and `cost` look for that."""
     this_run: RunCost | None = None
     """None unless this is the result of a run."""
     remaining: CostEstimate | None = None

@@ -14,7 +14,6 @@ from msgspec import Struct
 
 from waggle.agents.races.running import format_usage
 from waggle.agents.tables.input_rows import InputTable
-from waggle.agents.tables.output_history import load_places
 from waggle.agents.tables.spot_checks import CHECKS_MIN
 from waggle.agents.tables.table_reader import read_last_run_ms
 from waggle.agents.tables.table_result import AgentScore, DecidedRow, TableSummary
@@ -29,7 +28,10 @@ from waggle.core.votes.typed_answers import list_allowed_values
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output import table_status
 from waggle.interfaces.commands.output.spot_check_text import describe_spot_checks
-from waggle.interfaces.commands.table_lookup import find_table_stores, require_table
+from waggle.interfaces.commands.table_lookup import (
+    find_later_tables,
+    require_table,
+)
 from waggle.interfaces.web import shown, table_fields, table_lists, table_rows
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.table_download import list_download_names
@@ -204,20 +206,6 @@ def _describe_score(table: TableSummary, agent: AgentScore) -> tuple[str, str, s
     return agent.name, score, " · ".join(filter(None, notes))
 
 
-def _find_later_table(context: Context, name: str) -> tuple[str, str]:
-    """Return the table that has replaced the latest output of `name` and its path, or twice ""."""
-    files = {table: load_places(store).files for table, store in find_table_stores(context).items()}
-    own = files.get(name)
-    if not own:
-        return "", ""
-    path = max(own, key=lambda path: own[path].at_ms)
-    times = {table: written[path].at_ms for table, written in files.items() if path in written}
-    latest = max(times, key=lambda table: times[table])
-    if times[latest] == times[name]:
-        return "", ""
-    return latest, path
-
-
 def _describe_checks(table: TableSummary) -> dict[str, str]:
     """Return the progress of the spot checks, up to the number that gives a first result."""
     checks = table.spot_checks
@@ -257,7 +245,7 @@ def _format_numbers(context: Context, lists: RowLists) -> dict[str, str]:
         **{f"review-{name}": text for name, text in _describe_review(lists).items()},
         **{f"checks-{name}": text for name, text in _describe_checks(table).items()},
     }
-    later_table, path = _find_later_table(context, table.name)
+    later_table, path = find_later_tables(context).get(table.name, ("", ""))
     replaced = ""
     if later_table:
         replaced = (

@@ -24,7 +24,7 @@ from waggle.agents.tables.table_reader import read_table, read_table_summary, su
 from waggle.agents.tables.table_report import list_rows_to_review
 from waggle.base.utils import local_files
 from waggle.core.winners import chosen_answers
-from waggle.interfaces.commands.output.table_status import format_tables
+from waggle.interfaces.commands.output.table_status import format_tables, needs_person
 from waggle.interfaces.commands.race.table_output import format_table_summary
 
 MODELS = ("one", "two", "three")
@@ -549,6 +549,21 @@ def test_an_earlier_file_is_named_until_its_rows_are_settled(space, top):
     assert "jan.csv" in "".join(format_tables(space.status().tables))
     space.approve(january.rows[0].task, text="sales")
     assert space.status().tables[0].earlier_inputs == ()
+
+
+@pytest.mark.filterwarnings("ignore:waggle saved a copy")
+def test_a_replaced_table_needs_nobody_until_it_is_run_again(space, top):
+    agents = Panel(lambda name, _row: name).get_agents("ab")
+
+    def list_waiting():
+        return {table.name for table in space.status().tables if needs_person(table)}
+
+    old = decide(space, build_rows(1), agents, out=top / "out.csv")
+    new = decide(space, build_rows(1), agents, out=top / "out.csv", key="second-try")
+    assert [table.replaced_by for table in space.status().tables] == ["", new.name]
+    assert list_waiting() == {new.name}
+    decide(space, build_rows(2), agents)
+    assert list_waiting() == {old.name, new.name}
 
 
 def test_an_earlier_file_with_rows_that_were_never_asked_is_named(space, top):

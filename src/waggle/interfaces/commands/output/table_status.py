@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 
+from msgspec.structs import replace
+
 from waggle.agents.tables.table_result import AccuracyEstimate, AgentScore, TableSummary
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.table_lookup import list_tables
+from waggle.interfaces.commands.table_lookup import find_later_tables, list_tables
 
 TABLES_SHOWN_MAX = 5
 CLASSES_SHOWN_MAX = 12
@@ -22,8 +24,12 @@ _TO_ASK_AGAIN = (
 
 def list_table_summaries(context: Context) -> tuple[TableSummary, ...]:
     """Return the tables that have been run here, those that need a person first."""
+    names = list_tables(context)
+    if not names:
+        return ()
+    later_tables = find_later_tables(context)
     summaries = []
-    for name in list_tables(context):
+    for name in names:
         from waggle.agents.tables.table_reader import read_table_summary  # few projects need it
 
         try:
@@ -37,14 +43,20 @@ def list_table_summaries(context: Context) -> tuple[TableSummary, ...]:
             )
             continue
         if summary:
-            summaries.append(summary)
-    summaries.sort(key=lambda item: (not needs_person(item), item.is_complete, item.source))
-    return tuple(summaries)
+            later_table, _ = later_tables.get(name, ("", ""))
+            summaries.append(replace(summary, replaced_by=later_table))
+    return tuple(sorted(summaries, key=_get_rank))
+
+
+def _get_rank(table: TableSummary) -> tuple[bool, bool, bool, str]:
+    return not needs_person(table), bool(table.replaced_by), table.is_complete, table.source
 
 
 def needs_person(table: TableSummary) -> bool:
     """Return whether `table` has an open row or a decision in doubt, also in an earlier file."""
-    return bool(table.counts["open"] or table.ignored_decisions or table.earlier_inputs)
+    # An answer to a row of a replaced table would not reach its output.
+    has_open_rows = table.counts["open"] and not table.replaced_by
+    return bool(has_open_rows or table.ignored_decisions or table.earlier_inputs)
 
 
 def format_row_counts(table: TableSummary) -> str:
@@ -59,7 +71,9 @@ def format_row_counts(table: TableSummary) -> str:
 def format_tables(tables: Sequence[TableSummary]) -> Iterator[str]:
     for table in tables[:TABLES_SHOWN_MAX]:
         yield f"{table.name} {sanitize_line(table.source, 24)}: {format_row_counts(table)}"
-        if table.counts["open"]:
+        if table.replaced_by:
+            yield f"  This table was replaced: {table.replaced_by} has since written its output."
+        elif table.counts["open"]:
             yield "  To choose the answers for the open rows, run `waggle web`."
         for sentence in (*table.ignored_decisions, *table.earlier_inputs):
             yield f"  ! {sentence}"
