@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from tests.support.item_causes import list_items, offer_effect
 from tests.support.web.fixtures import WebProject
 from tests.support.web.public import find_form, list_forms, start_signed_in
@@ -17,8 +19,8 @@ def test_an_approval_can_be_withdrawn_until_the_effect_starts(web_project: WebPr
         return client.submit_form(web_project, "effects approve", fields)
 
     def approve_in_inbox() -> None:
-        (item,) = list_items(web_project)
-        page = client.get(f"/item/{item['id']}").text
+        (path,) = re.findall(r'href="(/item/\w+)"', client.get("/").text)
+        page = client.get(path).text
         assert "is approved" in decide(find_form(page, "effects approve"))
 
     approve_in_inbox()

@@ -126,17 +126,27 @@ def test_a_deployment_shows_its_command_and_what_is_new(
 ) -> None:
     run = ["env", "DEPLOY_TOKEN=hunter2hunter2", "true", "production"]
     web_project.write({".git/waggle/effects.toml": f"[deploy]\nrun = {json.dumps(run)}\n"})
+    for number in range(6):
+        web_project.git("commit", "-q", "--allow-empty", "-m", f"Write note {number}")
     web_project.json("ledger", "init")
     web_project.json("task", "add", "Deploy", "--assignee", "deploy")
     web_project.waggle("work")
     open_item(web_project, page, "effect")
     expect(page.locator(".box pre")).to_contain_text("true production")
     assert "hunter2" not in page.content()
-    expect(page.locator(".item")).to_contain_text(
-        "no record that this effect has ever run successfully"
-    )
+    expect(page.locator(".box .row").first).to_contain_text("Write note 5")
+    expect(page.get_by_text("Write note 0")).to_be_hidden()
+    page.locator(".older > summary").click()
+    expect(page.get_by_text("Write note 0")).to_be_visible()
     expect(page.locator(".item")).to_contain_text("No test run is recorded")
-    press_button(page, "Approve")
+    press_button(page, "Deny")
+    expect_action_result(page, "is denied")
+    expect(page.locator("h1")).to_have_text("Your inbox is empty")
+    page.locator("#denied").get_by_role("link", name="Deploy").click()
+    page.get_by_role("link", name="Open the task's page").click()
+    page.get_by_role("link", name="Reconsider").click()
+    assert Axe().run(page).violations_count == 0
+    press_button(page, "Approve after all")
     expect_action_result(page, "“Deploy” (request ")
     expect_action_result(page, "is approved")
     web_project.stop_web_ui()

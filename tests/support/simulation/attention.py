@@ -46,8 +46,11 @@ def check_list(world: World, space: Space, *, has_running_worker: bool) -> None:
     # One task of a step stands for the others.
     listed = {tasks[item.task].title for item in status.attention if item.task in tasks}
     next_actors = {task: actor.who for actor in status.next_actors for task in actor.tasks}
+    needed = {other.id for task in tasks.values() if task.id in next_actors for other in task.waits}
     for task in tasks.values():
-        if task.stage in WAITS_FOR_PERSON and not has_running_worker:
+        # A denial needs nobody, unless other tasks wait for its effect.
+        is_settled = task.stage == "refused" and task.id not in needed
+        if task.stage in WAITS_FOR_PERSON and not (has_running_worker or is_settled):
             is_fine = task.title in listed or _is_question_of_remote_worker(space, task)
             oracle.require("listed", is_fine, f"{task.title}: {task.stage}")
         if task.stage not in FINISHED | {"conflict"}:

@@ -73,6 +73,8 @@ def _iter_line_parts(item: AttentionItem) -> Iterator[str]:
     """Yield what a row says after its label and risk. Only an agent's words are shortened."""
     if item.blocks and item.task:
         yield f"blocks {format_count(item.blocks, 'task')}"
+    for skip in item.skipped_routines:
+        yield f"the routine “{skip.name}” has skipped {format_count(skip.periods, 'run')}"
     if item.kind == "review" and format_line_counts(item.briefing):
         yield format_line_counts(item.briefing).replace("-", "\N{MINUS SIGN}")
     review = item.briefing.review

@@ -5,7 +5,7 @@ It shows what is being decided. The buttons come from the item's actions; see it
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
@@ -28,6 +28,7 @@ from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.task_attempts import list_attempts
 from waggle.testrunner.runs import case_store
 from waggle.workqueue.attention.items import AttentionItem, sort_for_inbox
+from waggle.workqueue.attention.rule import list_denied_items
 
 if TYPE_CHECKING:
     from waggle.interfaces.commands.context import Context
@@ -57,7 +58,8 @@ class _EntryKind(Struct, frozen=True):
 def build_item_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of an item, or one that says that it no longer waits."""
     items = sort_for_inbox(request.attention.items)
-    item = next((item for item in items if item.id == request.path["item"]), None)
+    known = (*items, *list_denied_items(request.attention.facts))
+    item = next((item for item in known if item.id == request.path["item"]), None)
     if item is None:
         return PageView(
             template="item_gone.html",
@@ -66,29 +68,19 @@ def build_item_page(context: Context, request: PageRequest) -> PageView:
             status=404,
             values={"items": items, "progress": describe_progress(request.attention.next_actors)},
         )
-    subject = _find_subject(item, items)
-    tasks = list_tasks_by_id(context.space.refresh_view(), [subject.task or ""])
+    tasks = list_tasks_by_id(context.space.refresh_view(), [item.task or ""])
     task = tasks[0] if tasks else None
     values = {
         "entry": item,
-        "subject": subject,
         "items": items,
-        "position": items.index(item),
+        "position": items.index(item) if item in items else None,
         "task": task,
         "replica": context.space.replica,
-        "preview": _preview_effect(context, subject, request.attention.facts),
-        **_read_device_details(context, subject, request.attention.facts),
-        **(_read_task_details(context, subject, task) if task else {}),
+        "preview": _preview_effect(context, item, request.attention.facts),
+        **_read_device_details(context, item, request.attention.facts),
+        **(_read_task_details(context, item, task) if task else {}),
     }
     return PageView(template="item.html", title=item.title, nav="overview", values=values)
-
-
-def _find_subject(item: AttentionItem, items: Sequence[AttentionItem]) -> AttentionItem:
-    """Return the item that `item` decides. A skipped routine offers the actions of its cause."""
-    if item.kind != "routine":
-        return item
-    causes = (other for other in items if other.kind != "routine" and other.actions == item.actions)
-    return next(causes, item)
 
 
 def _read_task_details(context: Context, item: AttentionItem, task: Task) -> dict[str, object]:

@@ -24,6 +24,7 @@ from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.landing.land import REVERT_MARK, describe_landing
 from waggle.interfaces.commands.tasks.given_answers import QuestionText, read_question_text
 from waggle.workqueue.attention.items import AttentionItem
+from waggle.workqueue.attention.rule import list_denied_items
 from waggle.workqueue.effects.deployments import list_started_effects
 
 if TYPE_CHECKING:
@@ -159,7 +160,8 @@ def require_shown_item(context: Context, command: str, digest: str) -> Attention
     """Return the item that has `digest`. Raise `busy` if it has changed or no longer waits."""
     if command == "effects resolve":
         reread_ledger(context.space)
-    for item in read_attention(context).items:
+    attention = read_attention(context)
+    for item in (*attention.items, *list_denied_items(attention.facts)):
         if digest_item(item) == digest:
             return item
     raise build_changed_error(command)

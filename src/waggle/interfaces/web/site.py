@@ -56,6 +56,7 @@ from waggle.interfaces.web.header_state import read_header_state
 from waggle.interfaces.web.race_headline import fails_other_tests
 from waggle.interfaces.web.table_rows import list_choice_labels
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
+from waggle.workqueue.attention.rule import list_denied_items
 from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
@@ -290,6 +291,7 @@ class Site:
             "title": view.title,
             "nav": view.nav,
             "needed": len(attention.items),
+            "list_denied_items": lambda: list_denied_items(attention.facts),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "actions": [action for action in actions if action.name != "try"],
             "trials": [action for action in actions if action.name == "try"],

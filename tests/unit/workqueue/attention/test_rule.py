@@ -20,7 +20,7 @@ from waggle.workqueue.attention.items import add_onset_to_id, build_item, build_
 from waggle.workqueue.attention.next_actors import list_next_actors
 from waggle.workqueue.attention.notifications import NoticeHistory
 from waggle.workqueue.attention.queue_notices import QueueNotice
-from waggle.workqueue.attention.rule import list_attention_items
+from waggle.workqueue.attention.rule import list_attention_items, list_denied_items
 from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
 from waggle.workqueue.attention.task_items import LANDING_OUTCOME_MS, WORKER_REACTION_MS
 from waggle.workqueue.goals.goal_state import GoalStatus
@@ -165,6 +165,23 @@ def test_a_skipped_routine_names_the_run_that_has_not_finished():
     (item,) = list_attention_items(replace(FACTS, routines=(routine,)))
     assert "did not run on Wed 07:00, because its run of Tue 07:00 has not finished" in item.cause
     assert "`waggle task show aaaaaaaa`" in item.action
+
+
+@pytest.mark.parametrize(("dependents", "kinds"), [({}, []), ({C: (B,)}, ["on hold"])])
+def test_a_denied_effect_is_an_item_only_while_others_wait_for_it(dependents, kinds):
+    periods = (
+        PeriodStatus(start_ms=2, time="Wed 07:00", state="skipped"),
+        PeriodStatus(start_ms=1, time="Tue 07:00", state="refused", open_tasks=(B,)),
+    )
+    facts = replace(
+        FACTS,
+        unfinished={B: (), **dependents},
+        effects=(replace(DEPLOYMENT, state="refused"),),
+        routines=(RoutineStatus(name="brief", periods=periods),),
+    )
+    assert list_kinds(facts) == kinds
+    assert len(list_denied_items(facts)) == 1 - len(kinds)
+    assert set(map_actors(facts).values()) == {"you"}
 
 
 def test_a_time_in_a_cause_has_its_day_and_stays_the_same_when_the_day_changes():
