@@ -67,7 +67,9 @@ def find_later_tables(context: Context) -> dict[str, tuple[str, str]]:
 
     A table that was run again after that is in use, and does not count as replaced.
     """
-    from waggle.agents.tables.output_history import load_places  # few projects need it
+    # Few projects need these.
+    from waggle.agents.tables.output_history import load_places
+    from waggle.agents.tables.table_reader import read_last_run_ms
 
     stores = find_table_stores(context)
     files = {table: load_places(store).files for table, store in stores.items()}
@@ -78,17 +80,9 @@ def find_later_tables(context: Context) -> dict[str, tuple[str, str]]:
         path = max(own, key=lambda path: own[path].at_ms)
         times = {table: written[path].at_ms for table, written in files.items() if path in written}
         latest = max(times, key=lambda table: times[table])
-        if times[latest] > max(times[name], _read_last_run_ms(stores[name])):
+        if times[latest] > max(times[name], read_last_run_ms(stores[name])):
             later[name] = latest, path
     return later
-
-
-def _read_last_run_ms(store_dir: str) -> int:
-    """Return when a run last listed the rows of the table in `store_dir`, or 0."""
-    try:
-        return os.stat(local_files.TABLE_LISTING.get_path(store_dir)).st_mtime_ns // 1_000_000
-    except FileNotFoundError:
-        return 0
 
 
 def require_table(context: Context, name: str) -> str:

@@ -28,10 +28,7 @@ from waggle.core.votes.typed_answers import list_allowed_values
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output import table_status
 from waggle.interfaces.commands.output.spot_check_text import describe_spot_checks
-from waggle.interfaces.commands.table_lookup import (
-    find_later_tables,
-    require_table,
-)
+from waggle.interfaces.commands.table_lookup import find_later_tables, require_table
 from waggle.interfaces.web import shown, table_fields, table_lists, table_rows
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.table_download import list_download_names
