@@ -40,6 +40,7 @@ def enter_passphrase(page: Page, passphrase: str) -> None:
 
 def expect_row(page: Page, number: int) -> None:
     expect(page.locator("#cards > :visible")).to_have_id(f"row-{number}")
+    page.wait_for_load_state()  # the row is there before the page's styles and its script are
 
 
 def expect_accessible(page: Page) -> None:
