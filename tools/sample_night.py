@@ -36,6 +36,7 @@ TASKS = """\
 - [seq:6] [depends:5] [agent:mail] Send the newsletter
 - [seq:7] [agent:pay] Pay the hosting invoice
 - [seq:8] [agent:deploy] Deploy to production
+- [seq:9] Refuse expired coupons
 """
 REPLIES = {
     "Move carts": "The new table has no column for coupons, and the task does not say where to.",
@@ -43,6 +44,7 @@ REPLIES = {
     "Draft the newsletter": "ANSWER: Dear customers, every order now earns loyalty points.",
     "Raise shipping": "Shipping now costs 600 cents. I updated its test.",
     "Round taxes": "Taxes are now rounded to the nearest cent.",
+    "Refuse expired": "A coupon can no longer be redeemed after its last day.",
     "Add a discount": "Orders over $100 get 10 % off.",
     "Add loyalty": "Each dollar earns one point.",
 }
@@ -53,6 +55,8 @@ if "VOTE 1" in prompt:
     print("VOTE 1: UP")
 elif "a/freight.py" in prompt:
     print("It works.\\nRISK: high\\nCHECK: Open orders get the new price too.\\nAPPROVE")
+elif "b/coupons.py" in prompt:
+    print("It works.\\nRISK: medium\\nCHECK: Expiry uses the server's time zone.\\nAPPROVE")
 else:
     print("It works.\\nRISK: low\\nAPPROVE")
 """
@@ -69,7 +73,30 @@ def build_feature(module: str, function: str, value: int) -> dict[str, str]:
     return {f"{module}.py": code, f"tests/test_{module}.py": test}
 
 
+COUPONS = """\
+from datetime import date
+
+
+def redeem(cents, last_day=date.max):
+{check}    return cents
+"""
+EXPIRY_CHECK = """\
+    if last_day < date.today():
+        raise ValueError("This coupon has expired.")
+"""
+EXPIRY_TEST = """\
+import unittest
+from datetime import date
+
+from coupons import redeem
+
+
+class Test(unittest.TestCase):
+    def test_expired(self):
+        self.assertRaises(ValueError, redeem, 500, date(2020, 1, 1))
+"""
 FILES = {
+    "coupons.py": COUPONS.format(check=""),
     ".waggle.toml": SETTINGS,
     "tests/__init__.py": "",
     **build_feature("freight", "shipping_cents", 500),
@@ -81,6 +108,10 @@ EDITS = {
     "Add loyalty": build_feature("loyalty", "points_per_dollar", 1),
     "Raise shipping": build_feature("freight", "shipping_cents", 600),
     "Round taxes": build_feature("tax", "tax_cents", 83),
+    "Refuse expired": {
+        "coupons.py": COUPONS.format(check=EXPIRY_CHECK),
+        "tests/test_coupons.py": EXPIRY_TEST,
+    },
     "Move carts": {"cart.py": "def count_coupons():\n    return 0\n"},
 }
 AUTHOR = f"""\

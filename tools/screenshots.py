@@ -2,8 +2,8 @@
 
     python -m tools.screenshots [DIRECTORY]
 
-The inbox is that of sample_night.py, and the candidates are those of sample_race.py. The
-table is that of sample_table.py.
+The inbox and the queue are those of sample_night.py, and the candidates those of sample_race.py.
+The table is that of sample_table.py.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -42,8 +42,8 @@ def serve_web_ui(directory: Path) -> Iterator[str]:
             server.send_signal(signal.SIGINT)
 
 
-def capture_inbox(pages: Mapping[Path, Page]) -> None:
-    """Save the inbox after the sample night, as each of `pages` shows it, to that page's path."""
+def capture_night(desktop: Page, phone: Page, images: Path) -> None:
+    """Save the inbox and the merge queue after the sample night to the directory `images`."""
     with tempfile.TemporaryDirectory() as directory:
         project = Path(directory, "shop")
         session = ShellSession(Path(directory))
@@ -52,10 +52,13 @@ def capture_inbox(pages: Mapping[Path, Page]) -> None:
         if session.status:
             raise SystemExit("\n".join(["the sample night failed:", *output]))
         with serve_web_ui(project) as link:
-            for path, page in pages.items():
+            for name, page in {"web-summary.png": desktop, "web-phone.png": phone}.items():
                 page.goto(link)
                 page.locator("#live[data-connected]").wait_for()
-                page.screenshot(path=path, full_page=True)
+                page.screenshot(path=images / name, full_page=True)
+            desktop.get_by_role("link", name="Queue", exact=True).click()
+            desktop.locator("#live[data-connected]").wait_for()
+            desktop.screenshot(path=images / "web-queue.png")
 
 
 def capture_candidates(page: Page, path: Path) -> None:
@@ -110,7 +113,7 @@ def main() -> None:
         page = browser.new_page(viewport=VIEWPORT, device_scale_factor=1.5)
         page.set_default_timeout(PAGE_TIMEOUT_MS)
         phone = browser.new_page(viewport=PHONE_VIEWPORT, device_scale_factor=2, has_touch=True)
-        capture_inbox({directory / "web-summary.png": page, directory / "web-phone.png": phone})
+        capture_night(page, phone, directory)
         capture_candidates(page, directory / "web-candidates.png")
         capture_table(page, directory / "web-table.png")
         browser.close()

@@ -165,20 +165,20 @@ def test_a_button_does_nothing_once_its_change_has_changed(web_project: WebProje
     run_worker(web_project)
     client = start_signed_in(web_project)
 
-    def read_buttons() -> list[dict[str, str]]:
-        forms = list_forms(client.get("/next").text)
+    def read_buttons(path: str) -> list[dict[str, str]]:
+        forms = list_forms(client.get(path).text)
         return [fields for name, fields in forms if name == "task edit"]
 
     def submit(command: str, fields: dict[str, str]) -> str:
         return client.submit_form(web_project, command, fields)
 
-    ask, drop = read_buttons()
+    ask, drop = read_buttons("/next")
     assert "the request is empty" in submit("task edit", {**ask, "note": " "})
     assert submit("task edit", {**ask, "note": "add the word red"}).startswith("done")
     run_worker(web_project)
     assert "has changed since the page" in submit("task edit", drop)
 
-    ask, drop = read_buttons()
+    ask, drop = read_buttons(f"/task/{task}")
     web_project.json("land")
     assert "has landed since" in submit("task edit", drop)
     assert "has landed since" in submit("task edit", {**ask, "note": "add the word late"})

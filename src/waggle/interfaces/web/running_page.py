@@ -6,6 +6,7 @@ They are part of the task's page and of its timeline. page.js adds what `/follow
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -19,6 +20,7 @@ from waggle.core.state.effects import list_logged_attempts
 from waggle.core.state.tasks import Task, read_task_fields
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.tasks.output import encode_current_writes_token
+from waggle.interfaces.web.change_buttons import read_change_buttons
 from waggle.interfaces.web.race_page import find_requested_run
 from waggle.interfaces.web.shown import can_withdraw_approval
 from waggle.interfaces.web.site import PageRequest, PageView
@@ -53,6 +55,7 @@ def add_running_agents(
         "read_news": lambda slot: _read_news(context, task, runs[slot], 0, ""),
         "task_items": [item for item in request.attention.items if item.task == task.id],
         "seen": encode_current_writes_token(read_task_fields(db, task.id)),
+        "read_buttons": partial(read_change_buttons, context.space, task.id, has_landed=False),
         "is_stopped": steering.list_stops(context.space.read_snapshot(), task.id),
     }
     live = f"?race={task.id}" if agents else view.live
