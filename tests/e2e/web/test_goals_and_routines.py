@@ -1,4 +1,4 @@
-"""The overview shows how goals and routines stand."""
+"""A person follows and steers a goal on its page, and the overview shows how routines stand."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ import subprocess
 
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
-from tests.support.web.fixtures import PASSPHRASE, WebProject
-from tests.support.web.inbox import find_row, unfold_rest
+from tests.support.web.fixtures import PASSPHRASE, WebProject, expect_action_result
+from tests.support.web.inbox import find_row, open_item, press_sheet_button, unfold_rest
 
 MARKUP = "<b id=injected>bold</b>"
 SETTINGS = """tests = ["true"]
@@ -21,6 +21,14 @@ cron = "0 7 * * *"
 timezone = "<i>Mars</i>"
 tasks = "- Never"
 """
+GOAL_AGENT = """
+import os
+prompt = os.environ["WAGGLE_PROMPT"]
+if "Is the goal met?" in prompt:
+    print("ANSWER: yes\\n\\nFOLLOW-UP: Add a label")
+else:
+    open("label.txt" if "Add a label" in prompt else "form.txt", "w").write("done")
+"""
 
 
 def assert_goal_state(project: WebProject, question: str, expected: str) -> None:
@@ -31,10 +39,27 @@ def assert_goal_state(project: WebProject, question: str, expected: str) -> None
         "task list": (row, project.waggle("task", "list", "--all").out),
         "task show": (row, project.waggle("task", "show", question).out),
         "overview": (r'(?s)id="goals".*?class="aside">(\w+)<', project.get().text.lower()),
-        "page": (r"<h2>Goal: (\w+)<", project.get(f"task/{question}").text),
+        "page": (r'id="goal">.*?<b.*?>(\w+)<', project.get(f"task/{question}").text.lower()),
     }
     shown = {view: re.findall(*search, re.MULTILINE) for view, search in views.items()}
     assert shown == {view: [expected] for view in views}
+
+
+def edit_pause_and_continue(web_project: WebProject, page: Page, question: str) -> None:
+    """Steer the goal that `question` checks from its open `page`, which at first is out of date."""
+    expect(page.locator(".next-step")).to_contain_text("Next: 1 task, then an agent's check")
+    web_project.json("task", "edit", question, "--prompt", "Name two red fruits")
+    press_sheet_button(page, "Pause")
+    expect(page.locator(".notice.failed")).to_contain_text("this goal has changed")
+    page.get_by_text("Edit or give up").click()
+    expect(page.get_by_label("What should be achieved?")).to_have_value("Name two red fruits")
+    press_sheet_button(page, "Edit the goal", "Name two fruits")
+    expect_action_result(page, "Name two fruits")
+    press_sheet_button(page, "Pause")
+    expect(page.locator(".next-step h2").first).to_have_text("The goal is paused")
+    assert_goal_state(web_project, question, "paused")
+    press_sheet_button(page, "Continue", "Go ahead")
+    expect(page.locator("#goal")).to_contain_text("Waiting")
 
 
 def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
@@ -46,9 +71,8 @@ def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
     url = web_project.start_web_ui()
     question = web_project.json("status")["goals"][0]["task"]
     assert_goal_state(web_project, question, "waiting")  # no worker is running
-    web_project.json("stop", question)
-    assert_goal_state(web_project, question, "paused")
-    web_project.json("remark", question, "Continue")
+    page.goto(f"{url}task/{question}")
+    edit_pause_and_continue(web_project, page, question)
     answer = shlex.quote(f"ANSWER: no\nFOLLOW-UP: Name {MARKUP} pears")
     assert web_project.waggle("work", "--agent", f"a=echo {answer}").status == 10
     assert_goal_state(web_project, question, "stopped")
@@ -68,12 +92,57 @@ def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
     assert page.evaluate("document.documentElement.scrollWidth") <= 390
     assert Axe().run(page).violations_count == 0
 
-    page.locator("#goals").get_by_role("link").click()
-    expect(page.locator(".headline h2").first).to_have_text("Goal: stopped")
-    expect(page.locator("#goal")).to_contain_text(f"Missing: Name {MARKUP} pears")
-    expect(page.locator(".rounds li")).to_contain_text(["Which fruit?", "Is the goal met?"])
+    open_item(page, "Name two fruits")
+    expect(page.locator(".next-step")).to_contain_text(f"Missing: Name {MARKUP} pears")
+    expect(page.locator(".round > *")).to_contain_text(["Which fruit?", "Not met."])
+    assert "--" not in page.inner_text("main")
     assert page.evaluate("document.documentElement.scrollWidth") <= 390
     assert Axe().run(page).violations_count == 0
+    expect(page.locator(".vote")).to_have_count(0)
+    page.get_by_role("link", name=re.compile(r"a.s check")).click()
+    expect(page.locator(".vote")).to_have_count(1)
+    page.get_by_role("link", name="The goal").click()
+    press_sheet_button(page, "Another round")
+    expect_action_result(page, "up to 2 rounds")
+    page.get_by_text("Edit or give up").click()
+    press_sheet_button(page, "Give up")
+    expect(page.locator("#goal")).to_contain_text("Dropped")
+    assert web_project.json("status")["goals"] == []
+    page.get_by_text("Reopen", exact=True).click()
+    press_sheet_button(page, "Reopen the goal")
+    expect(page.locator("#goal")).to_contain_text("round 1 of at most 2")
+
+
+def test_a_goal_is_not_met_while_its_test_fails_and_then_leads_to_the_queue(
+    web_project: WebProject, page: Page
+) -> None:
+    check = "test -f label.txt || { echo the label is missing; exit 1; }\n"
+    settings = 'tests = ["true"]\nplaceholder_tests = true\n'
+    web_project.commit({".waggle.toml": settings, "check.sh": check})
+    terms = ("--rounds", "1", "--goal-test", "sh check.sh", "--yes")
+    web_project.json("plan", "Take returns", "--agent", "p=echo '- Add a form'", *terms)
+    agent = web_project.write_agent("ann", GOAL_AGENT)
+    reviewer = "bob=" + shlex.join(["echo", "VOTE 1: UP\nAPPROVE"])
+    work = ("work", "--agent", f"ann={agent}", "--reviewer", reviewer)
+    web_project.waggle(*work)
+    page.goto(web_project.start_web_ui())
+    open_item(page, "Take returns")
+    expect(page.locator("#goal-test .pill")).to_have_text("Failed after round 1")
+    expect(page.locator("#goal-test > pre")).to_have_text("the label is missing")
+    expect(page.locator(".outcome")).to_contain_text("Not met. The answer was yes")
+    press_sheet_button(page, "Another round")
+    expect_action_result(page, "up to 2 rounds")
+
+    assert web_project.waggle(*work).status == 0
+    page.reload()
+    expect(page.locator("#goal")).to_have_text("Met · in round 2 · 2 of 2 tasks done")
+    expect(page.locator("#goal-test .pill")).to_have_text("Passes")
+    expect(page.locator(".next-step h2")).to_have_text(
+        "2 changes for this goal have not landed yet"
+    )
+    assert Axe().run(page).violations_count == 0
+    page.get_by_role("link", name="Read and land").click()
+    expect(page).to_have_url(re.compile(r"/next$"))
 
 
 def test_a_routines_reply_in_place_of_a_change_is_shown_as_plain_text(

@@ -11,6 +11,7 @@ from tests.support.queue.pursuit import Pursuit
 
 from waggle.agents.records.steering import AgentMessage, AgentStop
 from waggle.agents.reviews.reviewer import load_task_text
+from waggle.base.actions import format_actions
 from waggle.core.log.format.entry import Agent
 from waggle.core.state.pauses import WorkPause
 from waggle.core.state.prompts import load_trusted_note
@@ -21,7 +22,7 @@ from waggle.core.winners.samples import append_sample, build_sample
 from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.workqueue.effects.answers import read_effect_answers
 from waggle.workqueue.goals import rounds
-from waggle.workqueue.goals.goal_status import describe_next_step, list_goal_statuses
+from waggle.workqueue.goals.goal_status import list_goal_actions, list_goal_statuses
 from waggle.workqueue.goals.pursuer import CHECKS_MAX, GoalPursuer
 from waggle.workqueue.goals.results import CheckedWork, find_harness_commit
 from waggle.workqueue.integration.duplicate_tasks import remove_duplicate_tasks
@@ -447,7 +448,7 @@ def test_a_failure_that_no_agent_can_repair_adds_no_round_until_a_person_wants_o
     pursuit.finish_round()
     status = pursuit.answer(NO)
     assert (status.state, status.round, status.cause) == ("stopped", 1, "uncounted_files")
-    assert "--work 'tests/test_[[]new].py'" in describe_next_step(status)
+    assert "--work 'tests/test_[[]new].py'" in format_actions(list_goal_actions(status))
     pursuit.edit_goal(rounds_max=2)
     assert pursuit.work().round == 2
 
@@ -457,7 +458,7 @@ def test_added_rounds_continue_a_goal_that_has_stopped_and_landed(pursuit):
         pursuit.finish_round()
         pursuit.answer(NO)
     pursuit.land()
-    assert "--rounds 3" in describe_next_step(pursuit.work())
+    assert "--rounds 3" in format_actions(list_goal_actions(pursuit.work()))
     pursuit.edit_goal(rounds_max=3)
     status = pursuit.work()
     assert (status.state, status.round, status.rounds_max) == ("working", 3, 3)

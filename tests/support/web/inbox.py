@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from playwright.sync_api import Locator, Page
 from tests.support.web.fixtures import PASSPHRASE
+from tests.support.web.sheets import confirm_sheet
 
 
 def find_row(page: Page, text: str) -> Locator:
@@ -26,6 +27,12 @@ def press_row_button(row: Locator, label: str, text: str = "") -> None:
     for field in form.get_by_label("Your passphrase").all():
         field.fill(PASSPHRASE)
     form.get_by_role("button").click()
+
+
+def press_sheet_button(page: Page, label: str, text: str = "") -> None:
+    """Confirm the page's only button `label` with any `text`, and wait for the next page."""
+    with page.expect_navigation():
+        confirm_sheet(page.locator("main"), label, text)
 
 
 def unfold_rest(page: Page) -> None:

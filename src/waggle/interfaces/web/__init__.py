@@ -34,6 +34,11 @@
   table_download  a table's output as a download
   log_page        the log, a page at a time
   answer_count    the count of a question's answers
+  question_view   a question, with the answers that it builds on
+  answer_form     the control that a question's schema implies
+  goal_page       what is next for a goal
+  goal_rounds     a goal's rounds, and how its test has done
+  goal_item       the actions on a goal's page
   briefing_cards  the review, the report and the follow-ups of each candidate
   answered_requests  what people had asked of the agent that made a candidate
   standing_cards  goals and routines on the overview

@@ -66,6 +66,8 @@ PAGES: dict[str, Page] = {
     "/log": log_page.build_log_page,
 }
 FORM_BYTES_MAX = form_body.FORM_BYTES_MAX  # the released name
+_RETRY_CODES = frozenset({"invalid", "not_allowed"})
+"""The errors that a person can correct in the form, such as a wrong passphrase."""
 _HTTP_STATUS_BY_CODE = {
     "not_found": 404,
     "ambiguous": 404,
@@ -185,7 +187,7 @@ async def _submit_form_and_redirect(request: Request) -> Response:
         return await _refuse_form(request, error)
     if form_reply.is_from_script(request):
         return form_reply.build_action_reply(action)
-    path = form_body.get_back_path(fields)
+    path = form_body.get_back_path(fields, can_retry=action.error_code in _RETRY_CODES)
     separator = "&" if "?" in path else "?"
     root = public_origin or site.root
     return RedirectResponse(f"{root}{path}{separator}action={action.key}", 303)

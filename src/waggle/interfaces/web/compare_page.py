@@ -33,16 +33,17 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 from waggle.interfaces.commands.states.stage_reader import read_stage, read_stages
+from waggle.interfaces.commands.tasks.goal_endings import read_goal_title
 from waggle.interfaces.commands.tasks.listing import task_show
 from waggle.interfaces.web import diff_view, result_matrix
 from waggle.interfaces.web.answer_count import read_answer_count
 from waggle.interfaces.web.briefing_cards import build_briefing_cards, list_opinions
 from waggle.interfaces.web.diff_view import SideBySide
+from waggle.interfaces.web.goal_page import find_goal_page
 from waggle.interfaces.web.race_headline import fails_other_tests
 from waggle.interfaces.web.race_page import find_item, read_headline
 from waggle.interfaces.web.result_matrix import Column, CommandOutcomes
 from waggle.interfaces.web.site import PageRequest, PageView
-from waggle.interfaces.web.standing_cards import find_goal_page
 from waggle.interfaces.web.task_attempts import list_attempts
 from waggle.interfaces.web.task_form import read_task_form
 from waggle.isolation.sandbox.network.hosts import filter_valid_entries
@@ -551,6 +552,11 @@ def _build_blind_answers_page(context: Context, task: Task) -> PageView:
 def _build_details_page(
     context: Context, request: PageRequest, task: Task, outcome: Outcome
 ) -> PageView:
+    # A goal's question shows the goal. Its own answers and votes are behind a link.
+    if not request.get_query_param("votes"):
+        goal_page = find_goal_page(context.space, task.id, request.attention)
+        if goal_page:
+            return goal_page
     attempts = list_attempts(context, task)
     details = task_show(context, task.id)
     dependencies = list_tasks_by_id(
@@ -569,7 +575,7 @@ def _build_details_page(
             "terms": read_terms(task.body),
             "is_step": bool(task.body.step),
             "count": count,
-            "goal": find_goal_page(context.space, task, request.attention),
+            "goal_title": read_goal_title(context, task.id),
             "titles": {item.id: item.body.title for item in dependencies},
             "stages": read_stages(context.space, dependencies),
             "attempts": attempts,

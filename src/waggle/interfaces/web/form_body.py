@@ -28,9 +28,14 @@ def parse_fields(body: bytes) -> dict[str, list[str]]:
     return parse_qs(body.decode(errors="replace"), keep_blank_values=True)
 
 
-def get_back_path(fields: Mapping[str, Sequence[str]]) -> str:
-    """Return the path of the page that submitted `fields`, or "/" if it could name another site."""
+def get_back_path(fields: Mapping[str, Sequence[str]], *, can_retry: bool = False) -> str:
+    """Return the path of the page that submitted `fields`, or "/" if it could name another site.
+
+    A form that leaves its page can name it in `retry`, for a failure after which one `can_retry`.
+    """
     back = (fields.get("back") or ["/"])[0]
+    if can_retry and fields.get("retry"):
+        back = fields["retry"][0]
     # A browser reads a backslash as a slash, and skips tabs and line breaks.
     if back.startswith("/") and not back.startswith(("//", "/\\")) and back.isprintable():
         return back

@@ -30,7 +30,7 @@ from waggle.interfaces.commands.named_output import prepare_report
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.table_lookup import require_table
-from waggle.interfaces.web import new_task_form, table_form
+from waggle.interfaces.web import answer_form, new_task_form, table_form
 from waggle.interfaces.web.change_buttons import CHANGE_FIELD, bind_change_request, is_from_worker
 from waggle.interfaces.web.item_forms import (
     FORM_COMMANDS,
@@ -40,6 +40,7 @@ from waggle.interfaces.web.item_forms import (
     require_offered_action,
     strip_typed_text,
 )
+from waggle.interfaces.web.question_view import join_record_answer
 from waggle.interfaces.web.result_lines import list_result_lines
 from waggle.interfaces.web.shown import bind_to_shown, digest_row, require_shown_row
 from waggle.interfaces.web.task_form import keep_edited_fields
@@ -89,7 +90,7 @@ class FormAction(Struct, kw_only=True):
     unsent: str = ""
     """The text that a person wrote for an agent, to show it again if the form is refused."""
     typed: Mapping[str, str] = {}
-    """For `task add`: the fields as they were submitted, to fill the form again if it fails."""
+    """For `task add` and an answer: the submitted fields, to fill the form again if it fails."""
 
 
 class ActionRunner:
@@ -148,7 +149,9 @@ class ActionRunner:
                 "Reload the page; nothing was done.",
             )
         passphrase = (fields.get("passphrase") or [""])[0]
+        typed = answer_form.read_typed_answer(fields)
         fields = table_form.join_answer_fields(self._open_context, name, fields)
+        fields = join_record_answer(self._open_context, fields)
         request = parse_form(operation, new_task_form.convert_details(fields))
         table = (fields.get("table") or [""])[0]
 
@@ -183,6 +186,7 @@ class ActionRunner:
         work = run_row_command if table and name == "approve" and not has_item else run_command
         action = self.start_action(key, name, work, writes=operation.writes)
         action.unsent = "".join([*fields.get("note", ()), *fields.get("reason", ())])
+        action.typed = typed
         if name == "task add":
             action.typed = {field: fields.get(field, [""])[0] for field in new_task_form.FIELDS}
         action.ended.wait(RESPONSE_WAIT_S)
@@ -270,6 +274,14 @@ _LIST_FIELDS = frozenset({"vote_on"})
 """Form fields that have one value of a repeatable option on each line."""
 _CANDIDATE_PARAMETERS = ("result", "results", "candidate", "candidates")
 """The parameters that the `of` field can map to, because one form serves several commands."""
+
+
+def find_refused_answer(actions: Sequence[FormAction], result: str) -> FormAction | None:
+    """Return the one of `actions` that has failed to give an answer for `result`, if any."""
+    failed = (
+        action for action in actions if action.name == "approve" and action.status == "failed"
+    )
+    return next((action for action in failed if action.typed.get("result") == result), None)
 
 
 def needs_passphrase(environ: Mapping[str, str]) -> bool:

@@ -13,6 +13,7 @@ from waggle.core.task_actions import build_own_answer_action
 from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.web import shown
+from waggle.interfaces.web.goal_item import iter_goal_items
 
 if TYPE_CHECKING:
     from waggle.core.log.space import LocalSpace
@@ -32,7 +33,9 @@ FORM_COMMANDS = frozenset(
 """The commands that the web UI has forms for."""
 ITEM_COMMANDS = frozenset({"files restore", "race", "sync", "task take"})
 """The commands that it runs only with the arguments that an item offers."""
-RESERVED_FIELDS = frozenset({"key", "passphrase", "back", "shown", "table", "change", ITEM_FIELD})
+RESERVED_FIELDS = frozenset(
+    {"key", "passphrase", "back", "retry", "shown", "table", "change", ITEM_FIELD}
+)
 """Form fields that are not command arguments."""
 _SIGNING_COMMANDS = frozenset(
     {
@@ -52,6 +55,11 @@ class ItemForm(Struct, frozen=True, kw_only=True):
     """The parameter that takes the person's text, or ""."""
     signs: bool
     """Whether the command needs the operator's key."""
+
+    @property
+    def is_own_answer(self) -> bool:
+        """Whether it answers a question, whose schema then decides about the controls."""
+        return self.action.command == "approve" and self.text_field == "text"
 
 
 def build_form(action: UserAction) -> ItemForm | None:
@@ -98,9 +106,6 @@ def build_binding(space: LocalSpace, item: AttentionItem, action: UserAction) ->
     if action.command == "answer" and item.task:
         questions = shown.list_answerable_questions(space, item.task)
         fields["shown"] = shown.digest_subject(question.id for question in questions)
-    elif action.command == "approve" and action.text and action.text.option == "text":
-        question = shown.find_question_text(space, item.task)
-        fields["shown"] = shown.digest_subject(question.list_texts() if question else ())
     elif action.command == "question" and item.call:
         fields["shown"] = shown.digest_tie_break(item)
     elif action.command == "land":
@@ -117,7 +122,7 @@ def require_offered_action(
     """
     if action := _find_reserved_answer(context, command, fields):
         return action
-    item = shown.require_shown_item(context, command, fields[ITEM_FIELD][0])
+    item = _require_item(context, command, fields[ITEM_FIELD][0])
     submitted = {
         name: [value.replace("\r\n", "\n") for value in values]
         for name, values in fields.items()
@@ -133,6 +138,13 @@ def require_offered_action(
         "for",
         "Reload the page, and use one of its buttons.",
     )
+
+
+def _require_item(context: Context, command: str, digest: str) -> AttentionItem:
+    for item in iter_goal_items(context.space):
+        if shown.digest_item(item) == digest:
+            return item
+    return shown.require_shown_item(context, command, digest)
 
 
 def _find_reserved_answer(

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.agents.records.runs import list_runs
 from waggle.base.utils.parsing import decode_json
@@ -23,6 +24,7 @@ from waggle.interfaces.commands.tasks.listing import task_show
 from waggle.interfaces.web import effect_preview
 from waggle.interfaces.web.candidate_diffs import read_change
 from waggle.interfaces.web.effect_preview import EffectPreview
+from waggle.interfaces.web.goal_page import find_goal_page
 from waggle.interfaces.web.inbox import describe_progress
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.task_attempts import list_attempts
@@ -68,12 +70,16 @@ def build_item_page(context: Context, request: PageRequest) -> PageView:
             status=404,
             values={"items": items, "progress": describe_progress(request.attention.next_actors)},
         )
+    place = {"items": items, "position": items.index(item) if item in items else None}
+    if item.kind == "goal":
+        goal_page = find_goal_page(context.space, item.task or "", request.attention)
+        if goal_page:
+            return replace(goal_page, nav="overview", values={**goal_page.values, **place})
     tasks = list_tasks_by_id(context.space.refresh_view(), [item.task or ""])
     task = tasks[0] if tasks else None
     values = {
         "entry": item,
-        "items": items,
-        "position": items.index(item) if item in items else None,
+        **place,
         "task": task,
         "replica": context.space.replica,
         "preview": _preview_effect(context, item, request.attention.facts),
@@ -84,7 +90,7 @@ def build_item_page(context: Context, request: PageRequest) -> PageView:
 
 
 def _read_task_details(context: Context, item: AttentionItem, task: Task) -> dict[str, object]:
-    if item.effect or (item.goal and item.goal.missing):
+    if item.effect or item.goal:
         return {}
     if item.kind == "task conflict":
         return {"conflicts": task_show(context, task.id).conflicts}

@@ -18,11 +18,10 @@ from waggle.core.ledger import requests
 from waggle.core.ledger.effect_doubts import reread_ledger
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.state.effect_tasks import list_current_reports
-from waggle.core.state.tasks import find_task, list_tasks_by_id
+from waggle.core.state.tasks import find_task
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.landing.land import REVERT_MARK, describe_landing
-from waggle.interfaces.commands.tasks.given_answers import QuestionText, read_question_text
 from waggle.workqueue.attention.items import AttentionItem
 from waggle.workqueue.attention.rule import list_denied_items
 from waggle.workqueue.effects.deployments import list_started_effects
@@ -43,6 +42,7 @@ _SUBJECTS = {
     "question": "the tie-break",
     "resume": "the pause",
     "row": "this row",
+    "stop": "this goal",
     "task edit": "this task",
 }
 
@@ -92,14 +92,6 @@ def require_shown_row(space: LocalSpace, task: str, fields: Mapping[str, Sequenc
     shown = fields.get("shown", [""])[0]
     if shown and digest_row(space, task) != shown:
         raise build_changed_error("row", ". It was decided elsewhere, or its text was edited")
-
-
-def find_question_text(space: LocalSpace, task: str | None) -> QuestionText | None:
-    """Return all that `task` asks, or None if it is not a question."""
-    tasks = list_tasks_by_id(space.refresh_view(), [task] if task else [])
-    if tasks and tasks[0].body.wants_answer:
-        return read_question_text(space, tasks[0])
-    return None
 
 
 def list_answerable_questions(space: LocalSpace, task: str) -> list[AgentQuestion]:

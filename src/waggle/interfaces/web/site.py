@@ -49,12 +49,16 @@ from waggle.interfaces.commands.output.answer_text import format_untrusted_devic
 from waggle.interfaces.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
 from waggle.interfaces.commands.states.forge_links import list_state_labels, read_forge_links
 from waggle.interfaces.commands.table_lookup import find_table_stores
-from waggle.interfaces.web import item_forms, shown
+from waggle.interfaces.web import item_forms, question_view, shown
 from waggle.interfaces.web.answered_requests import AnsweredRequest, list_answered_requests
-from waggle.interfaces.web.forms import ActionRunner, FormAction, needs_passphrase
+from waggle.interfaces.web.forms import (
+    ActionRunner,
+    FormAction,
+    find_refused_answer,
+    needs_passphrase,
+)
 from waggle.interfaces.web.header_state import read_header_state
 from waggle.interfaces.web.race_headline import fails_other_tests
-from waggle.interfaces.web.table_rows import list_choice_labels
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.workqueue.attention.rule import list_denied_items
 from waggle.workqueue.scheduling import status_cache
@@ -63,7 +67,6 @@ if TYPE_CHECKING:
     from waggle.agents.records.agent_questions import AgentQuestion
     from waggle.base.actions import UserAction
     from waggle.core.log.format.chain import Head
-    from waggle.interfaces.commands.tasks.given_answers import QuestionText
     from waggle.workqueue.attention.items import AttentionItem
 
 LEDGER_POLL_MS = 60_000
@@ -152,9 +155,8 @@ class Site:
             digest_item=shown.digest_item,
             list_later_questions=self._list_later_questions,
             list_answered_requests=self._list_answered_requests,
-            find_question_text=self._find_question_text,
-            digest_subject=shown.digest_subject,
-            list_choice_labels=list_choice_labels,
+            find_question=self._find_question,
+            find_refused_answer=find_refused_answer,
             list_item_forms=item_forms.list_forms,
             list_item_instructions=item_forms.list_instructions,
             bind_action=self._bind_action,
@@ -212,9 +214,9 @@ class Site:
         with self.space.stored() as local_space:
             return list_answered_requests(local_space, candidate)
 
-    def _find_question_text(self, task: str | None) -> QuestionText | None:
+    def _find_question(self, task: str | None) -> question_view.QuestionView | None:
         with self.space.stored() as local_space:
-            return shown.find_question_text(local_space, task)
+            return question_view.find_question(local_space, task)
 
     def _bind_action(self, item: AttentionItem, action: UserAction) -> dict[str, str]:
         with self.space.stored() as local_space:

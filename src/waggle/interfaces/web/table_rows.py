@@ -85,11 +85,6 @@ def summarize_answer(value: object) -> str:
     return _format_part(value, 1)
 
 
-def list_choice_labels(schema: str) -> list[str]:
-    """Return each value that `schema` lists, as a person would type it."""
-    return [format_value(value) for value in list_allowed_values(schema)]
-
-
 def list_choices(row: DecidedRow, schema: str) -> tuple[list[AnswerButton], list[str]]:
     """Return the buttons of `row`, and the labels of the allowed values that have none.
 

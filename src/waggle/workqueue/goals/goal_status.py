@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from waggle.base.actions import TextInput, UserAction, format_actions
+from waggle.base.actions import TextInput, UserAction
 from waggle.base.utils.clock import GOAL_ROUNDS_MAX
-from waggle.base.utils.text import sanitize_line, shorten_id
+from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.task_actions import (
     SUPERSEDE_ALL,
@@ -57,12 +57,6 @@ def describe_stage(goal: GoalStatus, *, is_waiting: bool = False) -> str:
     """Return a phrase such as `met in round 2 of 3`."""
     state = "waiting" if is_waiting else goal.state
     return f"{state} in round {goal.round} of {goal.rounds_max}"
-
-
-def describe_next_step(goal: GoalStatus) -> str:
-    """Return what a person can do about `goal`, which is not met, as one line."""
-    text = format_actions(list_goal_actions(goal))
-    return sanitize_line(text, len(text))  # it can name files that an agent has written
 
 
 def list_goal_actions(goal: GoalStatus) -> tuple[UserAction, ...]:
