@@ -91,10 +91,13 @@ def check_notifications(world: World) -> None:
         world.git("-C", name, "fetch", "../hub.git", "+main:refs/remotes/origin/main")
     with world.use("a") as space:
         notified = _list_notified_items(space)  # it reads the ledger, which can add an item
-        listed = [item for item in space.status().attention if not item.is_own_decision]
-        items = {item.id for item in listed}
+        attention = space.status().attention
+        listed = [item for item in attention if not item.is_own_decision]
         # As documented, the failures of a routine since its last success share one notification.
         notices = {item.id: (item.routine and item.notice_id) or item.id for item in listed}
+        for item in attention:
+            notices |= {skip.name: skip.notice_id for skip in item.skipped_routines}
+        items = set(notices)
         sent = [notices.get(item, item) for item in notified]
         text = f"{sorted(items)} are listed, but {sorted(notified)} were notified"
         oracle.require("notified", sorted(set(notices.values())) == sorted(sent), text)
@@ -108,10 +111,16 @@ def check_notifications(world: World) -> None:
 
 
 def _list_notified_items(space: Space) -> list[str]:
+    """Return the id of each notified item, or the name of a skipped routine that shares one."""
     with space.stored() as local:
         sent = send_notifications(local)
     parts = [part for message in sent for part in message.items or [message]]
-    return [part.item for part in parts if part.item and not part.is_reminder]
+    shared = {item.id for item in space.status().attention if item.skipped_routines}
+    return [
+        part.title if part.kind == "routine" and part.item in shared else part.item
+        for part in parts
+        if part.item and not part.is_reminder
+    ]
 
 
 def check_actions(world: World) -> None:
