@@ -31,6 +31,7 @@ from waggle.agents.tables.saved_rows import (
     find_typed_answer,
     iter_saved_rows,
     list_lookalike_columns,
+    require_single_reading,
 )
 from waggle.agents.tables.table_plan import TablePlan
 from waggle.agents.tables.template import RowTemplate, normalize_column
@@ -214,6 +215,8 @@ class SavedOutput:
                     answer = None
                 if known:
                     answer = known.merge_answer(row, step, shown, answer)
+                if answer is None:
+                    require_single_reading(row, shown, records.get(step))
             except NoLabelError as error:
                 yield index, step, str(error)
                 continue

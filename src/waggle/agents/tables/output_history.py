@@ -8,7 +8,8 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec import Struct
@@ -16,6 +17,18 @@ from msgspec.structs import replace
 
 from waggle.base.utils import local_files
 from waggle.base.utils.files import write_private_file
+from waggle.base.utils.sqlite import hold_lock
+from waggle.core.votes.json_values import encode_json
+
+if TYPE_CHECKING:
+    from waggle.agents.tables.listing import TableListing
+    from waggle.agents.tables.output_rows import EncodedRows
+    from waggle.agents.tables.table_result import DecidedRow
+
+STEPS_RECORDED_MAX = 50
+"""Steps are hashes, so the lowest ones are a random sample of the rows."""
+_LOCK = "outputs"
+"""A run and a download can record at the same time, and neither may drop the other's record."""
 
 
 class WrittenFile(Struct, frozen=True):
@@ -35,6 +48,8 @@ class TablePlaces(Struct):
     files: dict[str, WrittenFile] = {}
     has_unrecorded_runs: bool = False
     """Whether it was run before this record began, so that an output can have unknown answers."""
+    downloads: dict[str, WrittenFile] = {}
+    """The last download with each name since a run wrote a file. Its path is unknown."""
 
 
 class WrittenAnswer(Struct, frozen=True, array_like=True, gc=False):
@@ -63,29 +78,65 @@ def load_places(store_dir: str) -> TablePlaces:
 
 def record_directory(store_dir: str, directory: str) -> None:
     """Record that the table is run in `directory`. Raise `environment`."""
-    places = load_places(store_dir)
-    if not places.directories:
-        places.has_unrecorded_runs = local_files.TABLE_LISTING.exists(store_dir)
     directory = os.path.realpath(directory)
-    if directory not in places.directories:
-        places.directories.append(directory)
-        _save(local_files.TABLE_PLACES.get_path(store_dir), places)
+    with hold_lock(store_dir, _LOCK):
+        places = load_places(store_dir)
+        if not places.directories:
+            places.has_unrecorded_runs = local_files.TABLE_LISTING.exists(store_dir)
+        if directory not in places.directories:
+            places.directories.append(directory)
+            _save(local_files.TABLE_PLACES.get_path(store_dir), places)
 
 
 def record_file(store_dir: str, path: str, file: WrittenFile) -> None:
     """Record that the table has written `file` to `path`. Raise `environment`."""
-    places = load_places(store_dir)
-    places.files[os.path.realpath(path)] = file
-    _save(local_files.TABLE_PLACES.get_path(store_dir), places)
+    with hold_lock(store_dir, _LOCK):
+        places = load_places(store_dir)
+        places.files[os.path.realpath(path)] = file
+        # An edit can turn this file into an earlier one, and must still count as an edit.
+        places.downloads.clear()
+        _save(local_files.TABLE_PLACES.get_path(store_dir), places)
+
+
+def record_download(store_dir: str, name: str, file: WrittenFile) -> None:
+    """Record that a browser gets `file` under `name`. Raise `environment`."""
+    with hold_lock(store_dir, _LOCK):
+        places = load_places(store_dir)
+        places.downloads[name] = file
+        _save(local_files.TABLE_PLACES.get_path(store_dir), places)
 
 
 def load_answers(store_dir: str) -> dict[str, list[WrittenAnswer]]:
-    """Return all that the table's outputs have ever shown for each step."""
+    """Return all that the table's outputs and downloads have ever shown for each step."""
     return local_files.TABLE_ANSWERS.load(store_dir, dict[str, list[WrittenAnswer]]) or {}
 
 
-def record_answers(store_dir: str, answers: Iterable[tuple[str, WrittenAnswer]]) -> None:
-    """Add the `answers` of some steps to those of `load_answers`. Raise `environment`."""
+def record_answers(
+    store_dir: str,
+    listing: TableListing,
+    rows: Sequence[DecidedRow],
+    encoded: EncodedRows,
+    now_ms: int,
+) -> WrittenFile:
+    """Add the answers of `rows` to `load_answers`, and describe the file `encoded` that has them.
+
+    Call this before a person can get the file, because an answer that is not on record would count
+    as theirs. Raise `environment`.
+    """
+    shown = []
+    for listed, row in zip(listing.rows, rows, strict=True):
+        is_known = listed.known is not None
+        if listed.step and (row.value is not None or row.answers or is_known):
+            value = encode_json(row.value)
+            answer = WrittenAnswer(row.status, value, row.votes, row.samples, now_ms, is_known)
+            shown.append((listed.step, answer))
+    with hold_lock(store_dir, _LOCK):
+        _add_answers(store_dir, shown)
+    steps = sorted({step for step, _ in shown})[:STEPS_RECORDED_MAX] if encoded.place else []
+    return WrittenFile(hash_content(encoded.data), now_ms, tuple(steps))
+
+
+def _add_answers(store_dir: str, answers: Iterable[tuple[str, WrittenAnswer]]) -> None:
     by_step = load_answers(store_dir)
     has_changed = False
     for step, answer in answers:

@@ -35,6 +35,10 @@ from waggle.isolation.clients.reply_schemas import is_record
 
 ANSWERLESS_STATUSES = frozenset({"pending", "failed"})
 _VOTES = re.compile(r"([0-9]{1,9}) of ([0-9]{1,9})")
+_TO_CLAIM_ANSWER = (
+    f"If you typed it, write `approved` in the row's {STATUS_COLUMN} column in that file, and run "
+    "the command again. Otherwise you do not need to do anything."
+)
 
 
 class NoLabelError(Exception):
@@ -221,9 +225,27 @@ def find_typed_answer(
     cause = "" if row.task else f", because the row has lost its id in the {TASK_COLUMN} column"
     raise NoLabelError(
         f"waggle cannot tell whether you typed the answer or a model gave it{cause}. "
-        "If you typed it, "
-        f"write `approved` in the row's {STATUS_COLUMN} column in that file, and run the command "
-        "again. Otherwise you do not need to do anything."
+        f"{_TO_CLAIM_ANSWER}"
+    )
+
+
+def require_single_reading(
+    row: SavedRow, written: Sequence[WrittenAnswer], record: RowRecord | None
+) -> None:
+    """Raise NoLabelError if `row`, which looks unedited, can also be an edit of another output.
+
+    A tie goes to the best model, so new scores change a row's answer but not its status or votes.
+    To type the other model's answer then gives a row that waggle has written too.
+    """
+    if len(set(_list_alike(row, written))) < 2:  # noqa: PLR2004 - it takes two to confuse them
+        return
+    if record and record.is_approved:
+        approved = (item.value for item in record.answers if item.candidate == record.chosen)
+        if any(_is_shown(row, value) for value in approved):  # as a label, it would change nothing
+            return
+    raise NoLabelError(
+        "waggle cannot tell whether you typed the answer, because it has written that answer into "
+        f"one output or download, and a different one into another. {_TO_CLAIM_ANSWER}"
     )
 
 

@@ -1,4 +1,4 @@
-"""The output of a table as a download. It asks no model, and writes no file."""
+"""The output of a table as a download. It asks no model, and does not touch the output file."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from urllib.parse import quote
 
 from starlette.responses import Response
 
+from waggle.agents.tables import output_history
 from waggle.agents.tables.listing import TableListing
 from waggle.agents.tables.output_rows import encode_rows, list_output_names
 from waggle.agents.tables.recorded_input import read_recorded_input, require_recorded_input
@@ -40,6 +41,8 @@ def _encode_output(site: Site, table: str, chosen: str) -> tuple[str, bytes]:
         require_table(context, table)
         with closing(context.create_child(table)) as child:
             lists = read_row_lists(child.space)
+            store_dir = child.space.store_dir
+        now_ms = context.runtime.now_ms()
     listing = lists.listing
     names = list_download_names(listing)
     if chosen and chosen not in names:
@@ -52,4 +55,7 @@ def _encode_output(site: Site, table: str, chosen: str) -> tuple[str, bytes]:
     recorded = require_recorded_input(listing)
     given = read_recorded_input(recorded, listing.source)
     encoded = encode_rows(name, given, lists.table.rows, listing.schema, explains=recorded.explains)
+    # With the same record as a run's, a later run can tell a person's edits from these answers.
+    file = output_history.record_answers(store_dir, listing, lists.table.rows, encoded, now_ms)
+    output_history.record_download(store_dir, name, file)
     return name, encoded.data

@@ -23,7 +23,6 @@ from waggle.agents.tables.labels import (
     identify_file,
     sort_labels,
 )
-from waggle.agents.tables.output_history import WrittenAnswer, WrittenFile
 from waggle.agents.tables.output_rows import STATUS_COLUMN, encode_rows
 from waggle.agents.tables.saved_rows import (
     ANSWERLESS_STATUSES,
@@ -51,8 +50,6 @@ from waggle.interfaces.commands.race.table_output import LABELS_SHOWN_MAX
 from waggle.interfaces.commands.table_lookup import find_table_stores, require_table
 
 PROMPT_BYTES_MAX = 600
-STEPS_RECORDED_MAX = 50
-"""Steps are hashes, so the lowest ones are a random sample of the rows."""
 _DISPUTED = (
     "Another file or table has a different label for the row. To choose one of the two, run the "
     f"command again with only its file or table as the source of labels. {TO_OVERRULE}"
@@ -226,12 +223,15 @@ class TableOutput:
     def _find_writers(self, data: bytes, path: str = "") -> dict[str, int]:
         """Return the tables whose last output has `data` or is at `path`, the latest first.
 
-        Each comes with the time at which it wrote that output.
+        Each comes with the time at which a run wrote that output, or 0 for a download.
         """
         digest = output_history.hash_content(data)
         times: dict[str, int] = {}
         for name, store_dir in find_table_stores(self._context).items():
-            for written_path, file in output_history.load_places(store_dir).files.items():
+            places = output_history.load_places(store_dir)
+            if any(file.digest == digest for file in places.downloads.values()):
+                times[name] = 0
+            for written_path, file in places.files.items():
                 if file.digest == digest or written_path == path:
                     times[name] = max(file.at_ms, times.get(name, 0))
         return dict(sorted(times.items(), key=lambda item: -item[1]))
@@ -487,15 +487,9 @@ class TableOutput:
         for warning in encoded.warnings:
             self._warn(warning)
         now_ms = self._context.runtime.now_ms()
-        shown = []
-        for listed, row in zip(plan.listing.rows, table.rows, strict=True):
-            is_known = listed.known is not None
-            if listed.step and (row.value is not None or row.answers or is_known):
-                value = encode_json(row.value)
-                answer = WrittenAnswer(row.status, value, row.votes, row.samples, now_ms, is_known)
-                shown.append((listed.step, answer))
-        # After a kill in between, an answer that is not on record would count as a person's.
-        output_history.record_answers(store_dir, shown)
+        written = output_history.record_answers(
+            store_dir, plan.listing, table.rows, encoded, now_ms
+        )
         if output_file.is_open_in_spreadsheet(self._path):
             self._warn(
                 f"{self._out} seems to be open in a spreadsheet program, which will go on showing "
@@ -506,9 +500,6 @@ class TableOutput:
             self._path, encoded.data, lambda present: self._needs_copy(present, table, store_dir)
         )
         is_edited = bool(copy_name) and not self._find_writers(self._read_copy(copy_name))
-        digest = output_history.hash_content(encoded.data)
-        steps = sorted({step for step, _ in shown})[:STEPS_RECORDED_MAX] if encoded.place else []
-        written = WrittenFile(digest, now_ms, tuple(steps))
         output_history.record_file(store_dir, self._path, written)
         if copy_name:
             name = self._keep(copy_name, is_edited=is_edited)
@@ -530,7 +521,8 @@ class TableOutput:
         if self._name in writers:
             # A workbook is handed on, and its input may be gone by next month.
             digest = output_history.hash_content(present)
-            files = output_history.load_places(store_dir).files.values()
+            places = output_history.load_places(store_dir)
+            files = (*places.files.values(), *places.downloads.values())
             last_steps = next((file.steps for file in files if file.digest == digest), ())
             steps = {row.step for row in self._plan.listing.rows}
             return 2 * len(steps.intersection(last_steps)) < len(last_steps)
