@@ -405,6 +405,8 @@ class TableStanding:
                     confidence=round(fmean(item.confidences)) if item.confidences else None,
                     explanation=item.explanation,
                 )
+        if len(answers) == 1:  # as on most rows
+            return tuple(answers.values())
         backers = {candidate: answer.agents for candidate, answer in answers.items()}
         first = record.chosen or track_record.find_leader(backers, self.order)
         return tuple(sorted(answers.values(), key=lambda answer: answer.candidate != first))
@@ -413,17 +415,18 @@ class TableStanding:
         self, rows: Sequence[DecidedRow], usages: Sequence[AgentUsage]
     ) -> tuple[AgentScore, ...]:
         right = Counter(name for item in self.outcomes for name in item.list_right_agents())
-        compared: Counter[str] = Counter()
-        agreed: Counter[str] = Counter()
-        disputed: Counter[str] = Counter()
+        # Updating a Counter for each row is slower than counting the names at the end.
+        compared: list[str] = []
+        agreed: list[str] = []
+        disputed: list[str] = []
         for listed, row in zip(self._listing.rows, rows, strict=True):
             if row.status == "open" and len(row.answers) > 1:
-                disputed.update({name for answer in row.answers for name in answer.agents})
+                disputed += {name for answer in row.answers for name in answer.agents}
             elif row.status in {"decided", "approved"}:
                 record = self._records[listed.step]
                 usable = set(record.authors).difference(item.author for item in record.unusable)
-                compared.update(set(map(self._get_name, usable)))
-                agreed.update(set(row.answers[0].agents))
+                compared += set(map(self._get_name, usable))
+                agreed += set(row.answers[0].agents)
         records = map(self._records.get, self._listing.list_present_steps())
         replies = (item for record in records for item in self._list_unusable(record))
         unusable = group_by(replies, lambda reply: self._get_name(reply.author))
@@ -439,9 +442,9 @@ class TableStanding:
                 is_asked=name not in left_out,
                 right=right[name],
                 unanswered=sum(name not in item.samples for item in self.outcomes),
-                compared=compared[name],
-                agreed=agreed[name],
-                disputed=disputed[name],
+                compared=compared.count(name),
+                agreed=agreed.count(name),
+                disputed=disputed.count(name),
                 tokens=usage.tokens,
                 cost_microusd=usage.cost_microusd,
                 unusable=sum(name in item.unusable for item in self.outcomes),

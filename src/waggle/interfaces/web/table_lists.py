@@ -6,7 +6,7 @@ import os
 import threading
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from functools import lru_cache
+from functools import cached_property, lru_cache
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -32,7 +32,7 @@ from waggle.interfaces.web.table_rows import summarize_answer
 TABLES_REMEMBERED_MAX = 3
 
 
-class RowLists(Struct, frozen=True, kw_only=True):
+class RowLists(Struct, frozen=True, kw_only=True, dict=True):
     """A table with its rows in each order. Equal rows appear once, except in the list `all`."""
 
     table: DecidedTable
@@ -42,6 +42,11 @@ class RowLists(Struct, frozen=True, kw_only=True):
     """How many rows share each task."""
     reviewed: int
     """How many different rows have left the list `review` with a person's answer."""
+
+    @cached_property
+    def spot_checks(self) -> Sequence[DecidedRow]:
+        """The list `random`. Its order takes a hash of every row, which no other list needs."""
+        return list_rows_to_check(self.table.rows)
 
 
 _remembered: dict[str, tuple[str, RowLists]] = {}
@@ -96,7 +101,6 @@ def _build_lists(reading: TableReading) -> RowLists:
         listing=reading.listing,
         by_name={
             "review": [row for row in by_doubt if row.status != "decided"],
-            "random": list_rows_to_check(rows),
             "approved": list(approved.values()),
             "all": rows,
             "doubtful": [row for row in by_doubt if row.status == "decided"],

@@ -78,6 +78,8 @@ def build_table_page(context: Context, request: PageRequest) -> PageView:
         if query:
             selected = "found"
             rows: Sequence[DecidedRow] = table_lists.search_rows(child.space, table, given, query)
+        elif selected == "random":
+            rows = lists.spot_checks
         else:
             selected = selected if selected in lists.by_name else "review"
             rows = lists.by_name[selected]
