@@ -237,7 +237,7 @@ def require_single_reading(
     A tie goes to the best model, so new scores change a row's answer but not its status or votes.
     To type the other model's answer then gives a row that waggle has written too.
     """
-    if len(set(_list_alike(row, written))) < 2:  # noqa: PLR2004 - it takes two to confuse them
+    if len(set(_list_alike(row, written))) < 2:
         return
     if record and record.is_approved:
         approved = (item.value for item in record.answers if item.candidate == record.chosen)
