@@ -44,7 +44,7 @@ _OMITTED_FIELDS = frozenset(
     {"verdict", "decision", "approved", "best_candidate", "queue_state", "queue_reason"}
     | {"missed", "delivered_to", "was_followed", "skipped_bytes", "other_agents", "cost_microusd"}
     | {"progress", "untrusted", "texts", "offered_answers", "stage", "goal_state"}
-    | {"ignored_decisions", "ignored_order", "stopped_sagas", "other", "other_diff"}
+    | {"ignored_decisions", "ignored_order", "stopped_sagas"}
 )
 """Result fields that output schemas omit, because the tool list has a token budget."""
 

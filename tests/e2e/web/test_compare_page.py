@@ -256,6 +256,4 @@ def test_a_retry_shows_its_request_and_no_change_of_other_tasks(
     page.locator(".code .r.new a").first.click()
     expect(page.locator("#remark [name=result]")).to_have_value(first)
 
-    lines = web_project.waggle("diff", retry, first).out.splitlines()
-    added = [line for line in lines if re.match(r"[+][^+]", line)]
-    assert added == ["+# retry", "+retry", "+# first", "+first"]
+    assert f"`waggle diff {retry[:8]}`" in web_project.waggle("diff", retry, first).err

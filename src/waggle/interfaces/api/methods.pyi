@@ -704,7 +704,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Difference:
-        """Show a candidate's changes. The candidate is compared with its base commit, or with another candidate if you name one. Two candidates that started from different commits are each compared with their own base. For a running task, show what its agent has changed so far; name the agent if it has several."""
+        """Show a candidate's changes. The candidate is compared with its base commit, or with another candidate if you name one. For a running task, show what its agent has changed so far; name the agent if it has several."""
     def apply(
         self,
         task: CandidateLike | TaskLike | None = ...,

@@ -73,10 +73,6 @@ class Difference(Model, frozen=True, kw_only=True):
     """Whose unfinished work this is, and as of when. `candidate` is then empty."""
     texts: dict[str, str] = msgspec.field(default_factory=dict)
     """If two candidates are compared, the whole text of each that is one, by id."""
-    other: str = ""
-    """The second candidate, if it has another base. `diff` is then the first one's own change."""
-    other_diff: str = ""
-    """The own change of `other`. Bytes that are not UTF-8 are written as escapes."""
 
 
 def _format_diff(result: Difference) -> Iterator[str]:
@@ -95,24 +91,10 @@ def _format_diff(result: Difference) -> Iterator[str]:
             "! The agent also edited shared files (`waggle files`). Those edits are shown at the "
             "end."
         )
-    text = result.diff.encode(result.encoding).decode(errors="surrogateescape")
-    if result.other:
-        yield (
-            "! These candidates started from different commits, so each is shown with only its "
-            "own change."
-        )
-        yield f"candidate {shorten_id(result.candidate)}"
-        yield from _format_patch(text)
-        yield f"candidate {shorten_id(result.other)}"
-        yield from _format_patch(result.other_diff)
-    else:
-        yield from _format_patch(text and text + result.shared)
-
-
-def _format_patch(text: str) -> Iterator[str]:
-    if not text:
+    if not result.diff:
         yield "no changes"
         return
+    text = result.diff.encode(result.encoding).decode(errors="surrogateescape") + result.shared
     lines = text.removesuffix("\n").split("\n")
     escaped = [escape_invisible(line) for line in lines]
     # Windows line endings are escaped too, but do not deserve a warning.
@@ -153,9 +135,8 @@ def diff(
 ) -> Difference:
     """Show a candidate's changes.
 
-    The candidate is compared with its base commit, or with another candidate if you name one. Two
-    candidates that started from different commits are each compared with their own base. For a
-    running task, show what its agent has changed so far; name the agent if it has several.
+    The candidate is compared with its base commit, or with another candidate if you name one. For
+    a running task, show what its agent has changed so far; name the agent if it has several.
     """
     requested_task, candidate_id = context.resolve_task_or_candidate(candidate, newest=True)
     if (
@@ -180,6 +161,13 @@ def diff(
     if other_candidate and (is_answer(selected) or is_answer(other_candidate)):
         return _compare_texts(context, selected, other_candidate, stat=stat, text=text)
     revision = resolve_candidate_revision(context.space, selected)
+    if other_candidate and other_candidate.base != selected.base:
+        context.emit(
+            "warning",
+            "These candidates started from different commits, so this diff also includes what "
+            "other tasks have changed in between. To see only a candidate's own change, run "
+            f"`waggle diff {shorten_id(selected.id)}`.",
+        )
     against = (
         resolve_candidate_revision(context.space, other_candidate)
         if other_candidate
@@ -188,23 +176,11 @@ def diff(
     if revision is None or is_answer(selected):
         content = read_answer_text(context.space, selected)
         return Difference(candidate=selected.id, against="nothing", diff=content)
-    if other_candidate and against and other_candidate.base != selected.base:
-        # The difference between their files would include all that has landed between their bases.
-        first = _build_difference(context, selected.base, revision, stat=stat, text=text)
-        second = _build_difference(context, other_candidate.base, against, stat=stat, text=text)
-        return _join_differences(replace(first, candidate=selected.id), other_candidate.id, second)
     return replace(
         _build_difference(context, against, revision, stat=stat, text=text),
         candidate=selected.id,
         shared="" if other_candidate else format_edits_diff(context.space, selected.id),
     )
-
-
-def _join_differences(first: Difference, other: str, second: Difference) -> Difference:
-    """Return `first` with `second`, which is the change of the candidate `other`."""
-    obeyed = first.obeyed + [file for file in second.obeyed if file not in first.obeyed]
-    other_diff = second.diff.encode(second.encoding).decode(errors="backslashreplace")
-    return replace(first, obeyed=obeyed, other=other, other_diff=other_diff)
 
 
 def _compare_texts(
