@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import math
 import re
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -31,11 +33,28 @@ REQUEST = {
     },
     "required": ["wants", "count", "note"],
 }
+INVOICE = {
+    "type": "object",
+    "properties": {
+        "vendor": {"type": "string"},
+        "due": {"type": ["string", "null"], "format": "date"},
+        "amount": {"type": "number"},
+    },
+    "required": ["vendor", "due", "amount"],
+}
+IS_LEAVING_QUESTIONED = "!dispatchEvent(new Event('beforeunload', { cancelable: true }))"
 
 
 def enter_passphrase(page: Page, passphrase: str) -> None:
     page.locator("#unlock [autocomplete=current-password]").fill(passphrase)
     page.keyboard.press("Enter")
+
+
+def press_keys(page: Page, keys: str) -> None:
+    """Press each of `keys` as soon as the row takes an answer."""
+    for key in keys:
+        expect(page.locator("#cards > :visible [aria-disabled=true]")).to_have_count(0)
+        page.keyboard.press(key)
 
 
 def expect_row(page: Page, number: int) -> None:
@@ -71,7 +90,7 @@ def test_rapid_keys_settle_rows_in_order_and_can_be_corrected(
     page.locator("#tables").get_by_role("link").click()
     expect_row(page, 1)
 
-    page.keyboard.press("a")
+    press_keys(page, "a")
     enter_passphrase(page, "wrong")
     expect(page.get_by_role("alert")).to_contain_text("Wrong passphrase")
     enter_passphrase(page, PASSPHRASE)
@@ -83,10 +102,12 @@ def test_rapid_keys_settle_rows_in_order_and_can_be_corrected(
         held.append(route)
 
     page.route("**/do/approve", hold_request, times=1)
-    page.keyboard.type("23jau2")  # skips row 4, and corrects row 5 before it is saved
-    expect_row(page, 6)
+    press_keys(page, "23jau")  # skips row 4
+    page.keyboard.press("3")  # row 5 takes no correction before it is saved
+    expect_row(page, 5)
     expect(page.locator("#link-2 .row-answer")).to_have_text("saving…")
     held[0].continue_()
+    press_keys(page, "2")
     expect(page.locator("#last")).to_have_text("Row 5: sales")
     expect(page.locator("#progress")).to_have_text(f"{count - 4} rows left 4 of {count} reviewed")
 
@@ -101,7 +122,7 @@ def test_rapid_keys_settle_rows_in_order_and_can_be_corrected(
     page.keyboard.press("j")
     page.get_by_role("button", name="support").dblclick()  # it must not answer the next row too
     expect_row(page, count)
-    page.keyboard.type("a2")  # the last key has no row left
+    press_keys(page, "a2")  # the last key has no row left
     page.get_by_role("link", name="Your answers").click()
     by_keys = {1: "billing", 2: "sales", 3: "support", 5: "sales", count - 1: "support"}
     expected = by_keys | dict.fromkeys((*elsewhere, count), "billing")
@@ -125,7 +146,7 @@ def test_typed_answers_untrusted_text_and_errors_at_their_rows(
 
     elsewhere = {"table": table.name, "result": table.rows[1].task, "text": "legal"}
     assert "row 2" in web_project.submit_form("approve", passphrase=PASSPHRASE, **elsewhere)
-    page.keyboard.press("a")
+    press_keys(page, "a")
     expect(page.locator("#last")).to_have_text("Row 2: not saved")
 
     def lose_reply(route: Route) -> None:
@@ -133,7 +154,7 @@ def test_typed_answers_untrusted_text_and_errors_at_their_rows(
         route.abort()
 
     page.route("**/do/approve", lose_reply, times=1)
-    page.keyboard.press("a")
+    press_keys(page, "a")
     expect(page.locator("#unsaved")).to_have_text("2 not saved: show")
     page.get_by_role("link", name="1 row could not be asked").click()
     expect(page.locator("#row-4")).to_contain_text("secret")
@@ -143,7 +164,7 @@ def test_typed_answers_untrusted_text_and_errors_at_their_rows(
     page.locator("#unsaved").click()
     expect(page.get_by_role("alert")).to_contain_text("The server did not confirm this")
     expect_accessible(page)
-    page.keyboard.press("a")
+    press_keys(page, "a")
     expect(page.locator("#last")).to_have_text("Row 3: billing")
     approved = map_approved_values(decide_table(web_project, texts, None))
     assert approved == {1: f"a jk 2 {MARKUP}", 2: "legal", 3: "billing"}
@@ -154,6 +175,86 @@ def test_typed_answers_untrusted_text_and_errors_at_their_rows(
     expect(page.locator("#live")).to_be_in_viewport()
 
 
+def open_invoices(
+    project: WebProject, page: Page, directory: Path
+) -> Callable[[], dict[int, object]]:
+    """Show three invoices whose dates differ, and return what reads the approved answers."""
+
+    def ant(_prompt: str) -> str:
+        return "ANSWER: " + json.dumps({"vendor": "Acme", "due": "2027-02-01", "amount": 10})
+
+    def bee(_prompt: str) -> str:
+        return "ANSWER: " + json.dumps({"vendor": "Acme", "due": "2027-02-02", "amount": 20})
+
+    path = directory / "invoices.csv"
+    lines = [f'"Invoice {number}\ntotal EUR 20\ndue in February"' for number in range(3)]
+    path.write_text("\n".join(["text", *lines]))
+    decide = partial(decide_table, project, path, INVOICE, agents=(ant, bee))
+    table = decide()
+    page.set_viewport_size({"width": 1366, "height": 680})
+    page.goto(f"{project.start_web_ui()}table/{table.name}")
+    press_keys(page, "2")
+    enter_passphrase(page, PASSPHRASE)
+    expect(page.locator("#last")).to_have_text("Row 1: Acme · 2027-02-02 · 20")
+    return lambda: map_approved_values(decide())
+
+
+def test_a_correction_starts_from_the_saved_answer(
+    web_project: WebProject, page: Page, tmp_path: Path
+) -> None:
+    read_approved = open_invoices(web_project, page, tmp_path)
+    row = page.locator("#row-1")
+    page.keyboard.type("ut")
+    expect(row.get_by_label("due")).to_be_focused()
+    expect(row.locator(".choice").nth(1)).to_have_attribute("aria-pressed", "true")
+    expect(page.locator("#text-1")).to_be_in_viewport(ratio=1)
+    row.get_by_label("due").fill("2027-03-04")
+    page.keyboard.press("Enter")
+    expect(page.locator("#last")).to_have_text("Row 1: Acme · 2027-03-04 · 20")
+    page.keyboard.press("u")
+    expect(row.locator(".answer-grid")).to_contain_text("2027-03-04")
+
+    press_keys(page, "j")
+    expect(page.locator("#row-2 .choice").first).to_be_enabled()
+    # No timer can run between these two.
+    page.evaluate("""() => [1, 2].forEach(() => document.body.dispatchEvent(
+        new KeyboardEvent("keydown", { key: "1", bubbles: true })))""")
+    expect(page.locator("#last")).to_have_text("Row 2: Acme · 2027-02-01 · 10")
+    expect_row(page, 3)
+    approved = read_approved()
+    assert approved.keys() == {1, 2}
+    assert approved[1] == {"vendor": "Acme", "due": "2027-03-04", "amount": 20}
+
+
+def test_a_refused_answer_keeps_its_field_and_is_not_forgotten(
+    web_project: WebProject, page: Page, tmp_path: Path
+) -> None:
+    read_approved = open_invoices(web_project, page, tmp_path)
+    amount = page.locator("#row-2").get_by_label("amount")
+    page.keyboard.press("t")
+    amount.fill("12,50")
+    page.keyboard.press("Enter")
+    reason = page.locator("#row-2 .answer-field:has([aria-invalid=true]) + [role=alert]")
+    expect(reason).to_contain_text("amount cannot be “12,50”. Write a number such as 2661.14")
+    expect(amount).to_be_focused()
+    expect_accessible(page)
+
+    assert page.evaluate(IS_LEAVING_QUESTIONED)
+    page.locator("#download summary").click()
+    page.locator("#download form").get_by_role("button", name="Download").click()
+    expect(page.locator("#download [role=alert]")).to_contain_text("your answer to row 2")
+    assert download_file(page).read_text()
+
+    amount.select_text()
+    page.keyboard.type("1.250\n")
+    expect(page.locator("#last")).to_have_text("Row 2: Acme · 2027-02-01 · 1.25")
+    expect_row(page, 3)
+    assert not page.evaluate(IS_LEAVING_QUESTIONED)
+    assert read_approved().keys() == {1, 2}
+    page.set_viewport_size({"width": PHONE_WIDTH_PX, "height": 664})
+    expect(page.locator("#row-3 .choice").first).to_be_in_viewport(ratio=1)
+
+
 def test_random_checks_follow_the_open_rows_and_bound_the_wrong_ones(
     web_project: WebProject, page: Page
 ) -> None:
@@ -161,7 +262,7 @@ def test_random_checks_follow_the_open_rows_and_bound_the_wrong_ones(
     table = decide_table(web_project, ["ticket 1", *(f"ticket {n} easy" for n in range(decided))])
     order = [row.number for row in list_rows_to_check(table.rows)]
     page.goto(f"{web_project.start_web_ui()}table/{table.name}")
-    page.keyboard.press("a")
+    press_keys(page, "a")
     enter_passphrase(page, PASSPHRASE)
     expect(page.locator("#end h2")).to_have_text("No row needs you")
     expect(page.locator("#progress")).to_contain_text(f"{CHECKS_MIN} spot checks left")
@@ -174,10 +275,11 @@ def test_random_checks_follow_the_open_rows_and_bound_the_wrong_ones(
     expect(page.locator("#list-random")).to_have_attribute("aria-current", "page")
     expect_row(page, order[0])
     page.set_viewport_size({"width": PHONE_WIDTH_PX, "height": 844})
-    page.keyboard.type("2aja")  # the page still has the passphrase
+    press_keys(page, "2aja")  # the page still has the passphrase
     expect(page.locator("#last")).to_have_text(f"Row {order[3]}: billing")
     expect(page.locator("#progress")).to_contain_text(f"2 of {CHECKS_MIN} checked")
-    page.keyboard.type("kka" + "a" * (CHECKS_MIN - 4))
+    page.locator("#skipped").get_by_role("link", name=f"Row {order[2]}").click()
+    press_keys(page, "a" * (CHECKS_MIN - 3))
     percent = math.ceil(100 * (bound_wrong_rows(decided, CHECKS_MIN, 1) - 1) / (decided + 1))
     checks = page.locator("#checks")
     expect(checks).to_contain_text("You checked 20 random rows and corrected 1.")
@@ -203,7 +305,7 @@ def test_a_download_is_what_the_next_run_writes(
     expect(page.get_by_role("button", name="billing")).to_contain_text("It is about money.")
     page.keyboard.type("/lindqv\n")
     expect_row(page, 2)
-    page.keyboard.press("3")
+    press_keys(page, "3")
     enter_passphrase(page, PASSPHRASE)
     expect(page.locator("#last")).to_have_text("Row 3: support")  # as its sheet numbers it
 

@@ -38,7 +38,7 @@ from waggle.core.votes.answer_rule import Terms
 from waggle.core.votes.conclusions import normalize_value
 from waggle.core.votes.json_values import decode_json
 from waggle.core.votes.record_fields import list_record_fields
-from waggle.core.winners.malformed_reasons import explain_malformed
+from waggle.core.winners.malformed_reasons import describe_unusable, explain_malformed
 
 PROBLEMS_SHOWN_MAX = 3
 SETTLED_STATUSES = frozenset({"decided", "approved", "known"})
@@ -377,18 +377,14 @@ class TableStanding:
             )
         if status == "open" and (unusable := self._list_unusable(record)):
             name = self._get_name(unusable[0].author)
-            return (
-                f"waggle could not use a reply from {name}. {explain_malformed(unusable[0].reason)}"
-            )
+            return describe_unusable(f"a reply from {name}", unusable[0].reason)
         if status != "failed":
             return ""
         if row.problem:
             return row.problem
         if record and record.unusable and not record.answers:
             commonest = mode(reply.reason for reply in record.unusable)
-            return (
-                f"waggle could not use any of the models' replies. {explain_malformed(commonest)}"
-            )
+            return describe_unusable("any of the models' replies", commonest)
         return (
             "Every answer to the row failed the check (`--check`), was voted down, or was "
             "rejected by a person."

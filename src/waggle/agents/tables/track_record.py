@@ -82,13 +82,13 @@ def count_patterns(outcomes: Iterable[KnownOutcome]) -> Counter[frozenset[str]]:
 
 def find_leader(backers: Mapping[str, Sequence[str]], order: Sequence[str]) -> str | None:
     """Return the answer with the most `backers`. A tie goes to the earlier agent in `order`."""
-    ranks = {name: rank for rank, name in enumerate(order)}
+    return min(backers, key=lambda answer: rank_by_backers(backers[answer], order), default=None)
 
-    def rank_answer(answer: str) -> tuple[int, int]:
-        agent_ranks = [ranks.get(name, len(ranks)) for name in backers[answer]]
-        return -len(agent_ranks), min(agent_ranks, default=len(ranks))
 
-    return min(backers, key=rank_answer, default=None)
+def rank_by_backers(backers: Sequence[str], order: Sequence[str]) -> tuple[int, int]:
+    """Return the sort key of an answer with these `backers`, which is lowest for the leader."""
+    ranks = [order.index(name) for name in backers if name in order]
+    return -len(backers), min(ranks, default=len(order))
 
 
 def has_lead(counts: Iterable[int], lead: int) -> bool:

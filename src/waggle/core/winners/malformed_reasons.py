@@ -42,6 +42,13 @@ _EXPLANATIONS = {
 }
 
 
+def describe_unusable(subject: str, reason: str) -> str:
+    """Return that waggle could not use `subject`, and then the stored `reason` for that."""
+    if explanation := _EXPLANATIONS.get(reason):
+        return f"waggle could not use {subject}. {explanation}"
+    return explain_malformed(reason, subject)
+
+
 def explain_malformed(reason: str, subject: str = "the reply") -> str:
     """Return the stored `reason` why `subject` is unusable, as a sentence that is safe to print."""
     if explanation := _EXPLANATIONS.get(reason):

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from starlette.responses import JSONResponse
 
 from waggle.base.utils.text import escape_invisible
+from waggle.interfaces.web.table_form import RefusedFieldError
 
 if TYPE_CHECKING:
     from starlette.requests import Request
@@ -26,7 +27,7 @@ def build_action_reply(action: FormAction) -> JSONResponse:
     if status == "failed":
         message = _join_sentences(action.output[0], action.next_step)
         return _build_failure(message, 200, needs_passphrase=action.error_code == "not_allowed")
-    return JSONResponse({"status": status, "shown": action.shown})
+    return JSONResponse({"status": status})
 
 
 def build_refusal(
@@ -34,12 +35,15 @@ def build_refusal(
 ) -> JSONResponse:
     """Return the reply to a form whose command was not started because of `error`."""
     message = _join_sentences(f"{error.message}.", error.next_step)
-    return _build_failure(message, status, needs_passphrase=needs_passphrase)
+    field = error.field if isinstance(error, RefusedFieldError) else ""
+    return _build_failure(message, status, field, needs_passphrase=needs_passphrase)
 
 
-def _build_failure(message: str, status: int, *, needs_passphrase: bool) -> JSONResponse:
+def _build_failure(
+    message: str, status: int, field: str = "", *, needs_passphrase: bool
+) -> JSONResponse:
     reply = {"status": "failed", "message": message, "needs_passphrase": needs_passphrase}
-    return JSONResponse(reply, status)
+    return JSONResponse({**reply, "field": field}, status)
 
 
 def _join_sentences(problem: str, next_step: str) -> str:

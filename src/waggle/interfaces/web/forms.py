@@ -42,7 +42,7 @@ from waggle.interfaces.web.item_forms import (
 )
 from waggle.interfaces.web.question_view import join_record_answer
 from waggle.interfaces.web.result_lines import list_result_lines
-from waggle.interfaces.web.shown import bind_to_shown, digest_row, require_shown_row
+from waggle.interfaces.web.shown import bind_to_shown, require_shown_row
 from waggle.interfaces.web.task_form import keep_edited_fields
 
 if TYPE_CHECKING:
@@ -78,8 +78,8 @@ class FormAction(Struct, kw_only=True):
     """The hint to show if it failed."""
     error_code: str = ""
     """The code of the error with which it failed."""
-    shown: str = ""
-    """For a table's row: the `shown` field with which its page can correct this decision."""
+    is_for_row: bool = False
+    """Whether it answers a table's row, which only the page that has sent it reports."""
     status: str = "running"
     """One of `running`, `done` and `failed`."""
     ended: threading.Event = msgspec.field(default_factory=threading.Event)
@@ -126,7 +126,7 @@ class ActionRunner:
             return [
                 msgspec.structs.replace(action)
                 for key, action in self._actions.items()
-                if action.status == "running" or key == recent_key
+                if (action.status == "running" and not action.is_for_row) or key == recent_key
             ]
 
     def submit_form(self, name: str, fields: Mapping[str, Sequence[str]]) -> FormAction:
@@ -161,7 +161,6 @@ class ActionRunner:
             with closing(context.create_child(table)) as child:
                 require_shown_row(child.space, task, fields)
                 _, *lines = run_command(child)  # the first line names ids, and not the row
-                self._actions[key].shown = digest_row(child.space, task)
                 return [table_form.describe_saved_row(child.space, task), *lines]
 
         def run_command(context: Context) -> Sequence[str]:
@@ -185,6 +184,7 @@ class ActionRunner:
 
         work = run_row_command if table and name == "approve" and not has_item else run_command
         action = self.start_action(key, name, work, writes=operation.writes)
+        action.is_for_row = work is run_row_command
         action.unsent = "".join([*fields.get("note", ()), *fields.get("reason", ())])
         action.typed = typed
         if name == "task add":

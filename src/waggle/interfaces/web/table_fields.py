@@ -7,6 +7,7 @@ person has not changed keeps its exact value.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from datetime import date
 from enum import Enum, auto
 from typing import Any, Literal
 
@@ -30,6 +31,19 @@ class Absence(Enum):
     MISSING = auto()
 
 
+class Notation(Struct, frozen=True):
+    """How a number or a date is written. People write them in many ways, and none is guessed."""
+
+    description: str
+    schema: str
+    """What a value that is written in this way fits."""
+
+
+NUMBER = Notation("a number such as 2661.14, with no thousands separator", '{"type":"number"}')
+INTEGER = Notation("a whole number such as 2661, with no separator", '{"type":"integer"}')
+DATE = Notation("a date such as 2027-02-28", '{"type":"string","format":"date"}')
+
+
 class AnswerField(Struct, frozen=True, kw_only=True):
     """A control, or a group of them."""
 
@@ -47,7 +61,20 @@ class AnswerField(Struct, frozen=True, kw_only=True):
     """Each value of a choice as JSON, with its label."""
     is_string: bool = False
     """Whether what is typed stays a string, even if it looks like a number."""
+    notation: Notation | None = None
     parts: Sequence[AnswerField] = ()
+
+    @property
+    def has_date_control(self) -> bool:
+        """Whether a browser's date control can show it. That would drop any other text."""
+        return self.notation is DATE and all(map(_is_date, _clean(self.texts)))
+
+
+def _is_date(text: str) -> bool:
+    try:
+        return date.fromisoformat(text).isoformat() == text
+    except ValueError:  # it is some other text
+        return False
 
 
 class _SchemaNode:
@@ -99,6 +126,17 @@ class _SchemaNode:
         """Return whether what is typed in place of `value` is meant as a string."""
         return isinstance(value, str) or "string" in self.types
 
+    def find_notation(self) -> Notation | None:
+        types = self.types - {"null"}
+        if types == {"integer"}:
+            return INTEGER
+        if types in ({"number"}, {"number", "integer"}):
+            return NUMBER
+        strings = [member for member in self._members if "string" in member.get("type", ())]
+        if types == {"string"} and all(member.get("format") == "date" for member in strings):
+            return DATE
+        return None
+
     def get_empty_value(self, blank: object) -> object:
         """Return what an emptied control stands for. `blank` is the empty value of its type."""
         if "null" in self.types:
@@ -107,8 +145,10 @@ class _SchemaNode:
 
 
 def find_form(schema: str, draft: object) -> AnswerField | None:
-    """Return `build_fields` for a record or a list, and None for an answer that is one value."""
+    """Return `build_fields` for a record, a list, a number or a date, and otherwise None."""
     form = build_fields(schema, draft)
+    if form.notation:
+        return form
     if form.kind in {"choice", "text"} or not any(_iter_controls(form)):
         return None
     return form
@@ -137,7 +177,8 @@ def _build_field(node: _SchemaNode, value: object, path: Sequence[int], label: s
     if not node.has_type("array", list, value):
         is_string = node.takes_string(value)
         texts = [_format_text(value)] if is_given else []
-        return build("text", "" if is_string else Absence.MISSING, texts=texts, is_string=is_string)
+        blank = "" if is_string else Absence.MISSING
+        return build("text", blank, texts=texts, is_string=is_string, notation=node.find_notation())
     items = value if isinstance(value, list) else []
     item_node = node.get_item()
     if item_node.values:
@@ -187,6 +228,15 @@ def read_fields(form: AnswerField, submitted: Mapping[str, Sequence[str]]) -> ob
     """Return the answer that a person has made of `form` by what they have `submitted`."""
     answer = _read_field(form, submitted)
     return None if answer is Absence.MISSING else answer
+
+
+def iter_typed_values(
+    form: AnswerField, submitted: Mapping[str, Sequence[str]]
+) -> Iterator[tuple[AnswerField, object]]:
+    """Yield each control of `form` that was `submitted` with a text, and the value of that."""
+    for control in _iter_controls(form):
+        if _clean(submitted.get(control.name, ())):
+            yield control, _read_field(control, submitted)
 
 
 def _read_field(field: AnswerField, submitted: Mapping[str, Sequence[str]]) -> object:

@@ -14,10 +14,23 @@ from waggle.core.votes import answer_schemas
 from waggle.core.votes.json_values import decode_json, format_json
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.table_lookup import require_table
-from waggle.interfaces.web.table_fields import FIELD_PREFIX, build_fields, read_fields
+from waggle.interfaces.web.table_fields import (
+    FIELD_PREFIX,
+    AnswerField,
+    build_fields,
+    iter_typed_values,
+    read_fields,
+)
 
 DRAFT_FIELD = "draft"
 """The answer, as JSON, with which the page has filled the fields of a correction."""
+
+
+class RefusedFieldError(WaggleError):
+    """A refusal that the script shows beside one control of the form."""
+
+    field = ""
+    """The name of that control."""
 
 
 def join_answer_fields(
@@ -39,20 +52,38 @@ def join_answer_fields(
         message = "nothing was done, because the form is damaged"
         raise WaggleError("invalid", message, "Reload the page, and try again.") from error
     schema = task.body.schema or ""
-    answer = format_json(read_fields(build_fields(schema, draft), fields))
-    _require_fit(answer, schema)
+    form = build_fields(schema, draft)
+    answer = format_json(read_fields(form, fields))
+    # `approve` would refuse it too, but its advice quotes the whole schema as JSON.
+    if problem := _find_problem(answer, schema or "{}"):
+        raise _explain_refusal(form, fields, problem)
     names = [name for name in fields if name != DRAFT_FIELD and not name.startswith(FIELD_PREFIX)]
     return {**{name: fields[name] for name in names}, "text": [answer]}
 
 
-def _require_fit(answer: str, schema: str) -> None:
-    """Raise `invalid` before `approve` would, whose advice quotes the whole schema as JSON."""
+def _find_problem(answer: str, schema: str) -> str:
     try:
-        answer_schemas.read_value(answer, schema or "{}")
+        answer_schemas.read_value(answer, schema)
     except ValueError as error:
-        reason = sanitize_line(str(error), 300)
-        message = f"your answer was not saved, because a field does not fit ({reason})"
-        raise WaggleError("invalid", message, "Correct that field, and save again.") from error
+        return str(error)
+    return ""
+
+
+def _explain_refusal(
+    form: AnswerField, fields: Mapping[str, Sequence[str]], problem: str
+) -> WaggleError:
+    """Return the error for the first field in a wrong notation, or else for the `problem`."""
+    for control, value in iter_typed_values(form, fields):
+        if control.notation and _find_problem(format_json(value), control.notation.schema):
+            typed = sanitize_line(fields[control.name][0], 60)
+            subject = "it" if control is form else sanitize_line(control.label, 60)
+            message = f"your answer was not saved, because {subject} cannot be “{typed}”"
+            error = RefusedFieldError("invalid", message, f"Write {control.notation.description}.")
+            error.field = control.name
+            return error
+    reason = sanitize_line(problem.removeprefix("$."), 300)
+    message = f"your answer was not saved, because it breaks a rule of this table ({reason})"
+    return WaggleError("invalid", message, "Correct it, and save again.")
 
 
 def describe_saved_row(space: LocalSpace, task_id: str) -> str:

@@ -144,7 +144,8 @@ def _build_card(
     template = RowTemplate(lists.table.question)
     task = find_task(space.refresh_view(), row.task)
     schema = task.body.schema or ""
-    choices, suggestions = table_rows.list_choices(row, schema)
+    agents = [agent.name for agent in lists.table.agents]
+    choices, suggestions = table_rows.list_choices(row, schema, agents)
     can_type = bool(suggestions) or not list_allowed_values(schema)
     return RowCard(
         row=row,

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from waggle.agents.tables.table_result import DecidedRow, RowAnswer
+from waggle.agents.tables.track_record import rank_by_backers
 from waggle.base.utils.text import format_count, join_sentences
 from waggle.core.votes.conclusions import normalize_value
 from waggle.core.votes.json_values import encode_json, format_json
@@ -85,17 +86,21 @@ def summarize_answer(value: object) -> str:
     return _format_part(value, 1)
 
 
-def list_choices(row: DecidedRow, schema: str) -> tuple[list[AnswerButton], list[str]]:
+def list_choices(
+    row: DecidedRow, schema: str, agents: Sequence[str] = ()
+) -> tuple[list[AnswerButton], list[str]]:
     """Return the buttons of `row`, and the labels of the allowed values that have none.
 
     The first allowed values come first on every row, so that a digit always means the same one.
+    Other answers are ordered by their votes and their `agents`, which an approval does not change.
     """
     if row.status == "known":  # no model may have given a known field together with the others
         known = AnswerButton(value=row.value, text=encode_json(row.value), is_leading=True)
         return [known], []
-    given = [_build_button(answer, row) for answer in row.answers]
+    answers = sorted(row.answers, key=lambda answer: rank_by_backers(answer.agents, agents))
+    given = [_build_button(answer, row) for answer in answers]
     # In Python, True equals 1.
-    texts = [encode_json(answer.value) for answer in row.answers]
+    texts = [encode_json(answer.value) for answer in answers]
     allowed = {encode_json(value): value for value in list_allowed_values(schema)}
     choices = []
     suggestions = []
@@ -155,7 +160,7 @@ def build_grid(
 def explain_doubt(row: DecidedRow) -> str:
     """Return why `row` needs a person or has no answer to choose, or "" if nothing is in doubt."""
     if row.status == "failed":
-        return join_sentences("This row has no usable answer.", row.problem)
+        return join_sentences(row.problem)
     if row.status == "pending":
         return "The models have not finished this row."
     if row.is_partly_known:
@@ -170,7 +175,10 @@ def explain_doubt(row: DecidedRow) -> str:
 def _explain_vote(row: DecidedRow) -> str:
     votes = [len(answer.agents) for answer in row.answers if answer.agents]
     if len(votes) > 1:
-        return f"The models disagree, {' to '.join(map(str, votes))}."
+        text = f"The models disagree, {' to '.join(map(str, votes))}."
+        if row.status == "open" and votes.count(max(votes)) > 1:
+            text += " In a tie, the model that is asked first leads."
+        return text
     if row.votes < row.samples:
         return f"Only {row.votes} of {format_count(row.samples, 'attempt')} gave a usable answer."
     if row.status == "open":

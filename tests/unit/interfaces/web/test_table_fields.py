@@ -73,6 +73,14 @@ def test_a_row_without_an_answer_gets_empty_fields() -> None:
     ("schema", "kind"),
     [("", None), ('{"enum": [1]}', None), ('{"type": "array", "items": {"enum": [1]}}', "choices")],
 )
-def test_only_a_record_or_a_list_has_fields(schema: str, kind: str | None) -> None:
+def test_a_plain_text_or_choice_has_no_fields(schema: str, kind: str | None) -> None:
     form = find_form(schema, None)
     assert (form and form.kind) == kind
+
+
+@pytest.mark.parametrize(("draft", "fits"), [(None, True), ("2027-02-02", True), ("soon", False)])
+def test_a_date_control_never_drops_a_draft(draft: str | None, *, fits: bool) -> None:
+    form = find_form('{"type": "string", "format": "date"}', draft)
+    assert form
+    assert form.has_date_control == fits
+    assert read_fields(form, {"answer": ["2027-03-04"]}) == "2027-03-04"

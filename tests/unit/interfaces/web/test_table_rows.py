@@ -56,6 +56,10 @@ def test_a_grid_marks_the_fields_that_differ_and_count(vote_on: tuple, differing
     ("row", "reason"),
     [
         (build_row("open", 3, 2, 1), "The models disagree, 2 to 1."),
+        (
+            build_row("open", 2, 1, 1),
+            "The models disagree, 1 to 1. In a tie, the model that is asked first leads.",
+        ),
         (build_row("open", 3, 1), "Only 1 of 3 attempts gave a usable answer."),
         (build_row("decided", 2, 2), ""),
     ],

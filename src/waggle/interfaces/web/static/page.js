@@ -5,7 +5,7 @@ const queryAll = (selector, within = document) => [...within.querySelectorAll(se
 
 // Each item that takes a decision has a tabindex, and j and k move between them. A button's shortcut
 // works only within the current item, and no item is current until the user moves to one.
-const items = queryAll("main [tabindex]");
+const items = queryAll("main [tabindex]:not(.row-scroll)");
 let current = -1;
 const setCurrent = (index) => {
   items[current]?.removeAttribute("aria-current");

@@ -1,23 +1,34 @@
 // Settles the rows of a table without a reload. The page's links and forms also work without it.
 //
-// An answer moves on to the next row immediately, and joins a queue that is sent in order. Other
-// lists are loaded into the same page, which thus keeps the passphrase and the way back.
+// A chosen answer moves on to the next row immediately, and joins a queue that is sent in order. A
+// typed one stays until the server has accepted it. Other lists are loaded into the same page, which
+// thus keeps the passphrase and the way back.
 
 // A large table takes seconds to load while answers are being saved, so loading starts early.
 const ROWS_AHEAD_MIN = 20;
+// Nobody reads a row faster. An answer that comes sooner was meant for something else.
+const READING_MS_MIN = 250;
+const CONTROLS = "input:not([type=hidden]), select, textarea";
 const byId = (id) => document.getElementById(id);
 const unlock = byId("unlock");
 const queue = [];
 const answered = []; // the rows to which Back returns, the latest last
 const unsaved = new Set();
+const outdated = new WeakMap(); // rows whose markup is from before their answer, with the reply to that
 const links = new WeakMap(); // each row's item in the list
 let current = null; // a row, or the end of the list
 let passphrase = "";
 let sending = null;
 let isLoadingMore = false;
 let loads = 0;
+let readingTimer = null;
+let wantsFields = false; // whether t was pressed before the current row was ready for it
 
 const listRows = (page = document) => [...page.querySelectorAll("#cards > article")];
+const needsAnswer = (row) => !row.dataset.state || unsaved.has(row);
+// Equal rows share their answer, and several of them can be in one list.
+const areEqual = (row, other) => row.dataset.task === other.dataset.task;
+const isChanging = (row) => outdated.has(row) || queue.some((answer) => areEqual(answer.row, row));
 
 function showLast(name, text) {
   const label = Object.assign(document.createElement("span"), { className: "muted", textContent: name });
@@ -30,6 +41,10 @@ function show(target) {
   for (const element of [...listRows(), byId("end")]) element.hidden = element !== target;
   document.querySelector("#rows [aria-current]")?.removeAttribute("aria-current");
   current = target;
+  wantsFields = false;
+  startReading();
+  showSkippedCheck();
+  if (outdated.has(target)) reloadRow(target);
   byId("skip").hidden = !links.has(target);
   const link = links.get(target);
   if (link) {
@@ -40,6 +55,21 @@ function show(target) {
   }
   const rows = listRows();
   if (!link || rows.length - rows.indexOf(target) <= ROWS_AHEAD_MIN) loadMoreRows();
+}
+
+// Name the first row before the current one that holds up the count of the spot checks.
+function showSkippedCheck() {
+  const note = byId("skipped");
+  if (!note) return;
+  const rows = listRows();
+  const passed = rows.includes(current) ? rows.slice(0, rows.indexOf(current)) : rows;
+  const skipped = passed.find(needsAnswer);
+  note.hidden = !skipped;
+  if (!skipped) return;
+  const link = note.querySelector("a");
+  link.href = links.get(skipped).firstElementChild.href;
+  link.textContent = skipped.dataset.name;
+  link.dataset.row = skipped.id;
 }
 
 function moveTo(target) {
@@ -70,7 +100,7 @@ function moveBy(step) {
 // After Back, this returns to where the person had been.
 function moveOn() {
   const rows = listRows();
-  moveTo(rows.slice(rows.indexOf(current) + 1).find((row) => !row.dataset.state || unsaved.has(row)) ?? byId("end"));
+  moveTo(rows.slice(rows.indexOf(current) + 1).find(needsAnswer) ?? byId("end"));
 }
 
 function goBack() {
@@ -81,6 +111,8 @@ function goBack() {
 // --- loading ---
 
 async function fetchPage(url) {
+  // page.js disables the buttons once the server has stopped, and its address is no longer safe.
+  if (document.querySelector("#download button:disabled")) return null;
   const response = await fetch(url).catch(() => null);
   const html = response?.ok && (await response.text().catch(() => ""));
   if (!html) {
@@ -111,8 +143,7 @@ async function loadList(url) {
 // If the next row has left the list meanwhile, the server starts over, so that no row is missed.
 async function loadMoreRows() {
   const more = byId("more");
-  // page.js disables the buttons once the server has stopped, and its address is no longer safe.
-  if (!more || isLoadingMore || document.querySelector("#download button:disabled")) return;
+  if (!more || isLoadingMore) return;
   isLoadingMore = true;
   const page = await fetchPage(more.href);
   isLoadingMore = false;
@@ -131,7 +162,66 @@ async function loadMoreRows() {
   else if (current === byId("end")) moveTo(rows[0]);
 }
 
+// Only the server draws a row, so that a correction starts from the answer that was saved.
+async function reloadRow(row) {
+  const reply = outdated.get(row);
+  const page = await fetchPage(`${location.pathname}?rows=all&row=${row.dataset.row}`);
+  if (outdated.get(row) !== reply) return; // another request was faster
+  const fresh = page?.getElementById(row.id);
+  if (!fresh || !areEqual(fresh, row)) return showProblem(row, "Your answer was saved, but this row could not be loaded again. Reload the page to change it.");
+  outdated.delete(row);
+  row.replaceChildren(...fresh.children);
+  showState(row, "saved", fresh.dataset.answer);
+  if (row !== current) return;
+  startReading();
+  if (wantsFields) openFields();
+}
+
 // --- answering ---
+
+function startReading() {
+  clearTimeout(readingTimer);
+  readingTimer = setTimeout(() => {
+    readingTimer = null;
+    showReadiness();
+  }, READING_MS_MIN);
+  showReadiness();
+}
+
+function showReadiness() {
+  const isBusy = isChanging(current);
+  current.setAttribute("aria-busy", isBusy);
+  for (const button of current.querySelectorAll(".choice")) button.setAttribute("aria-disabled", isBusy || readingTimer !== null);
+  for (const field of current.querySelectorAll(".own :is(input, textarea)")) field.readOnly = isBusy;
+}
+
+// The reason for refusing a typed answer goes below its field, or else above the form's button.
+function showProblem(row, text, place = row.querySelector(".row-box")) {
+  const alert = row.querySelector("[role=alert]");
+  place.after(Object.assign(alert, { hidden: !text, textContent: text }));
+}
+
+function showRefusedField(row, reply) {
+  const own = row.querySelector(".own");
+  const controls = [...own.querySelectorAll(CONTROLS)];
+  const refused = controls.find((control) => control.name === reply.field);
+  for (const control of controls) control.setAttribute("aria-invalid", control === refused);
+  own.open = true;
+  showProblem(row, reply.message, refused?.closest(".answer-field") ?? own.querySelector(".buttons").previousElementSibling);
+  if (row === current) openFields(refused ?? controls.find((control) => control === document.activeElement));
+}
+
+function openFields(wanted) {
+  const own = current.querySelector(".own");
+  wantsFields = isChanging(current);
+  if (!own || wantsFields) return;
+  own.open = true;
+  const field = wanted ?? own.querySelector(`.differs :is(${CONTROLS})`) ?? own.querySelector(CONTROLS);
+  field.focus({ preventScroll: true });
+  if (field.matches("input")) field.select(); // what it has is there to be replaced
+  own.scrollIntoView({ block: "nearest" });
+  field.scrollIntoView({ block: "nearest" });
+}
 
 function showState(row, state, label, problem = "") {
   row.dataset.state = state;
@@ -140,7 +230,7 @@ function showState(row, state, label, problem = "") {
   const text = { saving: "saving…", saved: label, failed: "not saved" }[state];
   const tone = { saving: "", saved: "good", failed: "bad" }[state];
   Object.assign(links.get(row).querySelector(".row-answer"), { className: `row-answer ${tone}`, textContent: text });
-  Object.assign(row.querySelector("[role=alert]"), { hidden: !problem, textContent: problem });
+  showProblem(row, problem);
   if (row === answered.at(-1)) showLast(`${row.dataset.name}:`, text);
   byId("unsaved").hidden = !unsaved.size;
   byId("unsaved").textContent = `${unsaved.size} not saved: show`;
@@ -153,16 +243,19 @@ function markSent(row, sent) {
 function queueAnswer(form, submitter) {
   const row = form.closest("article");
   const button = submitter?.closest(".choice");
+  // Waiting anew lets a whole word or number pass, if it is typed here by mistake.
+  if (isChanging(row) || (button && readingTimer !== null)) return startReading();
   const fields = new URLSearchParams(new FormData(form));
   if (button) fields.set(button.name, button.value);
-  const label = button?.dataset.label ?? fields.get("text") ?? "corrected";
+  const label = button?.dataset.label ?? "saved"; // the server says what it has made of a typed answer
   queue.push({ row, button, fields, label, url: form.action });
   if (answered.includes(row)) answered.splice(answered.indexOf(row), 1);
   answered.push(row);
   byId("back").hidden = false;
   markSent(row, button);
   showState(row, "saving", label);
-  moveOn();
+  if (button) moveOn();
+  else showReadiness();
   startSending();
 }
 
@@ -188,9 +281,8 @@ async function sendQueue() {
 
 // An answer whose reply was lost keeps its key, so that repeating it reports what became of it.
 const unansweredKeys = new Map();
-async function sendAnswer({ row, fields, url }) {
+async function sendAnswer({ fields, url }) {
   const body = new URLSearchParams(fields);
-  body.set("shown", row.dataset.shown);
   const identity = body.toString();
   const key = unansweredKeys.get(identity) ?? crypto.getRandomValues(new Uint32Array(3)).join("-");
   unansweredKeys.set(identity, key);
@@ -211,19 +303,23 @@ async function sendAnswer({ row, fields, url }) {
 }
 
 function showReply({ row, button, label }, reply) {
-  const isSaved = reply.status === "done";
-  // Equal rows share the answer, and several of them can be in one list.
-  const equalRows = new Set([row, ...listRows(), ...answered].filter((other) => other.dataset.task === row.dataset.task));
-  for (const other of isSaved ? equalRows : []) {
-    other.dataset.shown = reply.shown;
-    for (const choice of other.querySelectorAll(".choice")) choice.setAttribute("aria-pressed", choice.value === button?.value);
-    other.querySelector(".own")?.toggleAttribute("open", !button && other === row);
-    Object.assign(other.querySelector(".pill"), { className: "pill done", textContent: "approved" });
-    if (other !== row) showState(other, "saved", label);
+  if (reply.status === "done") {
+    for (const other of new Set([...listRows(), ...answered])) {
+      if (!areEqual(other, row)) continue;
+      outdated.set(other, reply);
+      showState(other, "saved", label);
+    }
+    if (!button && row === current) moveOn();
+    else if (outdated.has(current)) reloadRow(current);
+    if (!button) reloadRow(row);
+  } else {
+    markSent(row, null);
+    showState(row, "failed", label, reply.message);
+    if (!button) showRefusedField(row, reply);
+    else if (wantsFields) openFields();
   }
-  if (queue.some((later) => later.row === row)) return; // a correction is on its way
-  markSent(row, null);
-  showState(row, isSaved ? "saved" : "failed", label, reply.message);
+  showReadiness();
+  showSkippedCheck();
 }
 
 // --- the passphrase ---
@@ -245,7 +341,7 @@ function dropQueue(event) {
   const dropped = queue.splice(0);
   unlock.close();
   for (const answer of dropped) showReply(answer, { message: "Not saved: this needs your passphrase." });
-  if (dropped.length) moveTo(dropped[0].row);
+  if (dropped[0]?.button) moveTo(dropped[0].row);
 }
 
 unlock?.addEventListener("submit", (event) => {
@@ -263,11 +359,20 @@ addEventListener("pagehide", () => (passphrase = ""));
 
 // --- the download ---
 
+function describeUnsaved() {
+  if (!unsaved.size) return "";
+  const names = new Intl.ListFormat("en").format([...unsaved].map((row) => row.dataset.name.toLowerCase()));
+  return `The server has not confirmed your answer to ${names}, so the file may lack it. Answer again, or press Download once more to get the file as it is.`;
+}
+
 // Fetching it keeps the page, and with it the answers that are not saved, if it is refused.
 async function download(form) {
   const alert = form.querySelector("[role=alert]");
-  alert.textContent = "";
   await sending; // the file has to have those answers
+  const warning = describeUnsaved();
+  const isWarned = alert.textContent === warning;
+  alert.textContent = warning;
+  if (warning && !isWarned) return;
   const body = new URLSearchParams(new FormData(form));
   try {
     const response = await fetch(form.action, { method: "POST", body, headers: { Accept: "application/json" } });
@@ -287,7 +392,7 @@ async function download(form) {
 
 function findControl(key) {
   if (key === "a") return current.querySelector(".choice.leading");
-  if (key === "t") return current.querySelector(".own");
+  if (key === "t") return current.querySelector(".own > summary");
   if (key === "u") return byId("back").hidden ? null : byId("back");
   if (key === "s") return byId("list-random");
   return /^[1-9]$/.test(key) ? current.querySelectorAll(".choice")[key - 1] : null;
@@ -306,15 +411,9 @@ document.addEventListener("keydown", (event) => {
   if (!step && !control) return;
   event.preventDefault();
   if (step) moveBy(step);
-  else if (control.matches(".own")) openFields(control);
+  else if (event.key === "t") openFields();
   else control.click();
 });
-
-function openFields(own) {
-  own.open = true;
-  own.querySelector("input:not([type=hidden]), select, textarea").focus();
-  own.querySelector("[name=text]")?.select(); // an earlier try is there to be replaced
-}
 
 document.addEventListener("submit", (event) => {
   const form = event.target;
@@ -328,11 +427,16 @@ document.addEventListener("submit", (event) => {
 document.addEventListener("click", (event) => {
   // The second half of a double click would answer the next row, which nobody has read yet.
   if (event.target.closest(".choice") && event.detail > 1) return event.preventDefault();
+  if (event.target.closest(".own:not([open]) > summary")) {
+    event.preventDefault();
+    return openFields();
+  }
   const link = event.target.closest("a");
   if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
   if (link.closest("#rows")) moveTo(listRows().find((row) => links.get(row).contains(link)));
   else if (link.id === "back" && answered.length) goBack();
   else if (link.id === "back" || "load" in link.dataset) loadList(link.href);
+  else if (link.closest("#skipped")) moveTo(byId(link.dataset.row));
   else if (link.id === "skip") moveBy(1);
   else if (link.id === "more") loadMoreRows();
   else return;
@@ -342,7 +446,7 @@ byId("unsaved").addEventListener("click", () => {
   const rows = [...unsaved];
   moveTo(rows[(rows.indexOf(current) + 1) % rows.length]);
 });
-addEventListener("beforeunload", (event) => queue.length && event.preventDefault());
+addEventListener("beforeunload", (event) => (queue.length || unsaved.size) && event.preventDefault());
 
 pairLinks(document);
 show(listRows()[0] ?? byId("end"));
