@@ -1,4 +1,4 @@
-"""A download gives the labels that a written output gives: a person's, and none of a model's."""
+"""A download has the rows that its page shows, and gives the labels that a written output gives."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ from typing import Any
 
 import httpx
 import pytest
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Page, expect
 from tests.support.tables import edit_output
 from tests.support.web.fixtures import PASSPHRASE, WebProject
 from tests.support.web.tables import TEAMS, decide_table, list_tickets, map_approved_values
@@ -170,3 +172,84 @@ def test_nothing_is_downloaded_unless_its_answers_are_on_record(
     record.unlink()
     record.mkdir()  # so that it cannot be written
     assert analyst.request_download().status_code == 400
+
+
+def run_file(project: WebProject, path: Path, lines: str, **options: Any) -> DecidedTable:
+    path.write_text(f"customer,text\n{lines}", encoding="utf-8")
+    return decide_table(project, path, out=path.with_stem(f"labelled-{path.stem}"), **options)
+
+
+def press_download(page: Page) -> None:
+    page.locator("#download summary").click()
+    page.locator("#download form").get_by_role("button", name="Download").click()
+
+
+def test_an_earlier_file_can_still_be_searched_answered_and_downloaded(
+    web_project: WebProject, page: Page, tmp_path: Path
+) -> None:
+    january = "Müller,ticket 1\nOkafor,ticket 2\nHartwell,\n"
+    table = run_file(web_project, tmp_path / "jan.csv", january)
+    url = f"{web_project.start_web_ui()}table/{table.name}"
+    page.goto(url)
+    run_file(web_project, tmp_path / "feb.csv", "Lindqvist,ticket 3\n")
+
+    for query, number in (("hartwell", 3), ("Row 2", 2), ("MULLER", 1)):
+        page.locator("#find").fill(query)
+        page.keyboard.press("Enter")
+        expect(page.locator("#cards > :visible")).to_have_id(f"row-{number}")
+    page.keyboard.press("3")
+    page.locator("#unlock [autocomplete=current-password]").fill(PASSPHRASE)
+    page.keyboard.press("Enter")
+    expect(page.locator("#progress")).to_contain_text("1 of 2 reviewed")
+    with page.expect_download() as download:
+        press_download(page)
+    assert download.value.suggested_filename == "labelled-jan.csv"
+    assert "Müller,ticket 1,support,approved" in download.value.path().read_text(encoding="utf-8")
+
+    page.goto(url)
+    expect(page.locator("h1")).to_have_text("feb.csv")
+    page.get_by_role("link", name="jan.csv").click()
+    expect(page.locator("#unwritten")).to_contain_text("do not change labelled-jan.csv")
+    page.wait_for_load_state()
+    assert Axe().run(page).violations_count == 0
+
+    run_file(web_project, tmp_path / "jan.csv", "Okafor,ticket 2\n")
+    page.goto(url)
+    expect(page.locator(".table-inputs a")).to_have_text(["jan.csv", "feb.csv"])
+
+
+def test_a_page_gets_neither_the_numbers_nor_the_file_of_rows_that_have_replaced_its_own(
+    web_project: WebProject, page: Page, tmp_path: Path
+) -> None:
+    path = tmp_path / "export.csv"
+    table = run_file(web_project, path, "Okafor,ticket 1\nHartwell,ticket 2\n")
+    page.goto(f"{web_project.start_web_ui()}table/{table.name}?rows=all")
+    page.locator("#list-review").click()
+    expect(page.locator("#list-review")).to_have_attribute("aria-current", "page")
+    expect(page.locator("#changed")).to_be_hidden()
+    path.write_text("customer,text\nLindqvist,ticket 3\n")
+    assert "rows of export.csv have changed" in web_project.get(f"table/{table.name}").text
+
+    run_file(web_project, path, "Lindqvist,ticket 3\n")
+    expect(page.locator("#changed")).to_be_visible()
+    expect(page.locator("#progress")).to_contain_text("2 rows left")
+    page.locator("#list-all").click()
+    expect(page.locator("#last")).to_contain_text("A later run has replaced these rows")
+    press_download(page)
+    expect(page.locator("#download [role=alert]")).to_contain_text("a later run has replaced")
+
+    page.reload()
+    expect(page.locator("#outdated")).to_be_visible()
+    expect(page.locator("#row-1")).to_contain_text("Lindqvist")
+
+
+@pytest.mark.parametrize("analyst", [".csv plain"], indirect=True)
+def test_a_page_names_the_labels_under_an_earlier_prompt_until_they_are_taken(
+    analyst: Analyst, web_project: WebProject
+) -> None:
+    analyst.answer_on_page(1, "sales")
+    table = analyst.run(prompt="Who? {{text}}")
+    link = f'{table.labels_offered}">an earlier table'
+    assert link in web_project.get(f"table/{table.name}").text
+    analyst.run(prompt="Who? {{text}}", labels_from=table.labels_offered)
+    assert link not in web_project.get(f"table/{table.name}").text

@@ -1,13 +1,22 @@
-"""What the last run of a table was asked. It stays on this device, so no known answer leaves it."""
+"""What the last run of a table was asked, and the last run on each of its other files.
+
+It stays on this device, so no known answer leaves it.
+"""
 
 from __future__ import annotations
 
+import hashlib
+import os
+from contextlib import suppress
+
+import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.utils import local_files
+from waggle.base.utils.files import translate_write_errors
 
-RULES_VERSION = 9
+RULES_VERSION = 10
 """Raise this when the same log and listing give other records of rows, or another summary."""
 
 
@@ -91,6 +100,11 @@ class TableListing(Struct, frozen=True, kw_only=True):
     input: RecordedInput | None = None
     """None if the rows came from a program or a pipe, or an earlier version has listed them."""
 
+    def compute_input_id(self) -> str:
+        """Return an id that changes with the input's name and rows, but not with the settings."""
+        rows = self.input.rows_digest if self.input else [row.step for row in self.rows]
+        return hashlib.sha256(msgspec.json.encode([self.source, rows])).hexdigest()[:16]
+
     def get_shown_number(self, index: int) -> int:
         """Return the number by which messages name the row with `index`."""
         return self.rows[index].sheet_row or index + 1
@@ -117,9 +131,8 @@ def remember_inputs(listing: TableListing, earlier: TableListing | None) -> Tabl
     inputs = []
     for item in (EarlierInput(earlier.source, earlier.out, earlier.rows), *earlier.earlier_inputs):
         # A row that the same file no longer has was edited or deleted, and needs nobody.
-        is_same_file = item.source == listing.source and item.out in {listing.out, ""}
         rows = [row for row in item.rows if row.step not in present]
-        if rows and not is_same_file:
+        if rows and not _has_same_names(listing, item):
             inputs.append(replace(item, rows=rows))
     return replace(listing, earlier_inputs=inputs)
 
@@ -143,10 +156,61 @@ def remember_known_rows(listing: TableListing, earlier: TableListing | None) -> 
 
 
 def save_listing(store_dir: str, listing: TableListing) -> None:
-    """Replace the stored listing. Raise `environment` if that fails."""
+    """Replace the stored listing, and keep that of another file. Raise `environment`."""
+    last_path = local_files.TABLE_LISTING.get_path(store_dir)
+    files = local_files.TABLE_EARLIER_LISTING
+    with translate_write_errors(last_path):
+        last = load_listing(store_dir)
+        if last and not _supersedes(listing, last):
+            input_id = last.compute_input_id()
+            files.save(store_dir, replace(last, earlier_inputs=[]), input_id)
+            ran_ns = os.stat(last_path).st_mtime_ns  # it is the time of the run
+            os.utime(files.get_path(store_dir, input_id), ns=(ran_ns, ran_ns))
+        for input_id, earlier in load_earlier_listings(store_dir).items():
+            if _supersedes(listing, earlier):
+                with suppress(FileNotFoundError):  # another run has just removed it
+                    os.unlink(files.get_path(store_dir, input_id))
     local_files.TABLE_LISTING.save(store_dir, listing)
+
+
+def _supersedes(listing: TableListing, earlier: TableListing) -> bool:
+    """Return whether `listing` has the rows of `earlier`, or a newer state of its file."""
+    if listing.compute_input_id() == earlier.compute_input_id():
+        return True
+    if not _has_same_names(listing, earlier):
+        return False
+    if listing.input is None or earlier.input is None:
+        return True
+    return (listing.input.path, listing.input.sheet) == (earlier.input.path, earlier.input.sheet)
+
+
+def _has_same_names(listing: TableListing, earlier: TableListing | EarlierInput) -> bool:
+    return earlier.source == listing.source and earlier.out in {listing.out, ""}
 
 
 def load_listing(store_dir: str) -> TableListing | None:
     """Return the stored listing, or None without a readable one. The next run writes it again."""
     return local_files.TABLE_LISTING.load(store_dir, TableListing)
+
+
+def list_earlier_input_ids(store_dir: str) -> list[str]:
+    """Return the ids of the inputs that were run before the last one."""
+    try:
+        names = os.listdir(local_files.TABLE_EARLIER_LISTING.get_dir(store_dir))
+    except FileNotFoundError:
+        return []
+    return [name.removesuffix(".json") for name in names if name.endswith(".json")]
+
+
+def load_earlier_listing(store_dir: str, input_id: str) -> TableListing | None:
+    """Return the listing for one of `list_earlier_input_ids`, or None without a readable one."""
+    return local_files.TABLE_EARLIER_LISTING.load(store_dir, TableListing, input_id)
+
+
+def load_earlier_listings(store_dir: str) -> dict[str, TableListing]:
+    """Return the readable listings of the earlier inputs, by their ids."""
+    listings = {}
+    for input_id in list_earlier_input_ids(store_dir):
+        if listing := load_earlier_listing(store_dir, input_id):
+            listings[input_id] = listing
+    return listings

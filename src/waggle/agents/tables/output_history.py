@@ -50,6 +50,8 @@ class TablePlaces(Struct):
     """Whether it was run before this record began, so that an output can have unknown answers."""
     downloads: dict[str, WrittenFile] = {}
     """The last download with each name since a run wrote a file. Its path is unknown."""
+    labels_offered: str = ""
+    """The table or the file with labels that the last run has offered, and not taken."""
 
 
 class WrittenAnswer(Struct, frozen=True, array_like=True, gc=False):
@@ -104,6 +106,15 @@ def record_download(store_dir: str, name: str, file: WrittenFile) -> None:
         places = load_places(store_dir)
         places.downloads[name] = file
         _save(local_files.TABLE_PLACES.get_path(store_dir), places)
+
+
+def record_offer(store_dir: str, source: str) -> None:
+    """Record the `labels_offered` of a run, which may be "". Raise `environment`."""
+    with hold_lock(store_dir, _LOCK):
+        places = load_places(store_dir)
+        if places.labels_offered != source:
+            places.labels_offered = source
+            _save(local_files.TABLE_PLACES.get_path(store_dir), places)
 
 
 def load_answers(store_dir: str) -> dict[str, list[WrittenAnswer]]:

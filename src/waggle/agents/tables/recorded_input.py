@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from waggle.agents.tables.table_plan import TablePlan
 
 _TO_RUN_AGAIN = (
-    "Run the table's command again, and then reload the table's page. Your answers are saved."
+    "Run the table on that file again, and then reload the table's page. Your answers are saved."
 )
 
 
@@ -59,7 +59,7 @@ def read_recorded_input(recorded: RecordedInput, source: str) -> InputTable:
     name = sanitize_line(source)
     # Reading anything else, such as a pipe that has taken its place, might never end.
     if not os.path.isfile(recorded.path):
-        problem = f"{name} is no longer where the table's last run has read it"
+        problem = f"{name} is no longer where waggle has read it"
         raise WaggleError("not_found", problem, _TO_RUN_AGAIN)
     try:
         data = read_user_file(recorded.path, TABLE_BYTES_MAX)
@@ -68,7 +68,7 @@ def read_recorded_input(recorded: RecordedInput, source: str) -> InputTable:
         problem = f"waggle can no longer read the table's rows from {name}"
         raise WaggleError("busy", problem, _TO_RUN_AGAIN) from error
     if _hash_rows(table) != recorded.rows_digest:
-        problem = f"the rows of {name} have changed since the table's last run"
+        problem = f"the rows of {name} have changed since the table was run on it"
         raise WaggleError("busy", problem, _TO_RUN_AGAIN)
     return table
 

@@ -7,7 +7,12 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from waggle.agents.tables.listing import RULES_VERSION, TableListing, load_listing
+from waggle.agents.tables.listing import (
+    RULES_VERSION,
+    TableListing,
+    load_earlier_listing,
+    load_listing,
+)
 from waggle.agents.tables.table_result import DecidedTable, TableSummary
 from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
@@ -36,18 +41,25 @@ def read_table(space: LocalSpace) -> DecidedTable | None:
     return reading.table if reading else None
 
 
-def read_table_with_sources(space: LocalSpace) -> TableReading | None:
-    """Do as `read_table`, and also return the listing and the records."""
+def read_table_with_sources(space: LocalSpace, earlier_id: str = "") -> TableReading | None:
+    """Do as `read_table`, and also return the listing and the records.
+
+    With one of `list_earlier_input_ids`, this reads the rows of that input.
+    """
     # `status` usually needs none of these, which are slow to load.
     from waggle.agents.records.query_costs import sum_usage_by_agent
     from waggle.agents.tables.row_records import RowRecords
     from waggle.agents.tables.table_report import TableStanding
     from waggle.core.state.ignored_decisions import describe_ignored_decisions
 
-    listing = load_listing(space.store_dir)
+    last = load_listing(space.store_dir)
+    listing = load_earlier_listing(space.store_dir, earlier_id) if earlier_id else last
     if listing is None:
         return None
-    records = RowRecords(space.store_dir, listing.list_steps())
+    steps = listing.list_steps()
+    if last and earlier_id:  # the stored records would otherwise lose those of the last run
+        steps += last.list_steps()
+    records = RowRecords(space.store_dir, steps)
     records.refresh(space)
     records.save()
     standing = TableStanding(listing, records.by_step)
@@ -61,10 +73,13 @@ def summarize_table(table: DecidedTable) -> TableSummary:
     return TableSummary(**{name: getattr(table, name) for name in TableSummary.__struct_fields__})
 
 
-def read_last_run_ms(store_dir: str) -> int:
-    """Return when a run has last listed the rows of the table at `store_dir`, or 0."""
+def read_last_run_ms(store_dir: str, earlier_id: str = "") -> int:
+    """Return when the table at `store_dir` was last run, or run on an earlier input, or 0."""
+    path = local_files.TABLE_LISTING.get_path(store_dir)
+    if earlier_id:
+        path = local_files.TABLE_EARLIER_LISTING.get_path(store_dir, earlier_id)
     try:
-        return os.stat(local_files.TABLE_LISTING.get_path(store_dir)).st_mtime_ns // 1_000_000
+        return os.stat(path).st_mtime_ns // 1_000_000
     except FileNotFoundError:
         return 0
 

@@ -329,8 +329,7 @@ class TableStanding:
                 name = item.out if item.source == self._listing.source else item.source
                 sentences.append(
                     f"An earlier run of this table, on {sanitize_line(name)}, still has rows "
-                    f"without a settled answer ({', '.join(left)}). This report does not list "
-                    "them. To see them and work on them, run the command for that file again."
+                    f"without a settled answer ({', '.join(left)})."
                 )
         return sentences
 

@@ -205,6 +205,9 @@ TABLES = LocalFile("tables/{}/", "tables", Loss.WORK)
 TABLE_LISTING = LocalFile(
     "listing.json", "rows and known answers", Loss.WORK, FileRoot.TABLE, is_durable=True
 )
+TABLE_EARLIER_LISTING = LocalFile(
+    "listings/{}.json", "earlier inputs' rows", Loss.WORK, FileRoot.TABLE, is_durable=True
+)
 TABLE_PLACES = LocalFile("places.json", "output files", Loss.SAFEGUARDS, FileRoot.TABLE)
 TABLE_ANSWERS = LocalFile("written.json", "written answers", Loss.SAFEGUARDS, FileRoot.TABLE)
 TABLE_ROWS = LocalFile("rows.json", "rows' states", Loss.NOTHING, FileRoot.TABLE)

@@ -101,6 +101,11 @@ def use_personal_tables(context: Context) -> None:
         context.may_use_personal_store = True
 
 
+def is_in_personal_store(context: Context) -> bool:
+    """Return whether `context` is outside a repository, where there are only tables."""
+    return context.repository.git_dir == table_dirs.get_personal_git_dir(context.environ)
+
+
 def find_table_of_request(
     context: Context, command: str, request: object, error: WaggleError
 ) -> str | None:

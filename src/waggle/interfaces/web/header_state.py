@@ -11,6 +11,7 @@ from waggle.core.sync.last_sync import read_last_sync_ms
 from waggle.interfaces.commands.attention.reader import Attention
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output.last_sync import find_last_sync
+from waggle.interfaces.commands.table_lookup import is_in_personal_store
 from waggle.interfaces.web.inbox import format_time_ago
 from waggle.workqueue.attention.worker_states import list_worker_states
 
@@ -24,6 +25,12 @@ class HeaderState(Struct, frozen=True):
 
 def read_header_state(context: Context, attention: Attention) -> HeaderState:
     """Return the most important of what this device knows about its workers and its data."""
+    if is_in_personal_store(context):  # tables need no worker
+        return HeaderState("")
+    return _read_project_state(context, attention)
+
+
+def _read_project_state(context: Context, attention: Attention) -> HeaderState:
     kinds = {item.kind for item in attention.items}
     if "no worker" in kinds:
         return HeaderState("worker ended", "lost")

@@ -26,13 +26,15 @@ if TYPE_CHECKING:
 POLL_INTERVAL_S = 1.0
 
 
-def _collect_live_values(site: Site, race_task: str, table: str) -> dict[str, object]:
+def _collect_live_values(
+    site: Site, race_task: str, table: str, input_id: str
+) -> dict[str, object]:
     with site.open_context() as context:
         attention = site.get_attention(context)
         running = site.actions.running
         return {
             **(race_page.collect_live_values(context, race_task) if race_task else {}),
-            **(table_page.collect_live_values(context, table) if table else {}),
+            **(table_page.collect_live_values(context, table, input_id) if table else {}),
             **running_page.collect_live_values(context),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "needed": len(attention.items),
@@ -50,6 +52,7 @@ async def stream_events(request: Request) -> StreamingResponse:
     site: Site = request.app.state.site
     race_task = request.query_params.get("race", "")
     table = request.query_params.get("table", "")
+    input_id = request.query_params.get("input", "")
     # A sign-in can expire or be revoked while its stream is open.
     is_still_admitted = request.scope.get("is_still_admitted", lambda: True)
 
@@ -57,7 +60,7 @@ async def stream_events(request: Request) -> StreamingResponse:
         last = b""
         yield b"retry: 1000\n\n"
         while not site.is_stopping() and not await request.is_disconnected():
-            values = await run_in_threadpool(_collect_live_values, site, race_task, table)
+            values = await run_in_threadpool(_collect_live_values, site, race_task, table, input_id)
             if not await run_in_threadpool(is_still_admitted):
                 return
             current = site.hide_secret(msgspec.json.encode(values).decode()).encode()

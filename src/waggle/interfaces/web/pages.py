@@ -54,6 +54,7 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
     """Build the inbox: what needs a person, what is ready to land, and the rest on demand."""
     attention = request.attention
     now_ms = context.runtime.now_ms()
+    tables = list_table_summaries(context)
     return PageView(
         template="overview.html",
         title="Inbox",
@@ -62,8 +63,8 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
             "heading": inbox.format_heading(len(attention.items)),
             "inbox_rows": inbox.list_rows(attention.items, now_ms)[:ROWS_MAX],
             "summary": attention.facts.queue,
-            "tables": list_table_summaries(context),
-            "needs_person": needs_person,
+            "tables": tables,
+            "waiting_tables": sum(map(needs_person, tables)),
             "format_row_counts": format_row_counts,
             **_collect_standing_work(context, request),
             **_collect_last_day(context, request, now_ms),

@@ -48,7 +48,7 @@ from waggle.interfaces.commands.output import verdict_text
 from waggle.interfaces.commands.output.answer_text import format_untrusted_devices
 from waggle.interfaces.commands.results.try_candidates import BROWSER_WARNING, find_try_settings
 from waggle.interfaces.commands.states.forge_links import list_state_labels, read_forge_links
-from waggle.interfaces.commands.table_lookup import find_table_stores
+from waggle.interfaces.commands.table_lookup import find_table_stores, is_in_personal_store
 from waggle.interfaces.web import item_forms, question_view, shown
 from waggle.interfaces.web.answered_requests import AnsweredRequest, list_answered_requests
 from waggle.interfaces.web.forms import (
@@ -116,7 +116,8 @@ class Site:
         self.space = Space(context.repository, context.space_name, context.runtime)
         self.actions = ActionRunner(self.open_context)
         self.is_stopping: Callable[[], bool] = lambda: False
-        self.name = context.repository.name
+        self._is_personal = is_in_personal_store(context)
+        self.name = "waggle" if self._is_personal else context.repository.name
         self._attention_cache: tuple[object, Attention] | None = None
         self._lock = threading.Lock()
         self._ledger_polled_ms = 0
@@ -150,6 +151,7 @@ class Site:
             root="" if is_public else self.root,
             is_public=is_public,
             project=self.name,
+            is_personal=self._is_personal,
             fresh_key=self._generate_idempotency_key,
             digest_landing=shown.digest_landing,
             digest_item=shown.digest_item,

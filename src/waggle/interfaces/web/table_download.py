@@ -27,8 +27,9 @@ def list_download_names(listing: TableListing) -> list[str]:
 
 def build_download(site: Site, table: str, fields: Mapping[str, Sequence[str]]) -> Response:
     """Return the file that the form's `fields` have chosen among those that `table` offers."""
+    input_id = fields.get("input", [""])[0]
     try:
-        name, data = _encode_output(site, table, fields.get("file", [""])[0])
+        name, data = _encode_output(site, table, input_id, fields.get("file", [""])[0])
     except WaggleError as error:
         message = f"nothing was downloaded, because {error.message}"
         raise WaggleError(error.code, message, error.next_step) from error
@@ -36,13 +37,19 @@ def build_download(site: Site, table: str, fields: Mapping[str, Sequence[str]]) 
     return Response(data, media_type="application/octet-stream", headers=headers)
 
 
-def _encode_output(site: Site, table: str, chosen: str) -> tuple[str, bytes]:
+def _encode_output(site: Site, table: str, input_id: str, chosen: str) -> tuple[str, bytes]:
     with site.open_context() as context:
         require_table(context, table)
         with closing(context.create_child(table)) as child:
-            lists = read_row_lists(child.space)
+            lists = read_row_lists(child.space, input_id)
             store_dir = child.space.store_dir
         now_ms = context.runtime.now_ms()
+    if input_id and input_id != lists.input_id:
+        raise WaggleError(
+            "busy",
+            "a later run has replaced the rows that the page shows",
+            "Reload the page to see the new rows. Your answers are saved.",
+        )
     listing = lists.listing
     names = list_download_names(listing)
     if chosen and chosen not in names:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, closing
 
-from waggle.agents.tables.listing import load_listing
+from waggle.agents.tables.listing import load_earlier_listings, load_listing
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import sanitize_line
 from waggle.core.log.space import LocalSpace
@@ -89,8 +89,10 @@ def _explain_refusal(
 def describe_saved_row(space: LocalSpace, task_id: str) -> str:
     """Return the confirmation for an answer to the row `task_id` of the table in `space`."""
     step = find_task(space.refresh_view(), task_id).body.step
-    if listing := load_listing(space.store_dir):
+    earlier = load_earlier_listings(space.store_dir).values()
+    for listing in filter(None, [load_listing(space.store_dir), *earlier]):
+        place = f" of {sanitize_line(listing.source)}" if earlier else ""
         for index, row in enumerate(listing.rows):
             if row.step == step:
-                return f"Approved your answer to row {listing.get_shown_number(index):,}."
+                return f"Approved your answer to row {listing.get_shown_number(index):,}{place}."
     return "Approved your answer. The table's last run did not have that row."

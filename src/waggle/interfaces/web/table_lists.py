@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import os
+import re
 import threading
+import unicodedata
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import cached_property, lru_cache
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.tables.input_rows import InputTable, format_cell
-from waggle.agents.tables.listing import RecordedInput, TableListing
+from waggle.agents.tables.listing import RecordedInput, TableListing, list_earlier_input_ids
 from waggle.agents.tables.recorded_input import read_recorded_input
 from waggle.agents.tables.spot_checks import list_rows_to_check
 from waggle.agents.tables.table_reader import (
@@ -24,12 +27,14 @@ from waggle.agents.tables.table_report import list_rows_to_review
 from waggle.agents.tables.table_result import DecidedRow, DecidedTable
 from waggle.agents.tables.template import RowTemplate
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import join_sentences
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.prompts import load_full_prompt
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.interfaces.web.table_rows import summarize_answer
 
 TABLES_REMEMBERED_MAX = 3
+_ACCENTS = re.compile(r"[\u0300-\u036f]")
 
 
 class RowLists(Struct, frozen=True, kw_only=True, dict=True):
@@ -37,6 +42,9 @@ class RowLists(Struct, frozen=True, kw_only=True, dict=True):
 
     table: DecidedTable
     listing: TableListing
+    input_id: str
+    earlier_id: str
+    """The same id if a run on another input has followed, and otherwise empty."""
     by_name: Mapping[str, Sequence[DecidedRow]]
     copies: Mapping[str, int]
     """How many rows share each task."""
@@ -49,30 +57,35 @@ class RowLists(Struct, frozen=True, kw_only=True, dict=True):
         return list_rows_to_check(self.table.rows)
 
 
-_remembered: dict[str, tuple[str, RowLists]] = {}
-"""The latest lists of each table with their premises, by its store."""
+_remembered: dict[tuple[str, str], tuple[str, RowLists]] = {}
+"""The latest lists with their premises, by the table's store and their `earlier_id`."""
 _lock = threading.Lock()
 
 
-def read_row_lists(space: LocalSpace) -> RowLists:
-    """Return the lists of the table in `space`, kept until it changes. Raise `not_found`."""
+def read_row_lists(space: LocalSpace, input_id: str = "") -> RowLists:
+    """Return the lists of the table in `space`, kept until it changes. Raise `not_found`.
+
+    They are those of the last run, unless `input_id` is that of an earlier input.
+    """
     # A page and its live updates ask at the same time, and one of them can wait for the other.
     with space.hold_snapshot(), _lock:
         premises = read_report_premises(space)
-        earlier_premises, lists = _remembered.pop(space.store_dir, ("", None))
+        earlier_id = input_id if input_id in list_earlier_input_ids(space.store_dir) else ""
+        key = space.store_dir, earlier_id
+        earlier_premises, lists = _remembered.pop(key, ("", None))
         if lists is None or premises != earlier_premises:
-            reading = _require_reading(space)
-            lists = _build_lists(reading)
+            reading = _require_reading(space, earlier_id)
+            lists = _build_lists(reading, earlier_id)
             if reading.records.has_unread:
                 return lists
-        _remembered[space.store_dir] = premises, lists
+        _remembered[key] = premises, lists
         if len(_remembered) > TABLES_REMEMBERED_MAX:
             del _remembered[next(iter(_remembered))]
         return lists
 
 
-def _require_reading(space: LocalSpace) -> TableReading:
-    reading = read_table_with_sources(space)
+def _require_reading(space: LocalSpace, earlier_id: str) -> TableReading:
+    reading = read_table_with_sources(space, earlier_id)
     if reading is None:
         raise WaggleError(
             "not_found",
@@ -82,7 +95,7 @@ def _require_reading(space: LocalSpace) -> TableReading:
     return reading
 
 
-def _build_lists(reading: TableReading) -> RowLists:
+def _build_lists(reading: TableReading, earlier_id: str) -> RowLists:
     rows = reading.table.rows
     approved: dict[str, DecidedRow] = {}
     reviewed = set()
@@ -99,6 +112,8 @@ def _build_lists(reading: TableReading) -> RowLists:
     return RowLists(
         table=reading.table,
         listing=reading.listing,
+        input_id=reading.listing.compute_input_id(),
+        earlier_id=earlier_id,
         by_name={
             "review": [row for row in by_doubt if row.status != "decided"],
             "approved": list(approved.values()),
@@ -111,54 +126,70 @@ def _build_lists(reading: TableReading) -> RowLists:
     )
 
 
-def find_input(listing: TableListing) -> InputTable | None:
-    """Return the rows of the input of `listing`, or None if it is unknown, gone or changed."""
+def find_input(listing: TableListing) -> tuple[InputTable | None, str]:
+    """Return the rows of the input of `listing`, or else why its file no longer has them."""
     if listing.input is None:
-        return None
-    try:
+        return None, ""
+    stamp = None
+    with suppress(OSError):  # reading the file explains that
         status = os.stat(listing.input.path)
-    except OSError:  # a download explains that
-        return None
-    return _find_input(listing.input, listing.source, (status.st_ctime_ns, status.st_size))
+        stamp = status.st_ctime_ns, status.st_size
+    return _find_input(listing.input, listing.source, stamp)
 
 
 @lru_cache(maxsize=1)
-def _find_input(recorded: RecordedInput, source: str, _stamp: object) -> InputTable | None:
+def _find_input(
+    recorded: RecordedInput, source: str, _stamp: object
+) -> tuple[InputTable | None, str]:
     try:
         table = read_recorded_input(recorded, source)
-    except WaggleError:  # a download explains that
-        return None
-    return replace(table, origin=None)  # a whole workbook is too large to keep
+    except WaggleError as error:
+        return None, join_sentences(error.message, error.next_step)
+    return replace(table, origin=None), ""  # a whole workbook is too large to keep
 
 
-def list_cells(given: InputTable | None, row: DecidedRow) -> list[tuple[str, str]]:
+def list_cells(
+    listing: TableListing, given: InputTable | None, row: DecidedRow
+) -> list[tuple[str, str]]:
     """Return the name and the text of each filled cell of `row` in the input `given`."""
-    # A row that waggle has refused to record may contain a secret.
-    if given is None or (row.status == "failed" and not row.task):
+    if given is None:
         return []
-    texts = map(format_cell, given.rows[row.number - 1].cells)
+    input_row = given.rows[row.number - 1]
+    is_empty = not (listing.rows[row.number - 1].step or input_row.problem)
+    # A row that waggle has refused to record may contain a secret.
+    if row.status == "failed" and not row.task and not is_empty:
+        return []
+    texts = map(format_cell, input_row.cells)
     return [(name, text) for name, text in zip(given.columns, texts, strict=True) if text.strip()]
 
 
 def search_rows(
-    space: LocalSpace, table: DecidedTable, given: InputTable | None, query: str
+    space: LocalSpace, lists: RowLists, given: InputTable | None, query: str
 ) -> list[DecidedRow]:
     """Return the row with the number `query`, and those that have all its words.
 
     A word can be in the row's text, in its answer, or in a cell of the input `given`.
     """
+    table = lists.table
     template = RowTemplate(table.question)
     tasks = list_tasks_by_id(space.refresh_view(), {row.task for row in table.rows})
     texts = {task.id: template.extract_row_text(load_full_prompt(space, task)) for task in tasks}
-    words = query.casefold().split()
+    words = _fold_text(query).split()
+    number = query.casefold().removeprefix("row").strip().replace(",", "")
     found: list[DecidedRow] = []
     for row in table.rows:
-        parts = [texts.get(row.task, ""), *(text for _, text in list_cells(given, row))]
+        cells = list_cells(lists.listing, given, row)
+        parts = [texts.get(row.task, ""), *(text for _, text in cells)]
         if row.value is not None:
             parts.append(summarize_answer(row.value))
-        content = "\n".join(parts).casefold()
-        if query.replace(",", "") == str(row.sheet_row or row.number):
+        content = _fold_text("\n".join(parts))
+        if number == str(row.sheet_row or row.number):
             found.insert(0, row)
         elif all(word in content for word in words):
             found.append(row)
     return found
+
+
+def _fold_text(text: str) -> str:
+    """Return `text` without case and accents."""
+    return _ACCENTS.sub("", unicodedata.normalize("NFKD", text).casefold())

@@ -14,11 +14,14 @@ from msgspec import Struct
 
 from waggle.agents.races.running import format_usage
 from waggle.agents.tables.input_rows import InputTable
+from waggle.agents.tables.listing import load_earlier_listings, load_listing
+from waggle.agents.tables.output_history import load_places
 from waggle.agents.tables.spot_checks import CHECKS_MIN
 from waggle.agents.tables.table_reader import read_last_run_ms
 from waggle.agents.tables.table_result import AgentScore, DecidedRow, TableSummary
 from waggle.agents.tables.template import RowTemplate, normalize_column
 from waggle.base.errors import WaggleError
+from waggle.base.git.table_dirs import is_table_name
 from waggle.base.utils.text import format_count, format_local_time, join_sentences, sanitize_line
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.prompts import load_full_prompt
@@ -28,7 +31,7 @@ from waggle.core.votes.typed_answers import list_allowed_values
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output import table_status
 from waggle.interfaces.commands.output.spot_check_text import describe_spot_checks
-from waggle.interfaces.commands.table_lookup import find_later_tables, require_table
+from waggle.interfaces.commands.table_lookup import find_later_tables, list_tables, require_table
 from waggle.interfaces.web import shown, table_fields, table_lists, table_rows
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.table_download import list_download_names
@@ -63,21 +66,32 @@ class RowCard(Struct, frozen=True, kw_only=True):
     shown: str = ""
 
 
+class InputLink(Struct, frozen=True, kw_only=True):
+    """One of the files on which the table was run."""
+
+    input_id: str
+    source: str
+    run_ms: int
+
+
 def build_table_page(context: Context, request: PageRequest) -> PageView:
     """Build the page that shows one row of one of a table's lists."""
     name = request.path["name"]
     require_table(context, name)
     query = request.get_query_param("find").strip()
+    input_id = request.get_query_param("input")
     # With one snapshot, each form is bound to the state that its row shows.
     with closing(context.create_child(name)) as child, child.space.hold_snapshot():
-        lists = table_lists.read_row_lists(child.space)
+        lists = table_lists.read_row_lists(child.space, input_id)
         table = lists.table
+        given, input_problem = None, ""
         # Like a download, the other columns must not be readable with a browser's cookie alone.
-        given = None if request.is_public else table_lists.find_input(lists.listing)
+        if not request.is_public:
+            given, input_problem = table_lists.find_input(lists.listing)
         selected = request.get_query_param("rows")
         if query:
             selected = "found"
-            rows: Sequence[DecidedRow] = table_lists.search_rows(child.space, table, given, query)
+            rows: Sequence[DecidedRow] = table_lists.search_rows(child.space, lists, given, query)
         elif selected == "random":
             rows = lists.spot_checks
         else:
@@ -85,28 +99,34 @@ def build_table_page(context: Context, request: PageRequest) -> PageView:
             rows = lists.by_name[selected]
         start, window = _select_window(request, table.rows, rows)
         cards = [_build_card(child.space, lists, given, row) for row in window[:ROWS_PER_PAGE]]
-        run_ms = read_last_run_ms(child.space.store_dir)
+        store_dir = child.space.store_dir
+    is_outdated = input_id not in {"", lists.input_id}
+    list_query = {"find": query} if query else {"rows": selected}
     return PageView(
         template="table.html",
         title=table.source,
-        live=f"?table={name}",
+        live=f"?table={name}&input={lists.input_id}",
         values={
             "project": "waggle",  # a table's page is about its file, wherever that is stored
             "table": table,
-            "last_run": format_local_time(run_ms, 0),
+            "last_run": format_local_time(read_last_run_ms(store_dir, lists.earlier_id), 0),
+            "is_outdated": is_outdated,
+            "input_problem": input_problem,
             "question": RowTemplate(table.question).shared_text,
             "numbers": _format_numbers(context, lists),
             "selected": selected,
             "find": query,
-            "list_query": urlencode({"find": query} if query else {"rows": selected}),
+            "list_query": urlencode({"input": lists.input_id, **list_query}),
             "total": len(rows),
             "unasked": len(lists.by_name["unasked"]),
             "cards": cards,
             "earlier": rows[max(start - ROWS_PER_PAGE, 0)].number if start else None,
             "later": window[ROWS_PER_PAGE].number if window[ROWS_PER_PAGE:] else END_OF_LIST,
-            "last": _find_row(request, "last", table.rows),
+            "last": None if is_outdated else _find_row(request, "last", table.rows),
             "format_answer": table_rows.format_answer,
             "summarize_answer": table_rows.summarize_answer,
+            **_describe_inputs(store_dir, lists),
+            **_describe_offer(context, store_dir, lists),
             **_describe_downloads(lists),
             **_describe_models(table),
         },
@@ -138,7 +158,7 @@ def _build_card(
     space: LocalSpace, lists: RowLists, given: InputTable | None, row: DecidedRow
 ) -> RowCard:
     doubt = table_rows.explain_doubt(row)
-    cells = table_lists.list_cells(given, row)
+    cells = table_lists.list_cells(lists.listing, given, row)
     if not row.task:
         return RowCard(row=row, doubt=doubt, cells=cells)
     template = RowTemplate(lists.table.question)
@@ -162,6 +182,39 @@ def _build_card(
         draft=format_json(row.value),
         shown=shown.digest_row(space, task.id),
     )
+
+
+def _describe_inputs(store_dir: str, lists: RowLists) -> dict[str, object]:
+    """Return the template's values for the file of `lists`, and for the table's other files."""
+    listings = load_earlier_listings(store_dir)
+    last = (load_listing(store_dir) if lists.earlier_id else None) or lists.listing
+    listings[""] = last
+    links = [
+        InputLink(
+            input_id=listing.compute_input_id(),
+            source=listing.source,
+            run_ms=read_last_run_ms(store_dir, earlier_id),
+        )
+        for earlier_id, listing in listings.items()
+    ]
+    # Earlier versions kept no listing for a file once another had been run.
+    kept = {listing.source for listing in listings.values()}
+    return {
+        "input_id": lists.input_id,
+        "is_earlier": bool(lists.earlier_id),
+        "out_name": lists.listing.input.out_name if lists.listing.input else "",
+        "inputs": sorted(links, key=lambda link: -link.run_ms),
+        "unlisted": [item.source for item in last.earlier_inputs if item.source not in kept],
+    }
+
+
+def _describe_offer(context: Context, store_dir: str, lists: RowLists) -> dict[str, object]:
+    """Return the template's values for the labels that the last run has offered."""
+    source = "" if lists.earlier_id else load_places(store_dir).labels_offered
+    if is_table_name(source):
+        exists = source in list_tables(context)
+        return {"offered_table": source if exists else "", "offered_file": ""}
+    return {"offered_table": "", "offered_file": source}
 
 
 def _describe_downloads(lists: RowLists) -> dict[str, object]:
@@ -252,23 +305,23 @@ def _format_numbers(context: Context, lists: RowLists) -> dict[str, str]:
             "This table was replaced: another table has since written its output, "
             f"{sanitize_line(os.path.basename(path))}."
         )
-    # A page that shows the rows of one file must not get the numbers of the next.
-    suffix = shown.digest_subject([table.source])[:8]
     return {
-        **{f"table-{name}-{suffix}": text for name, text in own.items()},
-        "table-suffix": suffix,
+        **{f"table-{name}": text for name, text in own.items()},
+        "table-changed": "",
         "table-earlier": " ".join(table.earlier_inputs),
         "table-replaced": replaced,
         "table-later": later_table,
     }
 
 
-def collect_live_values(context: Context, name: str) -> dict[str, str]:
-    """Return the current numbers of the table `name`, or none if it cannot be read."""
+def collect_live_values(context: Context, name: str, input_id: str) -> dict[str, str]:
+    """Return the current numbers of one input of the table `name`, if it can be read."""
     try:
         require_table(context, name)
         with closing(context.create_child(name)) as child:
-            lists = table_lists.read_row_lists(child.space)
+            lists = table_lists.read_row_lists(child.space, input_id)
     except WaggleError:  # it was deleted, which the next decision or reload reports
         return {}
+    if input_id != lists.input_id:  # the page must not get the numbers of other rows
+        return {"table-changed": "A later run has replaced the rows that this page shows."}
     return _format_numbers(context, lists)

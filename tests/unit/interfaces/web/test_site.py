@@ -10,7 +10,7 @@ from waggle.interfaces.web import site
 
 
 def test_markup_in_a_comparison_stays_text(tmp_path: Path) -> None:
-    context = mock.Mock()
+    context = mock.Mock(environ={})
     context.repository.work_tree = str(tmp_path)
     with mock.patch.object(site, "Space"):
         templates = site.Site(context, "secret")._templates  # noqa: SLF001

@@ -68,6 +68,12 @@ def format_row_counts(table: TableSummary) -> str:
     return ", ".join(counts)
 
 
+def list_earlier_input_warnings(table: TableSummary) -> list[str]:
+    """Return the earlier files that have unsettled rows, with advice for the command line."""
+    advice = "To work on them, open the table in `waggle web`, or run it on that file again."
+    return [f"{sentence} {advice}" for sentence in table.earlier_inputs]
+
+
 def format_tables(tables: Sequence[TableSummary]) -> Iterator[str]:
     for table in tables[:TABLES_SHOWN_MAX]:
         yield f"{table.name} {sanitize_line(table.source, 24)}: {format_row_counts(table)}"
@@ -75,7 +81,7 @@ def format_tables(tables: Sequence[TableSummary]) -> Iterator[str]:
             yield f"  This table was replaced: {table.replaced_by} has since written its output."
         elif table.counts["open"]:
             yield "  To choose the answers for the open rows, run `waggle web`."
-        for sentence in (*table.ignored_decisions, *table.earlier_inputs):
+        for sentence in (*table.ignored_decisions, *list_earlier_input_warnings(table)):
             yield f"  ! {sentence}"
     if len(tables) > TABLES_SHOWN_MAX:
         yield (

@@ -34,7 +34,10 @@ from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_future
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
-from waggle.interfaces.commands.output.table_status import describe_uncovered_rows
+from waggle.interfaces.commands.output.table_status import (
+    describe_uncovered_rows,
+    list_earlier_input_warnings,
+)
 from waggle.interfaces.commands.race import table_sharing
 from waggle.interfaces.commands.race.options import (
     RaceRequest,
@@ -290,7 +293,7 @@ class TableJob:
 
 def _iter_warnings(table: DecidedTable) -> Iterator[str]:
     yield from table.ignored_decisions
-    yield from table.earlier_inputs
+    yield from list_earlier_input_warnings(table)
     for agent in table.agents:
         if agent.unusable_replies:
             yield join_sentences(

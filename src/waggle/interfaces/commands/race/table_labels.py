@@ -471,10 +471,12 @@ class TableOutput:
                 "yet. To use the labels of all of them, run the command again with "
                 f"`{self._format_all_offered()}`."
             )
+        offered = next(iter(self._offered), "")
+        output_history.record_offer(store_dir, offered)
         return replace(
             table,
             kept_copies=tuple(self._copies),
-            labels_offered=next(iter(self._offered), ""),
+            labels_offered=offered,
             labels_taken=tuple(self._taken),
             labels_not_taken=tuple(dict.fromkeys(self._refused)),
         )

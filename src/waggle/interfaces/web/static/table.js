@@ -120,6 +120,10 @@ async function fetchPage(url) {
     return null;
   }
   const page = new DOMParser().parseFromString(html, "text/html");
+  if (page.getElementById("table-page").dataset.input !== byId("table-page").dataset.input) {
+    showLast("", "A later run has replaced these rows. Reload the page.");
+    return null;
+  }
   for (const element of page.querySelectorAll("noscript")) element.remove();
   pairLinks(page);
   return page;
