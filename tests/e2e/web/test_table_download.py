@@ -197,10 +197,12 @@ def test_an_earlier_file_can_still_be_searched_answered_and_downloaded(
         page.locator("#find").fill(query)
         page.keyboard.press("Enter")
         expect(page.locator("#cards > :visible")).to_have_id(f"row-{number}")
-    page.keyboard.press("3")
+    page.get_by_role("button", name="support").click()
     page.locator("#unlock [autocomplete=current-password]").fill(PASSPHRASE)
     page.keyboard.press("Enter")
     expect(page.locator("#progress")).to_contain_text("1 of 2 reviewed")
+    page.keyboard.press("u")  # this loads the row again
+    expect(page.get_by_role("button", name="support")).to_have_attribute("aria-pressed", "true")
     with page.expect_download() as download:
         press_download(page)
     assert download.value.suggested_filename == "labelled-jan.csv"

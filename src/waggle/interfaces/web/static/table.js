@@ -169,7 +169,8 @@ async function loadMoreRows() {
 // Only the server draws a row, so that a correction starts from the answer that was saved.
 async function reloadRow(row) {
   const reply = outdated.get(row);
-  const page = await fetchPage(`${location.pathname}?rows=all&row=${row.dataset.row}`);
+  const { input } = byId("table-page").dataset;
+  const page = await fetchPage(`${location.pathname}?input=${input}&rows=all&row=${row.dataset.row}`);
   if (outdated.get(row) !== reply) return; // another request was faster
   const fresh = page?.getElementById(row.id);
   if (!fresh || !areEqual(fresh, row)) return showProblem(row, "Your answer was saved, but this row could not be loaded again. Reload the page to change it.");
