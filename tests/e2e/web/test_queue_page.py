@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Locator, Page, expect
+from tests.support.race.workspace import wait_until
 from tests.support.web.fixtures import WAIT_TIMEOUT_MS, WebProject, expect_action_result
 from tests.support.web.inbox import unfold_rest
 from tests.support.web.public import find_form, list_forms, start_signed_in
@@ -186,8 +187,56 @@ def test_a_button_does_nothing_once_its_change_has_changed(web_project: WebProje
     assert "does not revert it" in web_project.waggle("task", "edit", task, "--state=dropped").out
 
     revert = {**find_form(client.get("/next").text, "reject"), "reason": "no"}
-    assert submit("reject", revert).startswith("done")
+    assert "no agent will try again" in submit("reject", revert)
     html = client.get("/next").text
     assert submit("land", find_form(html, "land")).startswith("done")
-    assert "is no longer on main" in submit("approve", find_form(html, "approve"))
+    assert "The revert of" in submit("approve", find_form(html, "approve"))
     assert list_files(web_project) == []
+
+
+def test_a_reverted_task_can_be_dropped_and_a_failing_revert_is_named(
+    web_project: WebProject,
+) -> None:
+    writer = web_project.write_agent("writer", WRITER)
+    work = ("work", "--agent", writer, "--test", "test -e ant.txt || test ! -e bee.txt")
+    ant = add_task(web_project, "ant")
+    web_project.waggle(*work, "--land")
+    add_task(web_project, "bee")
+    web_project.waggle(*work, "--land")
+    client = start_signed_in(web_project)
+    forms = [fields for name, fields in list_forms(client.get("/next").text) if name == "reject"]
+    (revert,) = (fields for fields in forms if fields["change"].startswith(ant))
+    del revert["also_drop"]
+    assert "will revert" in client.submit_form(web_project, "reject", {**revert, "reason": "no"})
+    drop = find_form(client.get("/next").text, "task edit")
+    assert "Dropped" in client.submit_form(web_project, "task edit", drop)
+    web_project.waggle(*work)
+    assert "The tests fail after the revert" in client.get("/next").text
+
+
+def test_a_pause_holds_the_reviewer_and_offers_to_stop_running_agents(
+    web_project: WebProject, page: Page
+) -> None:
+    waiting = WRITER + web_project.mark_script("started") + web_project.wait_script("go")
+    ant, bee = add_task(web_project, "ant"), add_task(web_project, "bee")
+    agents = ["--agent", web_project.write_agent("writer", waiting)]
+    agents += ["--reviewer", web_project.write_agent("critic", REVIEWER)]
+    worker = web_project.start("work", *agents, "--test", "true", "--jobs", "2")
+    link = web_project.start_web_ui()
+    wait_until(lambda: web_project.count_marks("started") == 2, "both agents are running")
+    page.goto(f"{link}next")
+    confirm_sheet(page.locator(".lead"), "Pause")
+    expect_action_result(page, "Work is paused")
+    page.locator(".still-running", has_text="write bee").get_by_role("button", name="Stop").click()
+    expect_action_result(page, "stopped")
+    web_project.unblock("go")
+    wait_until(lambda: web_project.json("task", "show", ant)["verdict"], "the change is tested")
+    assert web_project.json("task", "show", ant)["verdict"]["is_review_owed"]
+
+    page.reload()
+    confirm_sheet(page.locator("#pause"), "Resume")
+    expect_action_result(page, "Work resumed")
+    worker.finish()
+    (change,) = web_project.json("next")["results"]
+    assert (change["task"], change["briefing"]["review"]["risk"]) == (ant, "low")
+    assert web_project.json("task", "show", bee)["task"]["stage"] == "stopped"

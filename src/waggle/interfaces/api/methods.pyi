@@ -1006,7 +1006,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Paused:
-        """Pause `waggle work` on all devices. Only a person can do this, not an agent. The progress of running agents is saved, so that they can continue after `waggle resume`."""
+        """Pause `waggle work` on all devices. No agent, reviewer or effect starts until `waggle resume`. An agent that is already running finishes its attempt; to end it now, run `waggle stop TASK`. Only a person can pause, not an agent."""
     def resume(
         self,
         *,

@@ -7,7 +7,7 @@ Each form has the field `change`, which names the task and says what the page kn
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -15,12 +15,16 @@ from msgspec.structs import replace
 from waggle.agents.records.runs import list_race_tasks
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import quote_title
-from waggle.core.state.fields import FieldWrite, is_bookkeeping
+from waggle.core.state.fields import is_bookkeeping
 from waggle.core.state.prompts import load_trusted_note
 from waggle.core.state.task_lists import add_all_dependents
-from waggle.core.state.tasks import find_task, list_tasks_by_id, read_task_fields
+from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates, rulings
+from waggle.interfaces.commands.device.after_write import execute_for_person
+from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.commands.states.status_refresh import rebuild_queue_snapshot
+from waggle.interfaces.commands.tasks.edit import EditRequest
+from waggle.interfaces.web.result_lines import list_result_lines
 from waggle.interfaces.web.shown import build_changed_error, digest_subject
 from waggle.workqueue.integration.task_targets import find_task_target
 
@@ -29,9 +33,11 @@ if TYPE_CHECKING:
 
     from waggle.core.log.space import LocalSpace
     from waggle.interfaces.commands.context import Context
-    from waggle.workqueue.scheduling.snapshot import Snapshot
+    from waggle.interfaces.commands.results.approve import Rejected
 
 CHANGE_FIELD = "change"
+DROP_FIELD = "also_drop"
+"""The checkbox with which Revert also gives up the task."""
 _SEPARATOR = " "
 
 
@@ -40,6 +46,7 @@ class ChangeButtons(Struct, frozen=True, kw_only=True):
 
     task: str
     title: str
+    is_dropped: bool
     binding: str
     """The value of their field `change`."""
     note: str
@@ -48,68 +55,105 @@ class ChangeButtons(Struct, frozen=True, kw_only=True):
     """The titles of the tasks that cannot land without it."""
 
 
-def read_change_buttons(space: LocalSpace, task_id: str, *, has_landed: bool) -> ChangeButtons:
-    """Return the buttons for a task. `has_landed` is whether the page shows it on its target."""
+def read_change_buttons(space: LocalSpace, task_id: str) -> ChangeButtons:
+    """Return the buttons for the task `task_id`, bound to its present state."""
     db = space.refresh_view()
     task = find_task(db, task_id)
     dependents = list_tasks_by_id(db, add_all_dependents(db, [task.id]) - {task.id})
-    place = "landed" if has_landed else "unlanded"
+    titles = [
+        other.body.title for other in dependents if other.visible and other.state != "dropped"
+    ]
     return ChangeButtons(
         task=task.id,
         title=task.body.title,
-        binding=_SEPARATOR.join([task.id, place, _digest_task(db, task.id)]),
+        is_dropped=task.state == "dropped",
+        binding=_SEPARATOR.join([task.id, _digest_task(db, task.id)]),
         note=load_trusted_note(space, task),
-        dependents=[
-            other.body.title for other in dependents if other.visible and other.state != "dropped"
-        ],
+        dependents=list(dict.fromkeys(titles)),
     )
 
 
-def list_landed_tasks(snapshot: Snapshot) -> set[str]:
-    """Return the tasks of `snapshot` that have a change on its target, even one to be reverted."""
-    on_target = {*snapshot.branch.landed, *snapshot.branch.reverted}
-    return {snapshot.queue.candidates[candidate].task for candidate in on_target}
-
-
 def bind_change_request(
-    context: Context, request: Struct, fields: Mapping[str, Sequence[str]]
+    context: Context, command: str, request: Struct, fields: Mapping[str, Sequence[str]]
 ) -> Struct:
     """Return the `request` to run for a button. Raise `busy` if its page is out of date."""
-    task_id, _, rest = fields[CHANGE_FIELD][0].partition(_SEPARATOR)
-    place, _, digest = rest.partition(_SEPARATOR)
-    task = context.resolve_task(task_id)
-    title = quote_title(task.body.title)
-    # Only the branch itself shows a landing that the log of this device does not have yet.
-    snapshot = rebuild_queue_snapshot(context, find_task_target(context.space, task.id), [task.id])
-    has_landed = task.id in list_landed_tasks(snapshot)
-    if has_landed and place != "landed":
-        raise WaggleError(
-            "busy",
-            f"nothing was done, because {title} has landed since the page showed it",
-            f"To take it out of {snapshot.target.name}, use Revert on the Queue page.",
-        )
-    if place == "landed" and not has_landed:
-        raise build_changed_error("change", f". {title} is no longer on {snapshot.target.name}")
+    task = _find_bound_task(context, fields)
+    _require_shown_place(context, command, task)
     db = context.space.refresh_view()
-    if digest != _digest_task(db, task.id):
+    if fields[CHANGE_FIELD][0] != _SEPARATOR.join([task.id, _digest_task(db, task.id)]):
+        title = quote_title(task.body.title)
         detail = f". {title} has a new edit, a new decision or a new version of its change"
         raise build_changed_error("change", detail)
-    if not hasattr(request, "supersedes"):
+    if command != "task edit":
         return request
-    # The digest proves that the page knew these edits, so none of them is left as a conflict.
-    request = replace(request, supersedes=tuple(write.id for write in _list_edits(db, task.id)))
+    request = replace(request, supersedes=_list_edit_ids(db, task.id))
     if "note" in fields:
         earlier = load_trusted_note(context.space, task)
         request = replace(request, note=extend_note(earlier, fields["note"][0]))
     return request
 
 
-def is_from_worker(context: Context, fields: Mapping[str, Sequence[str]]) -> bool:
-    """Return whether a button's task is one that workers revise. They leave a race's alone."""
-    if CHANGE_FIELD not in fields:
-        return False
+def finish_change_request(
+    context: Context, command: str, result: Struct, fields: Mapping[str, Sequence[str]]
+) -> list[str]:
+    """Do what else a button's form asks for, and return the lines that say what it has done."""
+    task = _find_bound_task(context, fields)
+    title = quote_title(task.body.title)
+    operation = load_command(command)
+    if command == "reject":
+        rejection = cast("Rejected", result)
+        lines = list_result_lines(operation, result)
+        if rejection.landed:  # the page shows the rest, on the card of the revert
+            lines = [f"The next landing will revert {title}.", *rejection.deployed]
+        if DROP_FIELD in fields:
+            lines += _drop_task(context, task)
+        return lines
+    if "note" in fields:
+        # Workers leave the task of a race alone, so its report has to say who revises it.
+        is_queued = task.id not in list_race_tasks(context.space.refresh_view())
+        return list_result_lines(operation, result, is_retry=is_queued)
+    outcome, *warnings = list_result_lines(operation, result)
+    if command == "task edit" and task.state == "dropped":
+        outcome = f"Dropped {title}. No agent will work on it."
+    elif command == "task edit":
+        outcome = f"{title} is no longer dropped."
+    return [outcome, *warnings]
+
+
+def _drop_task(context: Context, task: Task) -> list[str]:
+    """Drop `task` after its change was rejected, and return the lines that say so."""
+    context.key = None  # the form's key belongs to the rejection
+    supersedes = _list_edit_ids(context.space.refresh_view(), task.id)
+    request = EditRequest(task=task.id, state="dropped", supersedes=supersedes)
+    _, notices = execute_for_person(context, load_command("task edit"), request)
+    return ["Its task is dropped, so no agent will try again.", *notices]
+
+
+def _find_bound_task(context: Context, fields: Mapping[str, Sequence[str]]) -> Task:
     task, _, _ = fields[CHANGE_FIELD][0].partition(_SEPARATOR)
-    return task not in list_race_tasks(context.space.refresh_view())
+    return context.resolve_task(task)
+
+
+def _require_shown_place(context: Context, command: str, task: Task) -> None:
+    """Raise `busy` if a landing has made `command` come too late for the change of `task`."""
+    # Only the branch itself shows a landing that the log of this device does not have yet.
+    snapshot = rebuild_queue_snapshot(context, find_task_target(context.space, task.id), [task.id])
+    branch, onto = snapshot.branch, snapshot.target.name
+    own = [item for item in snapshot.queue.candidates.values() if item.task == task.id]
+    title = quote_title(task.body.title)
+    is_staying = any(item.id in branch.landed and not item.must_be_reverted for item in own)
+    if command == "task edit" and is_staying:
+        raise WaggleError(
+            "busy",
+            f"nothing was done, because {title} has landed since the page showed it",
+            f"To take it out of {onto}, use Revert on the Queue page.",
+        )
+    on_target = {*branch.landed, *branch.reverted}
+    is_revert_pending = any(item.id in on_target and item.must_be_reverted for item in own)
+    if command == "approve" and not is_revert_pending:
+        raise build_changed_error(
+            "change", f". The revert of {title} has landed, or was taken back"
+        )
 
 
 def extend_note(earlier: str, typed: str) -> str:
@@ -126,17 +170,17 @@ def extend_note(earlier: str, typed: str) -> str:
 
 def _digest_task(db: sqlite3.Connection, task: str) -> str:
     """Return a value that changes with each edit of `task`, each decision and each candidate."""
-    edits = [write.id for write in _list_edits(db, task)]
     decided_ms = rulings.get_latest_decision_time(db, task)
-    return digest_subject([*edits, str(decided_ms), str(candidates.count_for_task(db, task))])
+    count = candidates.count_for_task(db, task)
+    return digest_subject([*_list_edit_ids(db, task), str(decided_ms), str(count)])
 
 
-def _list_edits(db: sqlite3.Connection, task: str) -> list[FieldWrite]:
-    """Return the edits in force. A worker's note that the task is done can come at any time."""
-    edits = {
-        write
-        for name, register in read_task_fields(db, task).items()
-        for write in register.heads
-        if not is_bookkeeping(name, write) and write.id != task
-    }
-    return sorted(edits)
+def _list_edit_ids(db: sqlite3.Connection, task: str) -> tuple[str, ...]:
+    """Return the edits in force, which a button replaces because its page has known them."""
+    edits = set()
+    for name, register in read_task_fields(db, task).items():
+        for write in register.heads:
+            # A worker's note that the task is done can come at any time.
+            if write.id != task and not is_bookkeeping(name, write):
+                edits.add(write.id)
+    return tuple(sorted(edits))

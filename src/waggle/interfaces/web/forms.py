@@ -31,7 +31,11 @@ from waggle.interfaces.commands.operation import AnyOperation, build_validation_
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.table_lookup import require_table
 from waggle.interfaces.web import answer_form, new_task_form, table_form
-from waggle.interfaces.web.change_buttons import CHANGE_FIELD, bind_change_request, is_from_worker
+from waggle.interfaces.web.change_buttons import (
+    CHANGE_FIELD,
+    bind_change_request,
+    finish_change_request,
+)
 from waggle.interfaces.web.item_forms import (
     FORM_COMMANDS,
     ITEM_COMMANDS,
@@ -178,9 +182,7 @@ class ActionRunner:
                 self._failed_attempts = 0
             self._actions[key].is_partial = operation.status(result) != 0
             with prepare_report(context):
-                has_note = name == "task edit" and "note" in fields
-                is_retry = has_note and (has_item or is_from_worker(context, fields))
-                return [*list_result_lines(operation, result, is_retry=is_retry), *last_notices]
+                return [*_finish_form(context, operation, result, fields), *last_notices]
 
         work = run_row_command if table and name == "approve" and not has_item else run_command
         action = self.start_action(key, name, work, writes=operation.writes)
@@ -340,12 +342,22 @@ def _apply_form_rules(
 ) -> Struct:
     """Return the request to run, after the rules that only the form for `command` has."""
     if CHANGE_FIELD in fields:
-        return bind_change_request(context, request, fields)
+        return bind_change_request(context, command, request, fields)
     if command == "task edit" and "shown" in fields:
         return keep_edited_fields(context.space, request, fields)
     if command == "task add":
         new_task_form.require_valid_task(context, cast("TaskAddRequest", request), fields)
     return request
+
+
+def _finish_form(
+    context: Context, operation: AnyOperation, result: Struct, fields: Mapping[str, Sequence[str]]
+) -> list[str]:
+    """Return what a person reads after the form with `fields` has produced `result`."""
+    if CHANGE_FIELD in fields:
+        return finish_change_request(context, operation.name, result, fields)
+    is_retry = ITEM_FIELD in fields and operation.name == "task edit" and "note" in fields
+    return list_result_lines(operation, result, is_retry=is_retry)
 
 
 def _inline_schema(request: Struct) -> Struct:

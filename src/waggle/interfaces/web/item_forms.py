@@ -34,7 +34,7 @@ FORM_COMMANDS = frozenset(
 ITEM_COMMANDS = frozenset({"files restore", "race", "sync", "task take"})
 """The commands that it runs only with the arguments that an item offers."""
 RESERVED_FIELDS = frozenset(
-    {"key", "passphrase", "back", "retry", "shown", "table", "change", ITEM_FIELD}
+    {"key", "passphrase", "back", "retry", "shown", "table", "change", "also_drop", ITEM_FIELD}
 )
 """Form fields that are not command arguments."""
 _SIGNING_COMMANDS = frozenset(

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
+from waggle.agents.races.running import list_running_agents
 from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.core.state.tasks import list_tasks_by_id, read_latest_edits
 from waggle.core.votes import candidates
@@ -22,7 +23,6 @@ from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.web.candidate_diffs import ShownChange, read_change
 from waggle.interfaces.web.change_buttons import (
     ChangeButtons,
-    list_landed_tasks,
     read_change_buttons,
 )
 from waggle.interfaces.web.site import PageRequest, PageView
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from waggle.interfaces.commands.context import Context
     from waggle.workqueue.scheduling.snapshot import Snapshot
 
-UNFOLDED_LINES_MAX = 300
+UNFOLDED_LINES_MAX = 150
 """A diff with more changed lines is folded, and loaded when it is opened."""
 PAGE_LINES_MAX = 4000
 UNFOLDED_DIFFS_MAX = 50
@@ -90,7 +90,8 @@ class RevertCard(Struct, frozen=True, kw_only=True):
 def build_queue_page(context: Context, request: PageRequest) -> PageView:
     """Build the page on which a person reads what would land, and lands it or says no."""
     pause = next((item for item in request.attention.items if item.kind == "paused"), None)
-    values: dict[str, object] = {"branch": None, "pause": pause}
+    running = {agent.task: agent.title for agent in list_running_agents(context.space)}
+    values: dict[str, object] = {"branch": None, "pause": pause, "running": running}
     if load_settings(context.space.store_dir) is not None:  # otherwise the queue never ran here
         values |= _read_queue(context)
     return PageView(template="queue.html", title="Merge queue", nav="merge_queue", values=values)
@@ -106,9 +107,8 @@ def _read_queue(context: Context) -> dict[str, object]:
     left_out = [change for change in branch.results if change.result not in taken]
     changes = [*sort_riskiest_first(landing.results), *sort_riskiest_first(left_out)]
     common = list_common_warnings([_list_change_warnings(change) for change in changes])
-    landed = list_landed_tasks(snapshot)
     budget = DiffBudget()
-    cards = [_build_change_card(context, change, common, landed, budget) for change in changes]
+    cards = [_build_change_card(context, change, common, budget) for change in changes]
     outdated = {item.task for item in snapshot.queue.candidates.values() if item.is_outdated}
     return {
         "branch": branch,
@@ -116,10 +116,11 @@ def _read_queue(context: Context) -> dict[str, object]:
         "cards": cards[: len(landing.results)],
         "pull_request_cards": cards[len(landing.results) :],
         "reverts": _list_revert_cards(context, snapshot.for_landing(), budget),
+        "is_revert_failing": snapshot.for_landing().has_failing_revert,
         "titles": {change.task: change.title for change in changes},
         "common_warnings": common,
         "sent_back": [task for task in branch.tasks if task.task in outdated and not task.result],
-        "dropped": _list_dropped_changes(context, landed),
+        "dropped": _list_dropped_changes(context),
         "landed": _list_landed_changes(context),
         "other_targets": list(format_other_targets(branch.other_targets)),
     }
@@ -150,20 +151,18 @@ def _build_change_card(
     context: Context,
     change: QueuedTaskState,
     common_warnings: Container[str],
-    landed_tasks: Container[str],
     budget: DiffBudget,
 ) -> ChangeCard:
     shown = None
     if budget.admit_diff(change.briefing):
         candidate = lookup.load_candidate(context, change.result or "", with_track_records=False)
         shown = read_change(context, candidate)
-    has_landed = change.task in landed_tasks
     return ChangeCard(
         change=change,
         shown=shown,
         warnings=[text for text in _list_change_warnings(change) if text not in common_warnings],
         is_calm=is_calm(change),
-        buttons=read_change_buttons(context.space, change.task, has_landed=has_landed),
+        buttons=read_change_buttons(context.space, change.task),
     )
 
 
@@ -190,13 +189,13 @@ def _list_revert_cards(
             rejected_ms=queued[name].rejected_at if queued[name].must_be_reverted else 0,
             reason=queued[name].rejection,
             side_effects=side_effects.get(name, ()),
-            buttons=read_change_buttons(context.space, queued[name].task, has_landed=True),
+            buttons=read_change_buttons(context.space, queued[name].task),
         )
         cards.append(card)
     return cards
 
 
-def _list_dropped_changes(context: Context, landed_tasks: Container[str]) -> list[ChangeButtons]:
+def _list_dropped_changes(context: Context) -> list[ChangeButtons]:
     """Return the tasks with a change that were dropped in the last day, latest first."""
     db = context.space.refresh_view()
     since_ms = context.runtime.now_ms() - DAY_MS
@@ -209,13 +208,11 @@ def _list_dropped_changes(context: Context, landed_tasks: Container[str]) -> lis
     for task in list_tasks_by_id(db, edited_at):
         if task.state != "dropped" or not task.visible or task.body.wants_answer:
             continue
-        has_landed = task.id in landed_tasks or find_landed_candidate(context.space, task.id)
+        has_landed = find_landed_candidate(context.space, task.id)
         if candidates.exist_for_task(db, task.id) and not has_landed:
             dropped.append(task.id)
     dropped.sort(key=edited_at.__getitem__, reverse=True)
-    return [
-        read_change_buttons(context.space, task, has_landed=False) for task in dropped[:RECENT_MAX]
-    ]
+    return [read_change_buttons(context.space, task) for task in dropped[:RECENT_MAX]]
 
 
 def _list_landed_changes(context: Context) -> dict[str, ChangeButtons]:
@@ -227,5 +224,5 @@ def _list_landed_changes(context: Context) -> dict[str, ChangeButtons]:
         # A landing can arrive from another device before the candidate that it names.
         for task in candidates.list_tasks_of(view.db, [candidate]):
             if find_landed_candidate(context.space, task) == candidate:
-                landed[candidate] = read_change_buttons(context.space, task, has_landed=True)
+                landed[candidate] = read_change_buttons(context.space, task)
     return landed

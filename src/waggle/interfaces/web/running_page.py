@@ -55,7 +55,7 @@ def add_running_agents(
         "read_news": lambda slot: _read_news(context, task, runs[slot], 0, ""),
         "task_items": [item for item in request.attention.items if item.task == task.id],
         "seen": encode_current_writes_token(read_task_fields(db, task.id)),
-        "read_buttons": partial(read_change_buttons, context.space, task.id, has_landed=False),
+        "read_buttons": partial(read_change_buttons, context.space, task.id),
         "is_stopped": steering.list_stops(context.space.read_snapshot(), task.id),
     }
     live = f"?race={task.id}" if agents else view.live

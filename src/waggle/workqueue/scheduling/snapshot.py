@@ -173,6 +173,14 @@ class Snapshot(Struct, frozen=True, kw_only=True):
         return self.trees[-1] in self.queue.passing
 
     @property
+    def has_failing_revert(self) -> bool:
+        """Whether the tip fails the tests, and so does the revert with which the branch starts."""
+        commits, failing = self.branch.commits, self.queue.failing
+        if not commits or commits[0].candidate is not None:
+            return False
+        return self.trees[1] in failing and self.trees[-1] in failing
+
+    @property
     def skipped_tests(self) -> SkippedTests | None:
         """The tests that were skipped when the tip of the branch passed."""
         return self.queue.skipped_tests.get(self.trees[-1])

@@ -39,6 +39,7 @@ from waggle.core.events import Event, EventName
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.claims import list_active_claims
+from waggle.core.state.pauses import find_active_pause
 from waggle.core.state.task_lists import is_forge_task
 from waggle.core.state.tasks import Task
 from waggle.core.sync.trial_push import try_push
@@ -389,7 +390,8 @@ class Delivery:
             return gate_result, None
         owed = replace(gate_result, verdict=replace(verdict, is_review_owed=True))
         reviewer = reviewers.select_available([plan.agent])
-        if reviewer is None or plan.is_race:
+        # A reviewer is an agent too, so it does not start during a pause.
+        if reviewer is None or plan.is_race or find_active_pause(self.space.refresh_view()):
             return owed, None
         origins = filter(None, (plan.revises, plan.rebases))
         vote = await self.context.request_review(

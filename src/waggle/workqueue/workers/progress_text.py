@@ -156,10 +156,12 @@ def list_revert_notices(snapshot: Snapshot) -> list[str]:
 def describe_failing_revert(reverted: Sequence[str]) -> str:
     """Return that the tests fail without the rejected candidates `reverted`, which had landed."""
     names = format_truncated_list(list(map(shorten_id, reverted)), NAMES_SHOWN)
+    advice = f"To keep that change after all, run `waggle approve {names}`."
+    if len(reverted) > 1:  # they are reverted in one commit, so the tests cannot tell which matters
+        advice = "To keep one of those changes after all, run `waggle approve` with its id."
     return (
         "Nothing can land, because the tests fail after reverting what was rejected after it had "
-        f"landed ({names}). To keep that change after all, run `waggle approve "
-        f"{shorten_id(reverted[0])}`."
+        f"landed ({names}). {advice}"
     )
 
 

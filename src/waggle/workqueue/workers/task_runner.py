@@ -40,6 +40,7 @@ from waggle.core.events import Event
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.claims import TaskClaim, TaskRelease, TaskRenew
+from waggle.core.state.pauses import find_active_pause
 from waggle.core.state.task_lists import add_dependencies_and_parents, is_forge_task
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes.candidates import get_origin
@@ -499,6 +500,8 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         task, delivery = find_task(self.space.refresh_view(), task_id), self.delivery
         turn = find_turn_to_compare(delivery, queue_state, task_id, passing)
         if turn is None or turn.due_ms > self.space.runtime.now_ms():
+            return False
+        if turn.agent and find_active_pause(self.space.refresh_view()):
             return False
         # A race waits for its choice, but an accepted candidate could land during the review.
         could_land = any(queue_state.candidates[candidate].accepted for candidate in passing)

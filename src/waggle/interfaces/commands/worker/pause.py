@@ -72,8 +72,9 @@ def _format_pause_state(result: Paused) -> Iterator[str | UserAction]:
 def pause(context: Context, *, reason: ReasonOpt = "") -> Paused:
     """Pause `waggle work` on all devices.
 
-    Only a person can do this, not an agent. The progress of running agents is saved, so that they
-    can continue after `waggle resume`.
+    No agent, reviewer or effect starts until `waggle resume`. An agent that is already running
+    finishes its attempt; to end it now, run `waggle stop TASK`. Only a person can pause, not an
+    agent.
     """
     return _record_pause_decision(context, reason, over=False)
 
