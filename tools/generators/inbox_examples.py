@@ -208,7 +208,9 @@ def _iter_queue_examples() -> Iterator[Example]:
     yield _build_example(
         "dependency",
         "You have given up a task that another one needs.",
-        stuck_tasks=[StuckTask(_build_task(depends=(_OTHER_TASK,)), [dropped])],
+        stuck_tasks=[
+            StuckTask(_build_task(depends=(_OTHER_TASK,)), [dropped], gone_title="Add prices")
+        ],
     )
 
 

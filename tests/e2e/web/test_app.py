@@ -79,7 +79,7 @@ def test_decisions_work_with_a_key_that_has_no_passphrase(web_project: WebProjec
     assert web_project.json("choose", task)["status"] == "decided"
     assert key.read_bytes() == unprotected
     error = web_project.submit_form("task remove", task="abcdef12")
-    assert "`waggle " in error
+    assert "<code>waggle " in error
     assert "space." not in error
 
 

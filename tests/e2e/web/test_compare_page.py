@@ -124,7 +124,7 @@ def test_operator_approves_the_selected_candidate(
     page.goto(f"{web_project.start_web_ui()}task/{task}")
     bar = page.locator(".decision")
     expect(bar.locator("select[name=of]")).to_have_value("")
-    assert "no candidate is selected" in web_project.post("apply", {"key": "k1", "of": ""}).text
+    assert "No candidate is selected" in web_project.post("apply", {"key": "k1", "of": ""}).text
     bar.locator("select[name=of]").select_option(label="quentin")
     bar.get_by_label("Reason").fill("I like it")
     bar.get_by_label("Your passphrase").fill(PASSPHRASE)
@@ -211,7 +211,7 @@ def test_selected_candidate_is_applied_and_undone(
     expect_action_result(page, "Reverted zebulon's changes")
     assert (web_project.repo_root / "calc.py").read_text() == BUG
     assert (
-        "reason: a value is required" in web_project.post("reject", {"key": "k2", "of": task}).text
+        "Reason: a value is required" in web_project.post("reject", {"key": "k2", "of": task}).text
     )
 
 

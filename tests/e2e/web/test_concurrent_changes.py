@@ -100,13 +100,15 @@ def test_wrong_passphrases_increase_the_delay(
         context = Context(
             cwd=str(web_project.repo_root), environ=env, runtime=system.create_runtime(), key=key
         )
-        yield context
-        context.close()
+        try:
+            yield context
+        finally:
+            context.close()
 
     runner = ActionRunner(open_context)
     for n in range(5):
         action = runner.submit_form("pause", {"key": [f"key{n}"], "passphrase": ["wrong"]})
         assert action.ended.wait(WAIT_TIMEOUT_S)
-        assert "wrong passphrase" in action.output[0]
+        assert "Wrong passphrase" in action.output[0]
     runner.close()
     assert waited == [2.0, 4.0]

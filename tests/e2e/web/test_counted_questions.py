@@ -46,7 +46,7 @@ def test_the_released_fields_of_the_form_decide_the_question(
     url = web_project.start_web_ui()
     fields = {"title": "Which number?", "answer": "true", "check": CHECK, "lead": "2"}
     notice = web_project.submit_form("task add", **fields, schema="schema.json")
-    assert "the schema is invalid" in notice  # the file is not read
+    assert "The schema is invalid" in notice  # the file is not read
     notice = web_project.submit_form("task add", **fields, schema='{"type": "integer"}')
     assert notice.startswith("done")
     (task,) = web_project.json("task", "list")["tasks"]

@@ -38,7 +38,7 @@ def test_the_queue_is_reviewed_answered_and_landed(web_project: WebProject, page
     page.get_by_text("Approve several changes").click()
     form.get_by_label("Your passphrase").fill(PASSPHRASE)
     form.get_by_role("button", name="Approve selected").click()
-    expect(page.locator("main")).to_contain_text("no candidate is selected")
+    expect(page.locator("main")).to_contain_text("No candidate is selected")
     page.goto(link)
     for key in "jx":
         page.keyboard.press(key)

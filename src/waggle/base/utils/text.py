@@ -120,6 +120,11 @@ def quote_title(title: str) -> str:
     return f"“{truncate_at_word(line, TITLE_CHARS_MAX)}”"
 
 
+def start_sentence(text: str) -> str:
+    """Return `text`, such as the message of an error, with its first letter in upper case."""
+    return text[:1].upper() + text[1:]
+
+
 def end_sentence(text: str) -> str:
     """Return `text` with a final period, unless it is empty or already ends a sentence.
 

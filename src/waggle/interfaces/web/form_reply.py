@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from starlette.responses import JSONResponse
 
-from waggle.base.utils.text import escape_invisible
+from waggle.base.utils.text import escape_invisible, start_sentence
 from waggle.interfaces.web.table_form import RefusedFieldError
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ def build_refusal(
     error: WaggleError, status: int, *, needs_passphrase: bool = False
 ) -> JSONResponse:
     """Return the reply to a form whose command was not started because of `error`."""
-    message = _join_sentences(f"{error.message}.", error.next_step)
+    message = _join_sentences(f"{start_sentence(error.message)}.", error.next_step)
     field = error.field if isinstance(error, RefusedFieldError) else ""
     return _build_failure(message, status, field, needs_passphrase=needs_passphrase)
 
@@ -48,4 +48,4 @@ def _build_failure(
 
 def _join_sentences(problem: str, next_step: str) -> str:
     # An error can quote an answer, which is untrusted.
-    return escape_invisible(f"{problem[:1].upper()}{problem[1:]} {next_step}")
+    return escape_invisible(f"{problem} {next_step}")

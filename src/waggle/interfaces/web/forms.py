@@ -19,7 +19,7 @@ from msgspec import Struct
 from waggle.base.errors import WaggleError
 from waggle.base.unexpected import wrap_unexpected_error
 from waggle.base.utils.parsing import prepare_type
-from waggle.base.utils.text import describe_validation_error, end_sentence
+from waggle.base.utils.text import describe_validation_error, end_sentence, start_sentence
 from waggle.core.log.journal import operator_key
 from waggle.core.votes.answer_schemas import compact_schema
 from waggle.interfaces import system
@@ -215,7 +215,7 @@ class ActionRunner:
                 return
             if event.event == "notice":
                 notices.append(event.message or "")
-            action.progress = " ".join(filter(None, (event.agent, event.message or event.event)))
+            action.progress = _describe_progress(event)
             if name == "try":  # a new mapping, because another thread may be rendering the old one
                 action.events = {**action.events, event.candidate or event.message: event}
 
@@ -231,7 +231,8 @@ class ActionRunner:
                 reported = (
                     error if isinstance(error, WaggleError) else wrap_unexpected_error(error, hint)
                 )
-                action.output = (end_sentence(reported.message) + reported.doubt, *notices)
+                problem = end_sentence(start_sentence(reported.message))
+                action.output = (problem + reported.doubt, *notices)
                 action.next_step = explain_options(reported.next_step, name)
                 action.error_code = reported.code
                 action.status = "failed"
@@ -276,6 +277,14 @@ _LIST_FIELDS = frozenset({"vote_on"})
 """Form fields that have one value of a repeatable option on each line."""
 _CANDIDATE_PARAMETERS = ("result", "results", "candidate", "candidates")
 """The parameters that the `of` field can map to, because one form serves several commands."""
+
+
+def _describe_progress(event: Event) -> str:
+    if event.agent:
+        return f"{event.agent} {event.message or event.event}"
+    if event.event == "testing" and event.message:  # its message only names what is tested
+        return f"waggle is testing {event.message}"
+    return start_sentence(event.message or event.event)
 
 
 def find_refused_answer(actions: Sequence[FormAction], result: str) -> FormAction | None:

@@ -136,7 +136,7 @@ def require_offered_action(
         "not_allowed",
         "nothing was done, because this inbox item does not offer the action that the form asked "
         "for",
-        "Reload the page, and use one of its buttons.",
+        "Use one of the buttons that the item has now.",
     )
 
 

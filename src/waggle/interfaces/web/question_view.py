@@ -25,6 +25,7 @@ from waggle.interfaces.commands.tasks.given_answers import (
 from waggle.interfaces.web import answer_form
 from waggle.interfaces.web.answer_form import AnswerControl
 from waggle.interfaces.web.shown import digest_subject
+from waggle.workqueue.records.goals import list_checks
 
 VALUE_DEPTH_MAX = 4
 """What is nested more deeply is shown as JSON."""
@@ -65,6 +66,8 @@ class QuestionView(Struct, frozen=True, kw_only=True):
     """Whether it has no answer yet, and only a person can give one."""
     hold: str
     """Why it waits for a person, if it does."""
+    is_goal_check: bool = False
+    """Whether it asks if a goal is met. Its note then has waggle's instructions for agents."""
 
     @property
     def digest(self) -> str:
@@ -83,6 +86,7 @@ def find_question(space: LocalSpace, task_id: str | None) -> QuestionView | None
         text = read_question_text(space, task)
         premises = [_read_premise(space, reader, premise) for premise in text.premises]
         hold = reader.read_decision(task).hold_reason
+        is_goal_check = bool(list_checks(space.read_snapshot(), task.id))
     control = answer_form.build_control(text.schema)
     return QuestionView(
         title=task.body.title,
@@ -92,6 +96,7 @@ def find_question(space: LocalSpace, task_id: str | None) -> QuestionView | None
         has_unseen_rules=answer_form.has_unseen_rules(text.schema, control),
         is_reserved=task.body.needs_person and task.state == "open" and not text.answer,
         hold=hold.cause if hold else "",
+        is_goal_check=is_goal_check,
     )
 
 

@@ -201,5 +201,5 @@ def build_changed_error(command: str, detail: str = "") -> WaggleError:
     return WaggleError(
         "busy",
         f"nothing was done, because {subject} has changed since the page showed it{detail}",
-        "Reload the page, and read what it shows now before you decide.",
+        "Read the latest version before you decide.",
     )

@@ -22,6 +22,7 @@ from waggle.base.utils.text import (
     format_dollars,
     format_test_name,
     shorten_id,
+    start_sentence,
     truncate_at_word,
 )
 from waggle.core.ledger.effect_doubts import list_doubts, reread_ledger
@@ -136,6 +137,7 @@ class Site:
         )
         templates.filters.update(
             short=shorten_id,
+            start_sentence=start_sentence,
             end_sentence=end_sentence,
             dollars=format_dollars,
             local_time=format_time,

@@ -81,6 +81,12 @@ def group_rows(
     return groups
 
 
+def count_tasks_behind_goals(cards: Iterable[TaskCard], shown: Iterable[TaskListRow]) -> int:
+    """Return how many of `cards` are ready to land, but have none of the rows `shown`."""
+    ready = {card.task for card in cards if choose_group(card) == "Ready to land"}
+    return len(ready - {row.card.task for row in shown})
+
+
 def _fold_goal(goal: ListedGoal, rows: Mapping[str, TaskListRow]) -> dict[str, TaskListRow]:
     """Return the row of `goal` in place of that of its question, and its other rows behind it."""
     members = [rows[task] for task in goal.members if task in rows and task != goal.task]

@@ -15,7 +15,12 @@ from waggle.interfaces.commands.status.chain_status import list_chains
 from waggle.interfaces.web import inbox, new_task_form
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.task_cards import list_task_cards
-from waggle.interfaces.web.task_groups import ListedGoal, TaskListRow, group_rows
+from waggle.interfaces.web.task_groups import (
+    ListedGoal,
+    TaskListRow,
+    count_tasks_behind_goals,
+    group_rows,
+)
 from waggle.workqueue.attention.items import sort_for_inbox
 from waggle.workqueue.attention.next_actors import describe_goal_waits
 from waggle.workqueue.goals.text import read_goal_text
@@ -47,6 +52,9 @@ def build_task_list_page(context: Context, request: PageRequest) -> PageView:
         values={
             "find": query,
             "groups": groups,
+            "behind_goals": 0
+            if query
+            else count_tasks_behind_goals(cards, groups["Ready to land"]),
             "rows_max": GROUP_ROWS_MAX,
             "chains": [
                 chain for chain in list_chains(space) if query.casefold() in chain.title.casefold()

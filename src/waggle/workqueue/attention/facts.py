@@ -74,6 +74,10 @@ class StuckTask(Struct, frozen=True):
     task: Task
     gone: Sequence[TaskDependency]
     since_ms: int = 0
+    gone_title: str = ""
+    """The title of the first of `gone`, if this device knows that task."""
+    has_change: bool = False
+    """Whether it has a change that would be used, so that it would not start again."""
 
 
 class TaskStop(Struct, frozen=True):

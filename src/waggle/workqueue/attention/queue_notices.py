@@ -12,6 +12,7 @@ from waggle.base.utils.clock import make_timestamp, timestamp_to_millis
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
     format_truncated_list,
+    quote_title,
     shorten_id,
 )
 from waggle.core.log.format.device_labels import format_device
@@ -104,14 +105,14 @@ def _build_cycle_notice(db: sqlite3.Connection, cycle: Sequence[str]) -> QueueNo
     start = written_at.index(max(written_at))
     ordered = (*cycle[start:], *cycle[:start])
     chain = [*ordered, ordered[0]]
-    (task,) = list_tasks_by_id(db, chain[:1])
+    task, needed = list_tasks_by_id(db, chain[:2])
     remaining = [other for other in task.body.depends if other != chain[1]]
     names = [*map(shorten_id, chain)]
     cause = (
         "These tasks wait for each other in a cycle, so none of them can start: "
         f"{' → '.join(names)}."
     )
-    label = f"Start without {names[1]}"
+    label = f"Start without {quote_title(needed.body.title)}"
     outcome = f"let task {names[0]} start without waiting for {names[1]}"
     reason = Reason(cause, (build_depends_action(task.id, remaining, label, outcome),))
     notice = TaskNotice(reason, since_ms=timestamp_to_millis(max(written_at)))

@@ -13,6 +13,7 @@ from waggle.base.utils.text import (
     format_count,
     format_truncated_list,
     join_sentences,
+    quote_title,
     shorten_id,
 )
 from waggle.core.log.format.device_labels import label_writer
@@ -258,18 +259,30 @@ def _build_notice_item(notice: QueueNotice, facts: AttentionFacts) -> AttentionI
 
 def _build_stuck_item(stuck: StuckTask) -> AttentionItem:
     task, first = stuck.task, stuck.gone[0]
-    name = shorten_id(first.id)
+    name = full_name = f"task {shorten_id(first.id)}"
+    if stuck.gone_title:
+        name = quote_title(stuck.gone_title)
+        full_name = f"{name} ({full_name})"
     gone = {dependency.id for dependency in stuck.gone}
     remaining = [other for other in task.body.depends if other not in gone]
     if task.body.assignee:  # it may be an effect
         actions = [build_rewire_action(task.id)]
+    elif stuck.has_change:
+        outcome = f"use the existing change without {name}, instead of starting again"
+        actions = [build_depends_action(task.id, remaining, "Use the change anyway", outcome)]
     else:
         outcome = f"let this task start without {name}"
         actions = [build_depends_action(task.id, remaining, "Start without it", outcome)]
     if first.state == "dropped":
-        actions.append(build_reopen_action(first.id))
+        reopen = build_reopen_action(first.id)
+        actions.append(replace(reopen, label=f"Reopen {name}", outcome=f"reopen {full_name}"))
     fate = _FATES_BY_DEPENDENCY_STATE.get(first.state, f"is {first.state}")
-    cause = f"This task cannot start, because it depends on task {name}, which {fate}."
+    cause = f"This task cannot start, because it depends on {full_name}, which {fate}."
+    if stuck.has_change:
+        cause = (
+            f"This task already has a change, but it depends on {full_name}, which {fate}. "
+            "The change may not work without that task."
+        )
     drop = replace(build_drop_action(task.id), outcome="give up this task")
     reason = Reason(cause, (*actions, drop))
     item = build_item("dependency", task.id, task.body.title, reason)

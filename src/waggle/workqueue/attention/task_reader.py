@@ -11,7 +11,7 @@ from waggle.core.log.journal.identity import get_user_name
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import task_lists
 from waggle.core.state.task_lists import TaskDependency
-from waggle.core.state.tasks import read_task_fields
+from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.workqueue.attention.facts import StuckTask, TaskStop
 
 
@@ -38,7 +38,29 @@ def iter_stuck_tasks(space: LocalSpace) -> Iterator[StuckTask]:
         if gone := [other for other in dependencies if other.state not in {"open", "done"}]:
             needed_at = read_task_fields(db, task.id, "depends")["depends"].latest_head.at
             lost_at = min(_find_loss_time(db, other) for other in gone)
-            yield StuckTask(task, gone, timestamp_to_millis(max(needed_at, lost_at)))
+            known = list_tasks_by_id(db, [gone[0].id])
+            yield StuckTask(
+                task,
+                gone,
+                since_ms=timestamp_to_millis(max(needed_at, lost_at)),
+                gone_title=known[0].body.title if known else "",
+                has_change=_has_usable_change(space, task),
+            )
+
+
+def _has_usable_change(space: LocalSpace, task: Task) -> bool:
+    """Return whether `task` has a current change that has neither failed nor been rejected."""
+    if task.body.wants_answer:
+        return False
+    from waggle.core.winners.leaderboard import rank_candidates  # slow to load
+
+    for place in rank_candidates(space, task.id).places:
+        change = place.candidate
+        if change.is_outdated or change.rejected is not None or change.verdict is None:
+            continue
+        if change.verdict.is_accepted or change.verdict.kind == "needs_review":
+            return True
+    return False
 
 
 def _find_loss_time(db: sqlite3.Connection, dependency: TaskDependency) -> int:

@@ -80,11 +80,28 @@ def test_a_dependency_that_is_dropped_again_arises_anew(workspace):
     workspace.json("task", "edit", needed, "--note", "never mind")
     assert find_item(workspace)["since_ms"] == first["since_ms"]
 
-    press(workspace, f"Reopen {needed}")
+    title = workspace.json("task", "show", needed)["task"]["title"]
+    assert f"it depends on “{title}” (task {needed}), which was dropped" in first["cause"]
+    press(workspace, f"Reopen “{title}”")
     assert list_items(workspace) == []
     workspace.json("task", "edit", needed, "--state", "dropped")
 
     assert find_item(workspace)["since_ms"] > first["since_ms"]
+
+
+def test_a_task_that_has_a_change_does_not_offer_to_start_without_its_dependency(workspace):
+    workspace.json("init")
+    needed = causes.add_task(workspace)
+    causes.fix_in_queue(workspace)
+    workspace.json("task", "add", "Describe the sum", "--depends", needed)
+    causes.work(workspace, "open('README.md', 'w').write('It adds.')\n")
+    workspace.json("task", "edit", needed, "--state", "dropped")
+    causes.work(workspace, "")  # the worker takes both changes out of the merge queue
+    assert "already has a change, but it depends on “Fix the sum”" in find_item(workspace)["cause"]
+
+    press(workspace, "Use the change anyway")
+
+    assert list_items(workspace, "dependency") == []
 
 
 def test_a_second_doubt_arises_anew_but_a_restart_does_not(workspace):

@@ -8,7 +8,13 @@ from msgspec.structs import replace
 from waggle.base.actions import Reason
 from waggle.core.state.task_stage import STAGES, TaskStage
 from waggle.interfaces.web.task_cards import TaskCard
-from waggle.interfaces.web.task_groups import GROUPS, ListedGoal, choose_group, group_rows
+from waggle.interfaces.web.task_groups import (
+    GROUPS,
+    ListedGoal,
+    choose_group,
+    count_tasks_behind_goals,
+    group_rows,
+)
 from waggle.workqueue.attention.items import build_item
 from waggle.workqueue.goals.goal_state import GoalStatus
 
@@ -63,3 +69,10 @@ def test_a_goal_hides_no_task_that_needs_a_person_or_outlives_it() -> None:
 @pytest.mark.parametrize("query", ["CARD refund", "dropped", "member"])
 def test_a_search_finds_a_task_behind_its_goal(query: str) -> None:
     assert list_titles(GOAL, "waiting", "dropped", query) == {"Finished": ["Refund a card"]}
+
+
+@pytest.mark.parametrize("goal", [GOAL, MET])
+def test_a_change_behind_its_goal_is_counted_as_ready_to_land(goal: ListedGoal) -> None:
+    cards = [TaskCard(task, "A task", "accepted") for task in ("member", "other")]
+    cards.append(TaskCard("question", "Check", "answered"))
+    assert count_tasks_behind_goals(cards, group_rows(cards, [goal])["Ready to land"]) == 1

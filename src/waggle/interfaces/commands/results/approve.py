@@ -238,7 +238,8 @@ def _format_approvals(result: Approvals) -> Iterator[str | UserAction]:
     if result.in_review:
         verb = "waits" if result.in_review == 1 else "wait"
         yield f"{format_count(result.in_review, 'change')} still {verb} for your review."
-        yield _build_queue_action("See what waits for your review", "next", result.onto)
+        see = _build_queue_action("See what waits for your review", "next", result.onto)
+        yield msgspec.structs.replace(see, is_reading=True)
     if result.to_land:
         verb, pronoun = ("is", "it") if result.to_land == 1 else ("are", "them")
         yield f"{format_count(result.to_land, 'change')} {verb} ready to land."

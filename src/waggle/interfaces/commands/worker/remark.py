@@ -48,6 +48,7 @@ from waggle.interfaces.commands.results.leading_candidate import find_leading_ca
 from waggle.interfaces.commands.results.output import CandidateShape
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.interfaces.commands.tasks.lifted_noes import describe_lifted_task_noes
+from waggle.interfaces.commands.tasks.text_edits import has_worker
 from waggle.interfaces.commands.worker.run_text import format_failed_run
 from waggle.interfaces.commands.worker.single_run import run_single_attempt
 from waggle.isolation.worktree import commits
@@ -251,7 +252,7 @@ def _remark_on_task(
         # Its candidate is out of date now, or its stop is lifted.
         refresh_snapshot(context, task.id)
         waiting = "The next agent that works on this task will get it."
-        if not is_race:
+        if not (is_race or has_worker(context)):
             waiting += " If no worker is running, start one with `waggle work`."
         if list_reports(space.refresh_view(), [task.id]):
             waiting = (
