@@ -126,7 +126,7 @@ def test_a_phone_without_scripts_says_no_in_every_way(
         submit_sheet(form)
         reload_after_action(web_project, page)
         expect(heading).to_have_text("1 change for main")
-        page.locator(".dropped").get_by_role("button", name="Undo").click()
+        confirm_sheet(page.locator(".dropped"), "Undo")
         reload_after_action(web_project, page)
         expect(heading).to_have_text("3 changes for main")
 
@@ -211,7 +211,12 @@ def test_a_reverted_task_can_be_dropped_and_a_failing_revert_is_named(
     drop = find_form(client.get("/next").text, "task edit")
     assert "Dropped" in client.submit_form(web_project, "task edit", drop)
     web_project.waggle(*work)
-    assert "The tests fail after the revert" in client.get("/next").text
+    html = client.get("/next").text
+    assert "The tests fail after the revert" in html
+    assert "no longer dropped" in client.submit_form(
+        web_project, "approve", find_form(html, "approve")
+    )
+    assert web_project.json("task", "show", ant)["task"]["stage"] == "landed"
 
 
 def test_a_pause_holds_the_reviewer_and_offers_to_stop_running_agents(
@@ -227,7 +232,7 @@ def test_a_pause_holds_the_reviewer_and_offers_to_stop_running_agents(
     page.goto(f"{link}next")
     confirm_sheet(page.locator(".lead"), "Pause")
     expect_action_result(page, "Work is paused")
-    page.locator(".still-running", has_text="write bee").get_by_role("button", name="Stop").click()
+    confirm_sheet(page.locator(".still-running", has_text="write bee"), "Stop")
     expect_action_result(page, "stopped")
     web_project.unblock("go")
     wait_until(lambda: web_project.json("task", "show", ant)["verdict"], "the change is tested")

@@ -17,6 +17,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.text import quote_title
 from waggle.core.state.fields import is_bookkeeping
 from waggle.core.state.prompts import load_trusted_note
+from waggle.core.state.task_entries import State
 from waggle.core.state.task_lists import add_all_dependents
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id, read_task_fields
 from waggle.core.votes import candidates, rulings
@@ -106,7 +107,8 @@ def finish_change_request(
         if rejection.landed:  # the page shows the rest, on the card of the revert
             lines = [f"The next landing will revert {title}.", *rejection.deployed]
         if DROP_FIELD in fields:
-            lines += _drop_task(context, task)
+            lines.append("Its task is dropped, so no agent will try again.")
+            lines += _set_task_state(context, task, "dropped")
         return lines
     if "note" in fields:
         # Workers leave the task of a race alone, so its report has to say who revises it.
@@ -117,16 +119,19 @@ def finish_change_request(
         outcome = f"Dropped {title}. No agent will work on it."
     elif command == "task edit":
         outcome = f"{title} is no longer dropped."
+    elif task.state == "dropped":  # it was given up together with the revert
+        warnings.append("Its task is no longer dropped.")
+        warnings += _set_task_state(context, task, "open")
     return [outcome, *warnings]
 
 
-def _drop_task(context: Context, task: Task) -> list[str]:
-    """Drop `task` after its change was rejected, and return the lines that say so."""
-    context.key = None  # the form's key belongs to the rejection
+def _set_task_state(context: Context, task: Task, state: State) -> Sequence[str]:
+    """Give `task` the `state` after a decision on its change, and return any notices."""
+    context.key = None  # the form's key belongs to that decision
     supersedes = _list_edit_ids(context.space.refresh_view(), task.id)
-    request = EditRequest(task=task.id, state="dropped", supersedes=supersedes)
+    request = EditRequest(task=task.id, state=state, supersedes=supersedes)
     _, notices = execute_for_person(context, load_command("task edit"), request)
-    return ["Its task is dropped, so no agent will try again.", *notices]
+    return notices
 
 
 def _find_bound_task(context: Context, fields: Mapping[str, Sequence[str]]) -> Task:

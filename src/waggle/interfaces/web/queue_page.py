@@ -109,18 +109,19 @@ def _read_queue(context: Context) -> dict[str, object]:
     common = list_common_warnings([_list_change_warnings(change) for change in changes])
     budget = DiffBudget()
     cards = [_build_change_card(context, change, common, budget) for change in changes]
+    reverts = _list_revert_cards(context, snapshot.for_landing(), budget)
     outdated = {item.task for item in snapshot.queue.candidates.values() if item.is_outdated}
     return {
         "branch": branch,
         "landing": landing,
         "cards": cards[: len(landing.results)],
         "pull_request_cards": cards[len(landing.results) :],
-        "reverts": _list_revert_cards(context, snapshot.for_landing(), budget),
+        "reverts": reverts,
         "is_revert_failing": snapshot.for_landing().has_failing_revert,
         "titles": {change.task: change.title for change in changes},
         "common_warnings": common,
         "sent_back": [task for task in branch.tasks if task.task in outdated and not task.result],
-        "dropped": _list_dropped_changes(context),
+        "dropped": _list_dropped_changes(context, {card.buttons.task for card in reverts}),
         "landed": _list_landed_changes(context),
         "other_targets": list(format_other_targets(branch.other_targets)),
     }
@@ -195,8 +196,11 @@ def _list_revert_cards(
     return cards
 
 
-def _list_dropped_changes(context: Context) -> list[ChangeButtons]:
-    """Return the tasks with a change that were dropped in the last day, latest first."""
+def _list_dropped_changes(context: Context, reverting: Container[str]) -> list[ChangeButtons]:
+    """Return the tasks with a change that were dropped in the last day, latest first.
+
+    Those in `reverting` are left out, because their Undo would seem to take back the revert.
+    """
     db = context.space.refresh_view()
     since_ms = context.runtime.now_ms() - DAY_MS
     edited_at = {
@@ -208,7 +212,7 @@ def _list_dropped_changes(context: Context) -> list[ChangeButtons]:
     for task in list_tasks_by_id(db, edited_at):
         if task.state != "dropped" or not task.visible or task.body.wants_answer:
             continue
-        has_landed = find_landed_candidate(context.space, task.id)
+        has_landed = task.id in reverting or find_landed_candidate(context.space, task.id)
         if candidates.exist_for_task(db, task.id) and not has_landed:
             dropped.append(task.id)
     dropped.sort(key=edited_at.__getitem__, reverse=True)

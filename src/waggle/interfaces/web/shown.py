@@ -35,7 +35,7 @@ _SUBJECTS = {
     "answer": "the request for input",
     "approve": "the question",
     "approve several": "one of these changes",
-    "change": "this change",
+    "change": "this task",
     "effects approve": "this request",
     "effects resolve": "this effect",
     "land": "the merge queue",
@@ -156,7 +156,8 @@ def require_shown_item(context: Context, command: str, digest: str) -> Attention
     for item in (*attention.items, *list_denied_items(attention.facts)):
         if digest_item(item) == digest:
             return item
-    raise build_changed_error(command)
+    # An item can ask to approve a change as well as an answer.
+    raise build_changed_error("item" if command == "approve" else command)
 
 
 def can_withdraw_approval(space: LocalSpace, request: str) -> bool:
