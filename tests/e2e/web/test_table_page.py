@@ -73,6 +73,12 @@ def download_file(page: Page) -> Path:
     return download.value.path()
 
 
+def read_download_warning(page: Page) -> str:
+    page.locator("#download summary").click()
+    page.locator("#download form").get_by_role("button", name="Download").click()
+    return page.locator("#download [role=alert]:not(:empty)").inner_text()
+
+
 def write_tickets(directory: Path) -> Path:
     path = directory / "tickets.csv"
     path.write_text("customer,text\nOkafor,ticket 1\nLindqvist,ticket 2\nHartwell,ticket 1\n")
@@ -99,11 +105,16 @@ def test_rapid_keys_settle_rows_in_order_and_can_be_corrected(
     held: list[Route] = []
 
     def hold_request(route: Route) -> None:
-        held.append(route)
+        if held:
+            route.continue_()
+        else:
+            held.append(route)
 
-    page.route("**/do/approve", hold_request, times=1)
+    # With `times=1`, the next request would start just as Playwright stops intercepting requests.
+    page.route("**/do/approve", hold_request)
     press_keys(page, "23jau")  # skips row 4
     page.keyboard.press("3")  # row 5 takes no correction before it is saved
+    expect(page.locator("#last")).to_contain_text("came before the row was ready")
     expect_row(page, 5)
     expect(page.locator("#link-2 .row-answer")).to_have_text("saving…")
     held[0].continue_()
@@ -149,11 +160,17 @@ def test_typed_answers_untrusted_text_and_errors_at_their_rows(
     press_keys(page, "a")
     expect(page.locator("#last")).to_have_text("Row 2: not saved")
 
-    def lose_reply(route: Route) -> None:
+    lost: list[Route] = []
+
+    def lose_first_reply(route: Route) -> None:
+        if lost:
+            route.continue_()
+            return
+        lost.append(route)
         route.fetch()
         route.abort()
 
-    page.route("**/do/approve", lose_reply, times=1)
+    page.route("**/do/approve", lose_first_reply)
     press_keys(page, "a")
     expect(page.locator("#unsaved")).to_have_text("2 not saved: show")
     page.get_by_role("link", name="1 row could not be asked").click()
@@ -232,6 +249,10 @@ def test_a_refused_answer_keeps_its_field_and_is_not_forgotten(
     read_approved = open_invoices(web_project, page, tmp_path)
     amount = page.locator("#row-2").get_by_label("amount")
     page.keyboard.press("t")
+    amount.fill("")
+    page.locator("#row-2").get_by_label("vendor").press("Enter")
+    expect(page.locator("#row-2 [role=alert]")).to_contain_text("Fill in amount.")
+    expect(amount).to_be_focused()
     amount.fill("12,50")
     page.keyboard.press("Enter")
     reason = page.locator("#row-2 .answer-field:has([aria-invalid=true]) + [role=alert]")
@@ -240,9 +261,7 @@ def test_a_refused_answer_keeps_its_field_and_is_not_forgotten(
     expect_accessible(page)
 
     assert page.evaluate(IS_LEAVING_QUESTIONED)
-    page.locator("#download summary").click()
-    page.locator("#download form").get_by_role("button", name="Download").click()
-    expect(page.locator("#download [role=alert]")).to_contain_text("your answer to row 2")
+    assert "will lack your answer to row 2" in read_download_warning(page)
     assert download_file(page).read_text()
 
     amount.select_text()
@@ -253,6 +272,47 @@ def test_a_refused_answer_keeps_its_field_and_is_not_forgotten(
     assert read_approved().keys() == {1, 2}
     page.set_viewport_size({"width": PHONE_WIDTH_PX, "height": 664})
     expect(page.locator("#row-3 .choice").first).to_be_in_viewport(ratio=1)
+
+
+def test_a_correction_that_is_only_typed_is_kept_and_warned_about(
+    web_project: WebProject, page: Page, tmp_path: Path
+) -> None:
+    read_approved = open_invoices(web_project, page, tmp_path)
+    due = page.locator("#row-2").get_by_label("due")
+    page.keyboard.press("t")
+    due.fill("0027-01-03")
+    page.keyboard.press("Enter")
+    expect(due).to_have_js_property("validationMessage", "Write the year with four digits.")
+    expect(page.locator("#unsaved")).to_have_text("1 not saved: show")
+    assert page.evaluate(IS_LEAVING_QUESTIONED)
+
+    page.get_by_role("link", name="Your answers").click()
+    expect_row(page, 1)
+    assert "will lack your answer to row 2" in read_download_warning(page)
+    page.locator("#download").get_by_role("button", name="Cancel").click()
+    page.get_by_role("link", name="To review").click()
+    expect_row(page, 2)
+    expect(due).to_have_value("0027-01-03")
+
+    page.get_by_role("button", name="Discard the changes").click()
+    expect(due).to_have_value("2027-02-01")
+    assert not page.evaluate(IS_LEAVING_QUESTIONED)
+    assert read_approved().keys() == {1}
+
+
+def test_answers_with_votes_are_in_view_among_many_and_keep_their_digits(
+    web_project: WebProject, page: Page
+) -> None:
+    teams = [*(f"team {number}" for number in range(1, 9)), "sales", "legal", "other", "billing"]
+    table = decide_table(web_project, list_tickets(2), {"enum": teams})
+    page.set_viewport_size({"width": 1366, "height": 680})
+    page.goto(f"{web_project.start_web_ui()}table/{table.name}")
+    expect(page.locator("#row-1 .leading-key")).to_have_text("a takes billing")
+    expect(page.get_by_role("button", name="billing")).to_be_in_viewport(ratio=1)
+    expect(page.get_by_role("button", name="sales")).to_be_in_viewport(ratio=1)
+    press_keys(page, "2")
+    enter_passphrase(page, PASSPHRASE)
+    expect(page.locator("#last")).to_have_text("Row 1: team 2")
 
 
 def test_random_checks_follow_the_open_rows_and_bound_the_wrong_ones(
@@ -438,11 +498,13 @@ def test_a_phone_is_asked_for_the_passphrase_once(
         enter_passphrase(phone, PASSPHRASE)
         expect(phone.locator("#last")).to_have_text("Row 1: billing")
         phone.get_by_role("link", name="Back").tap()
+        expect_row(phone, 1)  # a tap can return before its click, and each row has these buttons
         phone.get_by_role("button", name="sales").tap()
         expect(phone.locator("#last")).to_have_text("Row 1: sales")
         phone.get_by_role("link", name="All rows").tap()
         expect(phone.locator("#list-all")).to_have_attribute("aria-current", "page")
         phone.locator("#link-2 a").tap()
+        expect_row(phone, 2)
         phone.get_by_role("button", name="support").tap()
         expect(phone.locator("#last")).to_have_text("Row 2: support")
         assert phone.evaluate("localStorage.length + sessionStorage.length") == 0

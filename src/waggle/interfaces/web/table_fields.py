@@ -55,6 +55,7 @@ class AnswerField(Struct, frozen=True, kw_only=True):
     """Its part of the draft."""
     empty: object
     """What it stands for once it is emptied."""
+    is_required: bool
     texts: Sequence[str] = ()
     """What its control submits if it is not changed."""
     options: Sequence[tuple[str, str]] = ()
@@ -83,7 +84,7 @@ class _SchemaNode:
     def __init__(self, root: dict[str, Any], node: object, *, is_required: bool = True) -> None:
         self._root = root
         self._members = list(self._iter_members(node, SCHEMA_DEPTH_MAX))
-        self._is_required = is_required
+        self.is_required = is_required
         self.values = list_node_values(root, node)
         self.types: set[str] = set()
         for member in self._members:
@@ -141,7 +142,7 @@ class _SchemaNode:
         """Return what an emptied control stands for. `blank` is the empty value of its type."""
         if "null" in self.types:
             return None
-        return blank if self._is_required else Absence.MISSING
+        return blank if self.is_required else Absence.MISSING
 
 
 def find_form(schema: str, draft: object) -> AnswerField | None:
@@ -165,8 +166,15 @@ def _build_field(node: _SchemaNode, value: object, path: Sequence[int], label: s
     name = ".".join([FIELD_PREFIX, *map(str, path)])
 
     def build(kind: Any, blank: object, **details: Any) -> AnswerField:  # noqa: ANN401 - its fields
-        empty = node.get_empty_value(blank)
-        return AnswerField(name=name, label=label, kind=kind, value=value, empty=empty, **details)
+        return AnswerField(
+            name=name,
+            label=label,
+            kind=kind,
+            value=value,
+            empty=node.get_empty_value(blank),
+            is_required=node.is_required,
+            **details,
+        )
 
     is_given = value is not Absence.MISSING
     if node.values:
@@ -237,6 +245,21 @@ def iter_typed_values(
     for control in _iter_controls(form):
         if _clean(submitted.get(control.name, ())):
             yield control, _read_field(control, submitted)
+
+
+def iter_missing_controls(
+    field: AnswerField, submitted: Mapping[str, Sequence[str]]
+) -> Iterator[AnswerField]:
+    """Yield each control of `field` that needs a value and was `submitted` without one."""
+    value = _read_field(field, submitted)
+    if field.kind not in {"record", "items"}:
+        # An empty string can be an answer, but it is not a date.
+        is_missing = value is Absence.MISSING or (value == "" and field.notation is DATE)
+        if is_missing and field.is_required:
+            yield field
+    elif isinstance(value, dict | list):  # a group that is left out needs none of its parts
+        for part in field.parts:
+            yield from iter_missing_controls(part, submitted)
 
 
 def _read_field(field: AnswerField, submitted: Mapping[str, Sequence[str]]) -> object:

@@ -18,6 +18,7 @@ from waggle.interfaces.web.table_fields import (
     FIELD_PREFIX,
     AnswerField,
     build_fields,
+    iter_missing_controls,
     iter_typed_values,
     read_fields,
 )
@@ -72,7 +73,14 @@ def _find_problem(answer: str, schema: str) -> str:
 def _explain_refusal(
     form: AnswerField, fields: Mapping[str, Sequence[str]], problem: str
 ) -> WaggleError:
-    """Return the error for the first field in a wrong notation, or else for the `problem`."""
+    """Return the error for the first empty or miswritten field, or else for the `problem`."""
+    if control := next(iter_missing_controls(form, fields), None):
+        subject = "it" if control is form else sanitize_line(control.label, 60)
+        message = f"your answer was not saved, because {subject} is empty"
+        hint = "Fill it in." if control is form else f"Fill in {subject}."
+        error = RefusedFieldError("invalid", message, hint)
+        error.field = control.name
+        return error
     for control, value in iter_typed_values(form, fields):
         if control.notation and _find_problem(format_json(value), control.notation.schema):
             typed = sanitize_line(fields[control.name][0], 60)

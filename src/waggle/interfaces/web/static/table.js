@@ -13,7 +13,9 @@ const byId = (id) => document.getElementById(id);
 const unlock = byId("unlock");
 const queue = [];
 const answered = []; // the rows to which Back returns, the latest last
-const unsaved = new Set();
+const failed = new Set(); // rows whose last answer was not saved, or not confirmed
+const unconfirmed = new WeakSet(); // those of them whose answer may have been saved after all
+const edited = new Set(); // rows with a correction that is typed but not saved
 const outdated = new WeakMap(); // rows whose markup is from before their answer, with the reply to that
 const links = new WeakMap(); // each row's item in the list
 let current = null; // a row, or the end of the list
@@ -25,7 +27,8 @@ let readingTimer = null;
 let wantsFields = false; // whether t was pressed before the current row was ready for it
 
 const listRows = (page = document) => [...page.querySelectorAll("#cards > article")];
-const needsAnswer = (row) => !row.dataset.state || unsaved.has(row);
+const listUnsaved = () => [...new Set([...failed, ...edited])];
+const needsAnswer = (row) => !row.dataset.state || failed.has(row) || edited.has(row);
 // Equal rows share their answer, and several of them can be in one list.
 const areEqual = (row, other) => row.dataset.task === other.dataset.task;
 const isChanging = (row) => outdated.has(row) || queue.some((answer) => areEqual(answer.row, row));
@@ -39,6 +42,7 @@ function showLast(name, text) {
 
 function show(target) {
   for (const element of [...listRows(), byId("end")]) element.hidden = element !== target;
+  links.get(current)?.firstElementChild.removeAttribute("aria-current");
   document.querySelector("#rows [aria-current]")?.removeAttribute("aria-current");
   current = target;
   wantsFields = false;
@@ -92,6 +96,15 @@ function restoreRow(row) {
   }
 }
 
+// A list that was just loaded has fresh copies of the rows, which lack what was typed.
+function restoreEditedRows() {
+  for (const row of edited) {
+    if (row.isConnected || !byId(row.id)) continue;
+    row.hidden = true;
+    restoreRow(row);
+  }
+}
+
 function moveBy(step) {
   const stops = [...listRows(), byId("end")];
   moveTo(stops[stops.indexOf(current) + step] ?? current);
@@ -141,6 +154,7 @@ async function loadList(url) {
   byId("table-page").replaceWith(page.getElementById("table-page"));
   byId("find").value = page.getElementById("find").value;
   history.replaceState(null, "", url);
+  restoreEditedRows();
   moveTo(listRows()[0] ?? byId("end"));
 }
 
@@ -159,11 +173,12 @@ async function loadMoreRows() {
     byId("rows").append(links.get(row));
     byId("cards").append(row);
   }
+  restoreEditedRows();
   const next = page.getElementById("more");
   if (next) more.replaceWith(next);
   else more.remove();
   if (!rows.length) loadMoreRows();
-  else if (current === byId("end")) moveTo(rows[0]);
+  else if (current === byId("end")) moveTo(byId(rows[0].id));
 }
 
 // Only the server draws a row, so that a correction starts from the answer that was saved.
@@ -228,17 +243,48 @@ function openFields(wanted) {
   field.scrollIntoView({ block: "nearest" });
 }
 
+function isChanged(control) {
+  if (control.type === "checkbox") return control.checked !== control.defaultChecked;
+  if (control.matches("select")) return control.value !== (control.querySelector("[selected]")?.value ?? "");
+  return control.value !== control.defaultValue;
+}
+
+const hasChanges = (row) => [...row.querySelectorAll(`.own :is(${CONTROLS})`)].some(isChanged);
+
+function showEdited(row, isEdited) {
+  if (isEdited) edited.add(row);
+  else edited.delete(row);
+  row.classList.toggle("edited", isEdited);
+  links.get(row).classList.toggle("edited", isEdited);
+  const count = listUnsaved().length;
+  byId("unsaved").hidden = !count;
+  byId("unsaved").textContent = `${count} not saved: show`;
+}
+
+function noteEdit(form) {
+  // A date control takes 27 for the year 0027.
+  for (const date of form.querySelectorAll("[type=date]")) date.setCustomValidity(date.validity.rangeUnderflow ? "Write the year with four digits." : "");
+  const row = form.closest("article");
+  showEdited(row, hasChanges(row));
+}
+
+function discardEdit(form) {
+  form.reset();
+  noteEdit(form);
+  openFields(); // the button that had the focus is gone
+}
+
 function showState(row, state, label, problem = "") {
   row.dataset.state = state;
-  if (state === "failed") unsaved.add(row);
-  else unsaved.delete(row);
+  if (state === "failed") failed.add(row);
+  else failed.delete(row);
+  if (state === "saved") unconfirmed.delete(row);
   const text = { saving: "saving…", saved: label, failed: "not saved" }[state];
   const tone = { saving: "", saved: "good", failed: "bad" }[state];
   Object.assign(links.get(row).querySelector(".row-answer"), { className: `row-answer ${tone}`, textContent: text });
   showProblem(row, problem);
   if (row === answered.at(-1)) showLast(`${row.dataset.name}:`, text);
-  byId("unsaved").hidden = !unsaved.size;
-  byId("unsaved").textContent = `${unsaved.size} not saved: show`;
+  showEdited(row, state === "failed" && hasChanges(row));
 }
 
 function markSent(row, sent) {
@@ -248,8 +294,11 @@ function markSent(row, sent) {
 function queueAnswer(form, submitter) {
   const row = form.closest("article");
   const button = submitter?.closest(".choice");
-  // Waiting anew lets a whole word or number pass, if it is typed here by mistake.
-  if (isChanging(row) || (button && readingTimer !== null)) return startReading();
+  if (isChanging(row) || (button && readingTimer !== null)) {
+    if (button) showLast(`${row.dataset.name}:`, "That answer came before the row was ready. Give it again.");
+    // Waiting anew lets a whole word or number pass, if it is typed here by mistake.
+    return startReading();
+  }
   const fields = new URLSearchParams(new FormData(form));
   if (button) fields.set(button.name, button.value);
   const label = button?.dataset.label ?? "saved"; // the server says what it has made of a typed answer
@@ -303,7 +352,7 @@ async function sendAnswer({ fields, url }) {
     unansweredKeys.delete(identity);
     return reply;
   } catch {
-    return { message: "The server did not confirm this answer. Give it again once the server is reachable." };
+    return { isUnconfirmed: true, message: "The server did not confirm this answer. Give it again once the server is reachable." };
   }
 }
 
@@ -318,6 +367,7 @@ function showReply({ row, button, label }, reply) {
     else if (outdated.has(current)) reloadRow(current);
     if (!button) reloadRow(row);
   } else {
+    if (reply.isUnconfirmed) unconfirmed.add(row);
     markSent(row, null);
     showState(row, "failed", label, reply.message);
     if (!button) showRefusedField(row, reply);
@@ -365,9 +415,14 @@ addEventListener("pagehide", () => (passphrase = ""));
 // --- the download ---
 
 function describeUnsaved() {
-  if (!unsaved.size) return "";
-  const names = new Intl.ListFormat("en").format([...unsaved].map((row) => row.dataset.name.toLowerCase()));
-  return `The server has not confirmed your answer to ${names}, so the file may lack it. Answer again, or press Download once more to get the file as it is.`;
+  const formatNames = (rows) => new Intl.ListFormat("en").format(rows.map((row) => row.dataset.name.toLowerCase()));
+  const lacking = listUnsaved().filter((row) => !unconfirmed.has(row));
+  const doubtful = listUnsaved().filter((row) => unconfirmed.has(row));
+  const sentences = [];
+  if (lacking.length) sentences.push(`The file will lack your answer to ${formatNames(lacking)}, because it is not saved.`);
+  if (doubtful.length) sentences.push(`The server has not confirmed your answer to ${formatNames(doubtful)}, so the file may lack it.`);
+  if (sentences.length) sentences.push("Save your answer, or press Download once more to get the file as it is.");
+  return sentences.join(" ");
 }
 
 // Fetching it keeps the page, and with it the answers that are not saved, if it is refused.
@@ -400,7 +455,7 @@ function findControl(key) {
   if (key === "t") return current.querySelector(".own > summary");
   if (key === "u") return byId("back").hidden ? null : byId("back");
   if (key === "s") return byId("list-random");
-  return /^[1-9]$/.test(key) ? current.querySelectorAll(".choice")[key - 1] : null;
+  return /^[1-9]$/.test(key) ? current.querySelector(`.choice[data-position="${key}"]`) : null;
 }
 
 document.addEventListener("keydown", (event) => {
@@ -429,7 +484,12 @@ document.addEventListener("submit", (event) => {
   event.preventDefault();
 });
 
+document.addEventListener("input", (event) => {
+  if (event.target.closest(".own")) noteEdit(event.target.form);
+});
+
 document.addEventListener("click", (event) => {
+  if (event.target.matches(".own .discard")) return discardEdit(event.target.form);
   // The second half of a double click would answer the next row, which nobody has read yet.
   if (event.target.closest(".choice") && event.detail > 1) return event.preventDefault();
   if (event.target.closest(".own:not([open]) > summary")) {
@@ -448,10 +508,11 @@ document.addEventListener("click", (event) => {
   event.preventDefault();
 });
 byId("unsaved").addEventListener("click", () => {
-  const rows = [...unsaved];
+  const rows = listUnsaved();
   moveTo(rows[(rows.indexOf(current) + 1) % rows.length]);
+  if (edited.has(current)) openFields();
 });
-addEventListener("beforeunload", (event) => (queue.length || unsaved.size) && event.preventDefault());
+addEventListener("beforeunload", (event) => (queue.length || listUnsaved().length) && event.preventDefault());
 
 pairLinks(document);
 show(listRows()[0] ?? byId("end"));
