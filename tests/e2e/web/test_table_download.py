@@ -21,6 +21,7 @@ from tests.support.workbooks.readers import read_cells
 from tests.support.workbooks.samples import build_rows
 
 from waggle.agents.tables.table_result import DecidedTable
+from waggle.interfaces.commands.race.table_output import format_table_summary
 
 # Warnings are how a run tells a program about copies and offers, which its result has too.
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -123,6 +124,7 @@ def test_corrections_in_a_download_and_later_answers_on_the_page_all_survive(
     labels = {1: "support", 2: "billing", 3: "sales", 4: "sales"}
     analyst.expect_labels(table, labels)
     assert len(table.labels_not_taken) == 2  # the page has other answers for rows 2 and 3
+    assert "007" not in table.labels_not_taken[1].rpartition("(")[2]  # that field does not differ
 
     analyst.answer_on_page(5, "sales")
     analyst.download().replace(analyst.out)
@@ -220,6 +222,48 @@ def test_an_earlier_file_can_still_be_searched_answered_and_downloaded(
     expect(page.locator(".table-inputs a")).to_have_text(["jan.csv", "feb.csv"])
 
 
+def test_a_row_names_the_other_files_that_its_answer_changes(
+    web_project: WebProject, page: Page, tmp_path: Path
+) -> None:
+    run_file(web_project, tmp_path / "jan.csv", "Müller,ticket 1\nOkafor,ticket 1\n")
+    run_file(web_project, tmp_path / "mar.csv", "Müller,ticket 3\n")
+    table = run_file(web_project, tmp_path / "feb.csv", "Lind,ticket 1\nLind,ticket 2\n")
+    page.goto(f"{web_project.start_web_ui()}table/{table.name}")
+    warning = page.locator("#row-1 .other-files")
+    expect(warning).to_be_visible()
+    expect(warning).to_contain_text("in other files: 2 rows in jan.csv. It replaces")
+    expect(warning).to_contain_text("add a column that tells them apart")
+    expect(page.locator("#row-2 .other-files")).to_have_count(0)
+    expect(page.locator("#shared")).to_have_count(0)
+
+    page.get_by_role("link", name="jan.csv").click()
+    expect(warning).to_contain_text("in other files: 1 row in feb.csv.")
+
+
+def test_the_report_and_the_page_name_the_approvals_that_another_file_shares(
+    web_project: WebProject, page: Page, tmp_path: Path
+) -> None:
+    january = run_file(web_project, tmp_path / "jan.csv", "Müller,ticket 1\nOkafor,ticket 2\n")
+    url = web_project.start_web_ui()
+    task = january.rows[0].task
+    status = web_project.submit_form(
+        "approve", table=january.name, result=task, text='"sales"', passphrase=PASSPHRASE
+    )
+    assert status.startswith("done")
+    run_file(web_project, tmp_path / "feb.csv", "Lind,ticket 1\n")
+    assert "Review rows" in web_project.get("").text  # only jan.csv has an open row
+
+    february = run_file(web_project, tmp_path / "feb.csv", "Lind,ticket 2\nLind,ticket 1\n")
+    sentence = "1 approved row shares its answer with an equal row in jan.csv (row numbers here: 2)"
+    assert sentence in "\n".join(format_table_summary(february))
+    page.goto(f"{url}table/{february.name}")
+    expect(page.locator("#shared")).to_contain_text(sentence)
+    page.get_by_role("link", name="Check these rows").click()
+    expect(page.locator("#rows .row-number")).to_have_text(["2"])
+    page.wait_for_load_state()
+    assert Axe().run(page).violations_count == 0
+
+
 def test_a_page_gets_neither_the_numbers_nor_the_file_of_rows_that_have_replaced_its_own(
     web_project: WebProject, page: Page, tmp_path: Path
 ) -> None:
@@ -230,7 +274,7 @@ def test_a_page_gets_neither_the_numbers_nor_the_file_of_rows_that_have_replaced
     expect(page.locator("#list-review")).to_have_attribute("aria-current", "page")
     expect(page.locator("#changed")).to_be_hidden()
     path.write_text("customer,text\nLindqvist,ticket 3\n")
-    assert "rows of export.csv have changed" in web_project.get(f"table/{table.name}").text
+    assert "The rows of export.csv have changed" in web_project.get(f"table/{table.name}").text
 
     run_file(web_project, path, "Lindqvist,ticket 3\n")
     expect(page.locator("#changed")).to_be_visible()

@@ -8,6 +8,7 @@ known_answers     reads the answers that the user already has, and compares samp
 panel             the agents of a table, and whose turn it is
 table_plan        checks a request, and turns its rows into steps
 listing           what the last run on each file was asked, which stays on this device
+other_files       the rows that several files of a table have, which share their label
 recorded_input    reads the input of the last run again, unless its rows have changed
 table_store       creates and deletes the repository of a table
 labels            turns a person's labels into approvals

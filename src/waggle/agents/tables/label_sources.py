@@ -317,6 +317,7 @@ class LabelFinder:
                 source=source,
                 made_ms=saved_ms,
                 is_marked=row.status == "approved",
+                edited_fields=tuple(answer.edits),
             )
             if self._add_from_file(step, label, answer):
                 from_file.append(step)

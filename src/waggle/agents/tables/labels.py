@@ -25,7 +25,7 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes import rulings
-from waggle.core.votes.json_values import decode_json, encode_json
+from waggle.core.votes.json_values import decode_json, encode_json, format_json
 from waggle.core.winners.answer_states import record_states_after_write
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.operator_decisions import sign_ruling
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 _ROW_ERROR_CODES = frozenset({"held", "invalid", "limit"})
 _REASON_PREFIX = "a label from "
 """It is stored in approvals and matched later, so it keeps its bytes."""
+_RECORD_CHARS_MAX = 200
 _FILE_CLOCK_LAG_MS = 20
 """The time of a file comes from a coarser clock."""
 EQUAL_ROWS_DIFFER = (
@@ -64,10 +65,12 @@ class RowLabel(Struct, frozen=True, kw_only=True):
     """Whether `made_ms` is exact. A file only says when it was last saved."""
     is_marked: bool = False
     """Whether its row in a file has the status `approved`."""
+    edited_fields: tuple[str, ...] = ()
+    """The fields of a record that a person has changed in a file."""
 
     def refuse(self, reason: str, *, is_overruled: bool = False) -> RefusedLabel:
         """Return the record of not taking it."""
-        shown = quote_untrusted(format_cell(self.value), 60)
+        shown = _format_answer(self.value, self.edited_fields)
         return RefusedLabel(f"{self.place} ({shown})", reason, self.made_ms, is_overruled)
 
 
@@ -110,6 +113,23 @@ class SortedLabels(Struct):
         """Refuse the new labels of `rows`."""
         self.refused += [label.refuse(reason) for label in self.new if label.row in rows]
         self.new = [label for label in self.new if label.row not in rows]
+
+
+def _format_answer(value: object, fields: Sequence[str]) -> str:
+    """Return `value` for a message. Of a record, show only `fields` if it has any of them."""
+    if not isinstance(value, dict | list):
+        return quote_untrusted(format_cell(value), 60)
+    # Quoting would replace the quotation marks of JSON.
+    if isinstance(value, dict) and (present := [name for name in fields if name in value]):
+        parts = (f"{name}: {format_json(value[name])}" for name in present)
+        return sanitize_line(", ".join(parts), _RECORD_CHARS_MAX)
+    return sanitize_line(format_json(value), _RECORD_CHARS_MAX)
+
+
+def _list_differing_fields(record: object, other: object) -> list[str]:
+    if not (isinstance(record, dict) and isinstance(other, dict)):
+        return []
+    return [name for name in record if record[name] != other.get(name)]
 
 
 def identify_file(path: str, replica: str) -> str:
@@ -179,7 +199,8 @@ def find_objection(
     )
     if is_later and ((label.is_marked and was_shown) or decisions.source == label.source):
         return ""
-    approved = quote_untrusted(format_cell(decode_json(decisions.approved)), 60)
+    value = decode_json(decisions.approved)
+    approved = _format_answer(value, _list_differing_fields(value, label.value))
     return (
         f"A person has already approved a different answer for the row, {approved}, which still "
         f"applies. {TO_OVERRULE}"

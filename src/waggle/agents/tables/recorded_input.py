@@ -59,7 +59,7 @@ def read_recorded_input(recorded: RecordedInput, source: str) -> InputTable:
     name = sanitize_line(source)
     # Reading anything else, such as a pipe that has taken its place, might never end.
     if not os.path.isfile(recorded.path):
-        problem = f"{name} is no longer where waggle has read it"
+        problem = f"the file {name} is no longer where waggle has read it"
         raise WaggleError("not_found", problem, _TO_RUN_AGAIN)
     try:
         data = read_user_file(recorded.path, TABLE_BYTES_MAX)

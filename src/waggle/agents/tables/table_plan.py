@@ -36,7 +36,7 @@ FUNCTION_IDENTITY = "function"
 """Stands for what shapes the answers of a function, of which waggle knows only the name."""
 TO_TELL_ROWS_APART = (
     "If such rows can have different answers, add a column that tells them apart to the prompt, "
-    "such as an amount or an id. That starts a new table."
+    "such as a date, an amount or an id. That starts a new table."
 )
 CELLS_EXAMINED_MAX = 100
 _MISFITS_NAMED_MAX = 10

@@ -6,6 +6,7 @@ import os
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.agents.tables.listing import (
     RULES_VERSION,
@@ -13,6 +14,7 @@ from waggle.agents.tables.listing import (
     load_earlier_listing,
     load_listing,
 )
+from waggle.agents.tables.other_files import OtherFile, describe_shared_approvals, find_other_files
 from waggle.agents.tables.table_result import DecidedTable, TableSummary
 from waggle.base.utils import local_files
 from waggle.core.log.space import LocalSpace
@@ -33,6 +35,7 @@ class TableReading(Struct, frozen=True):
     table: DecidedTable
     listing: TableListing
     records: RowRecords
+    other_files: list[OtherFile]
 
 
 def read_table(space: LocalSpace) -> DecidedTable | None:
@@ -65,7 +68,9 @@ def read_table_with_sources(space: LocalSpace, earlier_id: str = "") -> TableRea
     standing = TableStanding(listing, records.by_step)
     usages = sum_usage_by_agent(space.view.db)
     table = standing.build_report(usages, describe_ignored_decisions(space))
-    return TableReading(table, listing, records)
+    other_files = find_other_files(space.store_dir, listing)
+    table = replace(table, shared_approvals=describe_shared_approvals(table.rows, other_files))
+    return TableReading(table, listing, records, other_files)
 
 
 def summarize_table(table: DecidedTable) -> TableSummary:

@@ -48,7 +48,7 @@ _UNSETTLED = {
     "failed": "failed",
     "pending": "pending",
 }
-"""How a report names the rows of an earlier run that are not settled."""
+"""How a report names the rows of another file that are not settled."""
 
 
 class TableStanding:
@@ -328,7 +328,7 @@ class TableStanding:
             if left:
                 name = item.out if item.source == self._listing.source else item.source
                 sentences.append(
-                    f"An earlier run of this table, on {sanitize_line(name)}, still has rows "
+                    f"Another file of this table, {sanitize_line(name)}, still has rows "
                     f"without a settled answer ({', '.join(left)})."
                 )
         return sentences

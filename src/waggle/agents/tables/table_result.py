@@ -230,6 +230,8 @@ class TableSummary(Model, frozen=True, kw_only=True):
     """None unless this is the result of a run."""
     remaining: CostEstimate | None = None
     """Given after a run with a limit or an early stop, if the agents report what they use."""
+    shared_approvals: str = ""
+    """Says which approved rows also occur in other files of the table, if any do."""
 
 
 class DecidedTable(TableSummary, frozen=True, kw_only=True):

@@ -27,6 +27,7 @@ from waggle.agents.tables.listing import (
     save_listing,
 )
 from waggle.agents.tables.near_misses import FIRST_ROWS, describe_near_misses
+from waggle.agents.tables.other_files import describe_shared_approvals, find_other_files
 from waggle.agents.tables.panel import find_agent_name
 from waggle.agents.tables.row_records import RowRecord, RowRecords
 from waggle.agents.tables.row_sampler import NoAgentLeftError, RowRound, RowSampler
@@ -166,8 +167,11 @@ class TableRun:
         self._records.save()
         usages = sum_usage_by_agent(self._hooks.space.view.db)
         ignored = describe_ignored_decisions(self._hooks.space)
+        table = standing.build_report(usages, ignored)
+        other_files = find_other_files(self._store_dir, self._listing)
         return replace(
-            standing.build_report(usages, ignored),
+            table,
+            shared_approvals=describe_shared_approvals(table.rows, other_files),
             stopped=self._stopped,
             this_run=measure_run(self._usages, usages, len(self._started)),
             remaining=self._estimate_remaining(standing),

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from waggle.agents.tables.input_rows import InputTable, format_cell
 from waggle.agents.tables.listing import RecordedInput, TableListing, list_earlier_input_ids
+from waggle.agents.tables.other_files import OtherFile, list_shared_approvals
 from waggle.agents.tables.recorded_input import read_recorded_input
 from waggle.agents.tables.spot_checks import list_rows_to_check
 from waggle.agents.tables.table_reader import (
@@ -38,7 +39,7 @@ _ACCENTS = re.compile(r"[\u0300-\u036f]")
 
 
 class RowLists(Struct, frozen=True, kw_only=True, dict=True):
-    """A table with its rows in each order. Equal rows appear once, except in the list `all`."""
+    """A table with its rows in each order. Equal rows appear once, except in `all` and `shared`."""
 
     table: DecidedTable
     listing: TableListing
@@ -48,6 +49,7 @@ class RowLists(Struct, frozen=True, kw_only=True, dict=True):
     by_name: Mapping[str, Sequence[DecidedRow]]
     copies: Mapping[str, int]
     """How many rows share each task."""
+    other_files: Sequence[OtherFile]
     reviewed: int
     """How many different rows have left the list `review` with a person's answer."""
 
@@ -117,11 +119,13 @@ def _build_lists(reading: TableReading, earlier_id: str) -> RowLists:
         by_name={
             "review": [row for row in by_doubt if row.status != "decided"],
             "approved": list(approved.values()),
+            "shared": list_shared_approvals(rows, reading.other_files),
             "all": rows,
             "doubtful": [row for row in by_doubt if row.status == "decided"],
             "unasked": [row for row in rows if row.status == "failed" and not row.task],
         },
         copies=Counter(row.task for row in rows if row.task),
+        other_files=reading.other_files,
         reviewed=len(reviewed),
     )
 

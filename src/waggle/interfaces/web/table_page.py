@@ -15,8 +15,10 @@ from msgspec import Struct
 from waggle.agents.races.running import format_usage
 from waggle.agents.tables.input_rows import InputTable
 from waggle.agents.tables.listing import load_earlier_listings, load_listing
+from waggle.agents.tables.other_files import describe_equal_rows
 from waggle.agents.tables.output_history import load_places
 from waggle.agents.tables.spot_checks import CHECKS_MIN
+from waggle.agents.tables.table_plan import TO_TELL_ROWS_APART
 from waggle.agents.tables.table_reader import read_last_run_ms
 from waggle.agents.tables.table_result import AgentScore, DecidedRow, TableSummary
 from waggle.agents.tables.template import RowTemplate, normalize_column
@@ -51,6 +53,8 @@ class RowCard(Struct, frozen=True, kw_only=True):
     """Those of the input that `text` does not have, each with its column."""
     text: str = ""
     equal_rows: int = 0
+    other_files: str = ""
+    """The warning that an answer also changes rows of the table's other files."""
     takes_answer: bool = False
     """False if the input's known answer would take the place of any other."""
     choices: Sequence[table_rows.AnswerButton] = ()
@@ -173,6 +177,7 @@ def _build_card(
         cells=[cell for cell in cells if normalize_column(cell[0]) not in template.columns],
         text=template.extract_row_text(load_full_prompt(space, task)),
         equal_rows=lists.copies[row.task] - 1,
+        other_files=_describe_other_files(lists, row),
         takes_answer=row.status != "known" or bool(lists.listing.voted_fields),
         choices=choices,
         grid=table_rows.build_grid(choices, schema, task.body.vote_on),
@@ -181,6 +186,16 @@ def _build_card(
         form=table_fields.find_form(schema, row.value),
         draft=format_json(row.value),
         shown=shown.digest_row(space, task.id),
+    )
+
+
+def _describe_other_files(lists: RowLists, row: DecidedRow) -> str:
+    counts = describe_equal_rows(row, lists.other_files)
+    if not counts:
+        return ""
+    return (
+        f"Your answer also changes the rows with the same text in other files: {counts}. It "
+        f"replaces any answer that you gave there. {TO_TELL_ROWS_APART}"
     )
 
 

@@ -544,7 +544,7 @@ def test_an_earlier_file_is_named_until_its_rows_are_settled(space, top):
     january = run("jan.csv", 0, 2)
     assert january.earlier_inputs == (), "a row that was deleted from its file needs nobody"
     for name, number in (("feb.csv", 3), ("mar.csv", 4)):
-        with pytest.warns(UserWarning, match=r"An earlier run.* jan.csv.*\(1 open\)"):
+        with pytest.warns(UserWarning, match=r"Another file.* jan.csv.*\(1 open\)"):
             assert run(name, number).is_complete
     assert "jan.csv" in "".join(format_tables(space.status().tables))
     space.approve(january.rows[0].task, text="sales")
@@ -570,7 +570,7 @@ def test_an_earlier_file_with_rows_that_were_never_asked_is_named(space, top):
     agents = Panel(lambda *_: "sales").get_agents("ab")
     (top / "jan.csv").write_text("text\nticket 1\nticket 2\n")
     decide(space, "jan.csv", agents, limit=1)
-    with pytest.warns(UserWarning, match=r"An earlier run.* jan.csv.*\(1 pending\)"):
+    with pytest.warns(UserWarning, match=r"Another file.* jan.csv.*\(1 pending\)"):
         decide(space, build_rows(1), agents)
 
 

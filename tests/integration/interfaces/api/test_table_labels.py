@@ -208,7 +208,7 @@ def test_a_run_says_that_two_people_have_decided_a_row_differently(labeller, col
     [sentence] = labeller.run(share="origin").ignored_decisions
     assert re.search(r"row 4\b.* Two decisions conflict", sentence)
     (labeller.out.parent / "feb.csv").write_text("text\nticket 9\n")
-    with pytest.warns(UserWarning, match=r"An earlier run.*\(1 with conflicting decisions"):
+    with pytest.warns(UserWarning, match=r"Another file.*\(1 with conflicting decisions"):
         labeller.run(rows="feb.csv")
     labeller.space.approve(row, text="sales")
     assert labeller.run().ignored_decisions == ()

@@ -88,6 +88,8 @@ def _explain_rows(table: TableSummary) -> Iterator[str]:
     for status, meaning in _STATUS_MEANINGS.items():
         if table.counts[status]:
             yield meaning
+    if table.shared_approvals:
+        yield f"{table.shared_approvals} {TO_TELL_ROWS_APART}"
     for item in table.problems:
         rows = f"Row {item.first}"
         if item.rows > 1:
