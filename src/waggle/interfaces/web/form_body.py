@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING
 from urllib.parse import parse_qs
 
-if TYPE_CHECKING:
-    from starlette.requests import Request
+from starlette.requests import ClientDisconnect, Request
 
 FORM_BYTES_MAX = 1 << 20
 TOO_LARGE_MESSAGE = "The form is too large. Nothing was done."
 
 
 async def read_body(request: Request) -> bytes | None:
-    """Return the body of `request`, or None if it exceeds FORM_BYTES_MAX."""
+    """Return the body of `request`, or None if it exceeds FORM_BYTES_MAX or was aborted."""
     body = b""
-    async for chunk in request.stream():
-        body += chunk
-        if len(body) > FORM_BYTES_MAX:
-            return None
+    try:
+        async for chunk in request.stream():
+            body += chunk
+            if len(body) > FORM_BYTES_MAX:
+                return None
+    except ClientDisconnect:  # half a form must not run, and nobody is left to read the refusal
+        return None
     return body
 
 
