@@ -61,12 +61,12 @@ def test_each_control_gives_the_program_the_value_that_was_picked_or_typed(
     expect(page.locator("summary.main")).to_have_count(0)
     assert Axe().run(page).violations_count == 0
     press_sheet_button(page, "No")
-    expect_action_result(page, "Approved")
+    expect_action_result(page, "You answered No to “Send?”.")
 
     open_item(page, "Size?")
     page.get_by_role("link", name="Open the task's page").click()
     press_sheet_button(page, "true")
-    expect_action_result(page, "Approved")
+    expect_action_result(page, "You answered true to “Size?”.")
 
     page.goto(web_project.url)
     open_item(page, "Fix?")
@@ -81,7 +81,7 @@ def test_each_control_gives_the_program_the_value_that_was_picked_or_typed(
     assert Axe().run(page).violations_count == 0
     page.locator("[type=number]:visible").fill("3")
     submit_answer()
-    expect_action_result(page, "Approved")
+    expect_action_result(page, "You answered")
 
     row = find_row(page, "Ids?")
     row.locator(".more-actions > summary").click()
@@ -91,6 +91,6 @@ def test_each_control_gives_the_program_the_value_that_was_picked_or_typed(
     expect(row.locator("textarea")).to_have_value("[1, 2")
     row.locator("textarea").fill("[1, 2]")
     submit_answer()
-    expect_action_result(page, "Approved")
+    expect_action_result(page, "You answered")
     order = f"Order(item={item!r}, count=3, urgent=True, note=None)"
     assert run_program() == ["False", "'true'", order, "[1, 2]"]

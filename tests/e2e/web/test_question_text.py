@@ -51,7 +51,7 @@ def test_every_page_has_the_whole_question_and_a_corrected_premise_gets_no_old_a
     assert "no longer in use" in client.submit_form(web_project, "approve", unbound)
     path, _ = find_item()
     current = {**find_form(client.get(path).text, "approve"), "text": "NO"}
-    assert "Approved" in client.submit_form(web_project, "approve", current)
+    assert "You answered No to" in client.submit_form(web_project, "approve", current)
     assert asyncio.run(ask()) is False
 
     page = client.get(f"/task/{web_project.json('task', 'show')['task']['id']}").text
@@ -73,10 +73,14 @@ def test_a_no_counts_when_a_colleague_answers_while_the_page_is_open(
     with pytest.raises(waggle.OpenQuestionError) as waiting:
         asyncio.run(ask())
     form = find_form(client.get("/").text, "approve")
-    assert "Approved" in client.submit_form(web_project, "approve", {**form, "text": first})
+    assert 'id="chains"' not in client.get("/tasks").text
+    page = client.submit_form(web_project, "approve", {**form, "text": first})
+    assert f"You answered {first.title()} to “Grant access?”." in page
     page = client.submit_form(web_project, "approve", {**form, "text": second, "key": "other"})
     assert ("has already answered “Grant access?”" in page) == (second == "yes")
     assert asyncio.run(ask()) is False
+    finished = client.get("/tasks?find=grant").text.partition('id="finished"')[2]
+    assert finished.count("Answered: No") == 1
     assert "Vote against" not in client.get(f"/task/{waiting.value.task}").text
 
 

@@ -33,6 +33,7 @@ from waggle.core.state.tasks import (
 )
 
 _TITLE = "json_extract(coalesce(now, body), '$.title')"
+_IS_RESERVED = """instr(body, '"needs_person":')"""
 _ORDER = "ORDER BY priority, at, id"
 _LABEL_FILTER = " AND n IN (SELECT n FROM task_label WHERE label = ?)"
 _JOIN_TWINS = """CROSS JOIN task twin INDEXED BY task_step ON instr(twin.body, '"step":')
@@ -94,7 +95,7 @@ def list_open_assigned_tasks(db: sqlite3.Connection) -> list[Task]:
 
 def read_open_reserved_authors(db: sqlite3.Connection) -> dict[str, str]:
     """Return who has added each open question that only a person can answer."""
-    condition = f"""{ASSIGNED} AND instr(body, '"needs_person":')"""
+    condition = f"{ASSIGNED} AND {_IS_RESERVED}"
     return dict(db.execute(f"SELECT id, by FROM task INDEXED BY task_assigned WHERE {condition}"))
 
 
@@ -498,16 +499,26 @@ def has_repeated_steps(db: sqlite3.Connection) -> bool:
     return db.execute(f"{query} HAVING count(*) > 1").fetchone() is not None
 
 
-def list_latest_chains(view: ViewSnapshot, limit: int) -> list[tuple[str, str, int]]:
+def list_reserved_step_ids(db: sqlite3.Connection) -> set[str]:
+    """Return the tasks in any state of the steps that only a person can answer."""
+    rows = db.execute(f"SELECT id FROM task WHERE {IS_STEP} AND {_IS_RESERVED}")
+    return {task for (task,) in rows}
+
+
+def list_latest_chains(
+    view: ViewSnapshot, limit: int, *, with_lone_questions: bool = True
+) -> list[tuple[str, str, int]]:
     """Return the chains that trusted devices extended last, newest first.
 
-    Each has its first step, its newest task, and the number of its decided steps.
+    Each has its first step, its newest task, and the number of its decided steps. A lone question
+    is a chain whose only step is reserved for a person.
     """
+    is_wanted = "1" if with_lone_questions else f"count(DISTINCT {STEP}) > 1 OR NOT {_IS_RESERVED}"
     rows = view.db.execute(
         f"""SELECT {CHAIN}, id, max(at), count(DISTINCT iif(state = 'done', {STEP}, NULL))
         FROM task INDEXED BY task_chain WHERE {_WANTED_STEP}
         AND substr(by, 1, instr(by, '/') - 1) IN (SELECT value FROM json_each(?))
-        GROUP BY 1 ORDER BY 3 DESC LIMIT ?""",
+        GROUP BY 1 HAVING {is_wanted} ORDER BY 3 DESC LIMIT ?""",
         (view.trusted_json, limit),
     )
     return [(chain, task, decided) for chain, task, _, decided in rows]

@@ -44,13 +44,14 @@ from waggle.interfaces.web.item_forms import (
     require_offered_action,
     strip_typed_text,
 )
-from waggle.interfaces.web.question_view import join_record_answer
+from waggle.interfaces.web.question_view import describe_own_answer, join_record_answer
 from waggle.interfaces.web.result_lines import list_result_lines
 from waggle.interfaces.web.shown import bind_to_shown, require_shown_row
 from waggle.interfaces.web.task_form import keep_edited_fields
 
 if TYPE_CHECKING:
     from waggle.core.events import Event
+    from waggle.interfaces.commands.results.approve import Approvals
     from waggle.interfaces.commands.tasks.add import TaskAddRequest
 
 OpenContext: TypeAlias = Callable[[str | None], AbstractContextManager[Context]]
@@ -366,7 +367,12 @@ def _finish_form(
     if CHANGE_FIELD in fields:
         return finish_change_request(context, operation.name, result, fields)
     is_retry = ITEM_FIELD in fields and operation.name == "task edit" and "note" in fields
-    return list_result_lines(operation, result, is_retry=is_retry)
+    lines = list_result_lines(operation, result, is_retry=is_retry)
+    if operation.name == "approve" and any(fields.get("text", ())):
+        # After a No, the command's “Approved …” would read like the opposite.
+        decision = cast("Approvals", result).approved[0]
+        lines[0] = describe_own_answer(context.space, decision.task, decision.candidate) or lines[0]
+    return lines
 
 
 def _inline_schema(request: Struct) -> Struct:

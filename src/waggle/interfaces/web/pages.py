@@ -91,7 +91,7 @@ def _collect_standing_work(context: Context, request: PageRequest) -> dict[str, 
         "pull_requests": [
             task for task in linked if task.pull_request and task.pull_request.state == "open"
         ],
-        "chains": list_chains(context.space),
+        "chains": list_chains(context.space, with_lone_questions=False),
         "goals": list_goal_cards(attention),
         "routines": list_routine_cards(attention),
     }

@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 
 from msgspec import Struct
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import quote_title, sanitize_line, truncate_at_word
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.tasks import find_task, list_tasks_by_id
+from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
 from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.votes.answer_schemas import read_recorded_value
+from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.conclusions import list_readings
 from waggle.core.winners.chosen_answers import AnswerReader, read_answer_text
 from waggle.core.winners.samples import extract_conclusion
+from waggle.core.winners.task_answers import read_texts
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.tasks.given_answers import (
     DependencyAnswer,
@@ -27,6 +31,7 @@ from waggle.interfaces.web.answer_form import AnswerControl
 from waggle.interfaces.web.shown import digest_subject
 from waggle.workqueue.records.goals import list_checks
 
+ANSWER_CHARS_MAX = 80
 VALUE_DEPTH_MAX = 4
 """What is nested more deeply is shown as JSON."""
 _ONLY_WRAPPING = re.compile(r"\s*(ANSWER:)?\s*((```|~~~)(json)?\s*(```|~~~))?[\s*`.]*")
@@ -114,6 +119,29 @@ def join_record_answer(
         task, _ = context.resolve_task_or_candidate(fields.get("result", [""])[0])
     others = {name: texts for name, texts in fields.items() if name not in parts}
     return {**others, "text": [answer_form.build_record_text(task.body.schema, parts)]}
+
+
+def summarize_answer(space: LocalSpace, task: Task, answer: BallotCandidate) -> str:
+    """Return `answer` to `task` in everyday words on a short line, or "" if it has not arrived."""
+    text = read_texts(space, [answer]).get(answer.id, "")
+    conclusion = extract_conclusion(answer, text)
+    if task.body.schema:
+        with suppress(ValueError):  # an answer that does not fit is shown as it was written
+            value = read_recorded_value(conclusion, task.body.schema)
+            conclusion = answer_form.format_plain_value(value)
+    line = " ".join(sanitize_line(conclusion, len(conclusion)).split())
+    return truncate_at_word(line, ANSWER_CHARS_MAX)
+
+
+def describe_own_answer(space: LocalSpace, task_id: str, candidate: str) -> str:
+    """Return what a person has answered with `candidate`, or "" if that is not chosen."""
+    # The question of a table's row is not in this space.
+    for task in list_tasks_by_id(space.refresh_view(), [task_id]):
+        chosen = AnswerReader(space).read_decision(task).chosen
+        if chosen and chosen.id == candidate:
+            answer = summarize_answer(space, task, chosen)
+            return f"You answered {answer} to {quote_title(task.body.title)}."
+    return ""
 
 
 def _read_premise(

@@ -9,10 +9,12 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.core.log.space import LocalSpace
 from waggle.core.state import task_lists
 from waggle.core.state.tasks import Task, read_latest_edits
+from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.interfaces.commands.attention.reader import Attention
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.status.chain_status import list_chains
 from waggle.interfaces.web import inbox, new_task_form
+from waggle.interfaces.web.question_view import summarize_answer
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.task_cards import list_task_cards
 from waggle.interfaces.web.task_groups import (
@@ -45,6 +47,7 @@ def build_task_list_page(context: Context, request: PageRequest) -> PageView:
     unfiltered = group_rows(cards, goals)
     del unfiltered["Finished"]
     unfinished = [row for rows in unfiltered.values() for row in rows[:GROUP_ROWS_MAX]]
+    chains = list_chains(space, with_lone_questions=False)
     return PageView(
         template="tasks.html",
         title="Tasks",
@@ -56,9 +59,8 @@ def build_task_list_page(context: Context, request: PageRequest) -> PageView:
             if query
             else count_tasks_behind_goals(cards, groups["Ready to land"]),
             "rows_max": GROUP_ROWS_MAX,
-            "chains": [
-                chain for chain in list_chains(space) if query.casefold() in chain.title.casefold()
-            ],
+            "chains": [chain for chain in chains if query.casefold() in chain.title.casefold()],
+            "answers": _read_answers(space, tasks, groups["Finished"][:GROUP_ROWS_MAX]),
             "ended_ms": ended_ms,
             "format_age": partial(inbox.format_age, now_ms=context.runtime.now_ms()),
             "unfinished": unfinished,
@@ -68,11 +70,26 @@ def build_task_list_page(context: Context, request: PageRequest) -> PageView:
 
 
 def _list_tasks(space: LocalSpace, attention: Attention) -> list[Task]:
-    """Return the tasks to list. A chain has thousands of steps, so only those in the inbox are."""
+    """Return the tasks to list. A chain has thousands of steps, so only those for a person are."""
     db = space.refresh_view()
     in_inbox = {item.task for item in attention.items if item.task}
-    steps = [task for task in task_lists.list_tasks(db, -1, ids=in_inbox) if task.body.step]
+    for_person = in_inbox | task_lists.list_reserved_step_ids(db)
+    steps = [task for task in task_lists.list_tasks(db, -1, ids=for_person) if task.body.step]
     return [*task_lists.list_tasks(db, -1, steps=False), *steps]
+
+
+def _read_answers(
+    space: LocalSpace, tasks: Sequence[Task], rows: Sequence[TaskListRow]
+) -> dict[str, str]:
+    """Return the chosen answer of each of `rows` that only a person could answer."""
+    shown = {row.card.task for row in rows if row.card.stage != "dropped"}
+    questions = [task for task in tasks if task.body.needs_person and task.id in shown]
+    reader = AnswerReader(space)
+    answers = {}
+    for task in questions:
+        if chosen := reader.read_decision(task).chosen:
+            answers[task.id] = summarize_answer(space, task, chosen)
+    return answers
 
 
 def _iter_goals(space: LocalSpace, attention: Attention) -> Iterator[ListedGoal]:

@@ -26,11 +26,12 @@ class ChainSummary(Model, frozen=True, kw_only=True):
     """Whether that step has no chosen answer yet."""
 
 
-def list_chains(space: LocalSpace) -> tuple[ChainSummary, ...]:
+def list_chains(space: LocalSpace, *, with_lone_questions: bool = True) -> tuple[ChainSummary, ...]:
     """Return the chains that were extended last, newest first."""
     view = space.read_snapshot()
     chains = []
-    for chain, task_id, decided in list_latest_chains(view, CHAINS_SHOWN_MAX):
+    latest = list_latest_chains(view, CHAINS_SHOWN_MAX, with_lone_questions=with_lone_questions)
+    for chain, task_id, decided in latest:
         task = find_task(view.db, task_id)
         chains.append(
             ChainSummary(
