@@ -47,10 +47,13 @@ def build_drop_action(task: str) -> UserAction:
     return build_edit_action(task, "Give up", ("state", "dropped"), outcome="give up the task")
 
 
-def build_note_action(task: str, label: str, outcome: str = "") -> UserAction:
+def build_note_action(
+    task: str, label: str, outcome: str = "", *, replaces_note: bool = False
+) -> UserAction:
     """Return the action that gives `task` a note, with which it is attempted again."""
     note = TextInput(caption="What should the next agent know?", option="note")
-    return build_edit_action(task, label, outcome=outcome, text=note)
+    options = [SUPERSEDE_ALL] if replaces_note else []
+    return build_edit_action(task, label, *options, outcome=outcome, text=note)
 
 
 def list_failure_actions(task: str) -> tuple[UserAction, ...]:

@@ -176,9 +176,14 @@ def test_rounds_without_a_change_repeat_no_failure_until_a_person_asks(team, tmp
     assert team.waggle("work", "--agent", idler, *options).status == 10
     assert (read_goal(team)["round"], runs.read_text().split()) == (3, ["run"])
     assert "done without a change" in team.waggle("task", "show", read_goal(team)["task"]).out
-    team.json("task", "edit", read_goal(team)["task"], "--note", "The server is back")
+    ask_again = ("task", "edit", read_goal(team)["task"], "--supersedes", "all", "--note")
+    edited = team.waggle(*ask_again, "The server is back")
+    assert (edited.status, "conflicting" in edited.out) == (0, False)
     team.waggle("work", "--agent", idler, *options)
     assert runs.read_text().split() == ["run", "run"]
+    shown = team.waggle("task", "show", read_goal(team)["task"]).out
+    assert "The server is back" in shown
+    assert "Inspect this checkout" in shown
 
 
 @pytest.mark.parametrize("project_test", ["", "test -e goal.sh"])

@@ -88,7 +88,7 @@ def _list_lasting_remedies(goal: GoalStatus) -> list[UserAction]:
         return [build_goal_test_action(task), allow]
     if goal.cause == MACHINE:
         outcome = "check the goal again after you have given the worker what the test needs"
-        return [build_note_action(task, "Check again with a note", outcome)]
+        return [build_note_action(task, "Check again with a note", outcome, replaces_note=True)]
     if goal.cause == MARKED_DONE:
         state = ("state", "open")
         reopen = build_edit_action(
@@ -107,9 +107,9 @@ def _list_lasting_remedies(goal: GoalStatus) -> list[UserAction]:
 def _list_limit_remedies(goal: GoalStatus) -> list[UserAction]:
     """Return what gets `goal` past the limit at which it has stopped."""
     task = goal.task
-    ask = build_note_action(
-        task, "Ask again with a note", "ask again whether the goal is met, with a hint from you"
-    )
+    outcome = "ask again whether the goal is met, with a hint from you"
+    # The note has the last check's results. The question waits until a new check writes them again.
+    ask = build_note_action(task, "Ask again with a note", outcome, replaces_note=True)
     if goal.limit in {"rounds", "unchanged"}:
         if goal.round >= GOAL_ROUNDS_MAX:
             return [_build_close_action(task)]
