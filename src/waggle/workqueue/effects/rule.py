@@ -367,8 +367,7 @@ def _check_goal_tests(facts: EffectFacts) -> EffectDecision | None:
 
 def _explain_block(block: StartBlock) -> EffectDecision:
     if block.is_pause:
-        # The pause has an item of its own, which says how to end it.
-        return EffectDecision("waiting", block.cause)
+        return EffectDecision("waiting", block.reason)
     # Nobody asked for this delay, so `work` must not exit with 0.
     return EffectDecision("failed", f"This effect was not started. {block.reason}")
 
