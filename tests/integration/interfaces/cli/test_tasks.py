@@ -318,7 +318,7 @@ def test_the_most_urgent_comes_first_then_the_oldest(task_store: Workspace) -> N
 
 def test_similar_open_tasks_are_pointed_out(task_store: Workspace) -> None:
     first = add_task(task_store, "make the parser accept comments")
-    add_task(task_store, "paint the shed")
+    shed = add_task(task_store, "paint the shed")
     added = task_store.json("task", "add", "Parser: accept the comments")
     assert [item["id"] for item in added["similar"]] == [first]
     task_store.json("task", "done", first)
@@ -326,6 +326,8 @@ def test_similar_open_tasks_are_pointed_out(task_store: Workspace) -> None:
     assert [item["id"] for item in again] == [added["task"]["id"]], (
         "done tasks are not listed as open"
     )
+    follow_up = ("task", "add", "paint the sheds", "--depends", shed)
+    assert task_store.json(*follow_up)["similar"] == []
 
 
 # --- claims --------------------------------------------------------------------------------------

@@ -288,5 +288,7 @@ def task_add(context: Context, request: TaskAddRequest) -> TaskAdded:
     similar_tasks = find_similar_tasks(
         context.space.refresh_view(), task.body.title, (task.at, task.id)
     )
+    # Whoever names a task as a dependency knows of it.
+    similar_tasks = [other for other in similar_tasks if other.id not in task.body.depends]
     stage = read_stage_after_write(context.space, task)
     return TaskAdded(task=output.build_task_model(task, 0, stage), similar=similar_tasks)
