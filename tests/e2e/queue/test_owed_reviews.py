@@ -5,6 +5,7 @@ from __future__ import annotations
 from tests.support.queue.disagreements import TEST, format_test, list_agent_options, project
 from tests.support.queue.queue_project import queue_project
 from tests.support.queue.reviewers import skip_waits
+from tests.support.race.workspace import wait_until
 
 from waggle.base.errors import WaggleError
 from waggle.workqueue.workers import task_runner
@@ -128,6 +129,21 @@ def test_both_sides_of_an_open_choice_are_reviewed_for_the_person(project):
     ran = race(project, *agents, reviewer, "--land")
     assert "Is -1 an error?" in project.waggle("next").out
     assert (ran["landed"], ran["branch"]["counts"]) == ([], {"review": 1})
+    assert list_calls(project) == ["pair", "pair", "review", "review"]
+
+
+def test_attempts_that_end_during_a_pause_are_compared_after_it(project):
+    hold = project.mark_script("started") + project.wait_script("go")
+    agents = list_agent_options(project, "whole", "mirror", first=hold)
+    reviewer = write_reviewer(project, "APPROVE", "APPROVE")
+    worker = project.start("work", "--race=2", "--jobs=2", *agents, reviewer, *TEST)
+    wait_until(lambda: project.count_marks("started") == 2, "both agents are running")
+    project.json("pause")
+    project.unblock("go")
+    wait_until(lambda: project.entries("task.release"), "the worker has left the task")
+    assert project.count_marks("calls") == 0
+    project.json("resume")
+    worker.finish()
     assert list_calls(project) == ["pair", "pair", "review", "review"]
 
 

@@ -38,12 +38,13 @@ def project(queue_project: QueueProject) -> QueueProject:
     return queue_project
 
 
-def list_agent_options(project: QueueProject, *names: str) -> list[str]:
+def list_agent_options(project: QueueProject, *names: str, first: str = "") -> list[str]:
+    """Return the options for the agents `names`, which begin with the Python code `first`."""
     options = []
     for name in names:
         expression, comparison = SOLUTIONS[name]
         source = f"def clamp(value):\n    return {expression}\n"
         files = {"dial.py": source, "test_limits.py": format_test(comparison)}
         code = f"for path, text in {files!r}.items():\n    open(path, 'w').write(text)"
-        options += ["--agent", project.write_agent(name, code)]
+        options += ["--agent", project.write_agent(name, first + code)]
     return options
