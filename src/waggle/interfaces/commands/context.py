@@ -104,6 +104,8 @@ class Context:
 
     max_wait_s: float = math.inf
     """The longest time that the command may wait for data that has not arrived yet."""
+    expands_file_arguments: bool = True
+    """Whether a text such as `@FILE` names a file. What a person types into a web page does not."""
 
     def __init__(  # noqa: PLR0913 - each argument is an independent setting
         self,
@@ -283,7 +285,7 @@ class Context:
 
     def expand_file_argument(self, text: str) -> str:
         """Return `text`, or the file's content if it is `@FILE`; raise `not_found`, `invalid`."""
-        if not text.startswith("@"):
+        if not (self.expands_file_arguments and text.startswith("@")):
             return text
         from waggle.interfaces.commands.file_arguments import read_file_argument
 

@@ -126,11 +126,23 @@ def finish_change_request(
 
 
 def _set_task_state(context: Context, task: Task, state: State) -> Sequence[str]:
-    """Give `task` the `state` after a decision on its change, and return any notices."""
+    """Give `task` the `state` after a decision on its change, and return any notices.
+
+    Raise `unfinished` if that fails, because the decision itself is recorded.
+    """
     context.key = None  # the form's key belongs to that decision
     supersedes = _list_edit_ids(context.space.refresh_view(), task.id)
     request = EditRequest(task=task.id, state=state, supersedes=supersedes)
-    _, notices = execute_for_person(context, load_command("task edit"), request)
+    try:
+        _, notices = execute_for_person(context, load_command("task edit"), request)
+    except WaggleError as error:
+        verb, button = ("drop", "Drop") if state == "dropped" else ("reopen", "Reopen")
+        raise WaggleError(
+            "unfinished",
+            f"your decision on the change was recorded, but the step to {verb} its task failed: "
+            f"{error.message}",
+            f"Open the task's page. If it has the button {button}, use that.",
+        ) from error
     return notices
 
 

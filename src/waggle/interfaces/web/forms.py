@@ -30,6 +30,7 @@ from waggle.interfaces.commands.named_output import prepare_report
 from waggle.interfaces.commands.operation import AnyOperation, build_validation_type, load_command
 from waggle.interfaces.commands.parameters import list_request_parameters
 from waggle.interfaces.commands.table_lookup import require_table
+from waggle.interfaces.commands.worker.pause import Paused
 from waggle.interfaces.web import answer_form, new_task_form, table_form
 from waggle.interfaces.web.change_buttons import (
     CHANGE_FIELD,
@@ -224,6 +225,7 @@ class ActionRunner:
             try:
                 with self._open_context(key if writes else None) as context:
                     context.on_event = record_progress
+                    context.expands_file_arguments = False
                     bind_stop_future(context, stopped)
                     action.output = (*work(context), *notices)
                 action.status = "done"
@@ -367,6 +369,9 @@ def _finish_form(
     if CHANGE_FIELD in fields:
         return finish_change_request(context, operation.name, result, fields)
     is_retry = ITEM_FIELD in fields and operation.name == "task edit" and "note" in fields
+    is_bound = ITEM_FIELD in fields or "shown" in fields
+    if is_bound and isinstance(result, Paused) and len(result.lifted) == 1:
+        result = msgspec.structs.replace(result, lifted=())  # the page has shown that pause
     lines = list_result_lines(operation, result, is_retry=is_retry)
     if operation.name == "approve" and any(fields.get("text", ())):
         # After a No, the command's “Approved …” would read like the opposite.

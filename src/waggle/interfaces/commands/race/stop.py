@@ -7,6 +7,8 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Annotated
 
+from msgspec.structs import replace
+
 from waggle.agents.races import race_status, recipients, stop_requests
 from waggle.agents.records.runs import Run
 from waggle.agents.records.steering import AgentStop
@@ -17,6 +19,7 @@ from waggle.base.utils.text import quote_title, sanitize_line, shorten_id
 from waggle.core.events import RunStatus, format_run_status
 from waggle.core.state.reserved_questions import refuse_if_reserved
 from waggle.core.state.tasks import Task
+from waggle.core.task_actions import build_continue_action, build_reject_action
 from waggle.core.votes.candidates import exist_for_task
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt
@@ -48,6 +51,8 @@ class StoppedRace(Model, frozen=True, kw_only=True):
     """What happened and what follows, unless the stop concerned a race on this device."""
     title: str = ""
     """The task's title."""
+    actions: tuple[UserAction, ...] = ()
+    """The commands that continue the task, or that reject a change which it already has."""
 
 
 def _format_stopped(result: StoppedRace) -> Iterator[str | UserAction]:
@@ -56,6 +61,7 @@ def _format_stopped(result: StoppedRace) -> Iterator[str | UserAction]:
     if result.notes:
         yield f"Recorded your request to stop work on {task}."
         yield from result.notes
+        yield from result.actions
         return
     if result.agent is None:
         yield f"Stopped the race for {task}. The agents' work so far was saved."
@@ -80,7 +86,7 @@ def _format_stopped(result: StoppedRace) -> Iterator[str | UserAction]:
     example="waggle stop --agent codex",
     show=_format_stopped,
     writes=True,
-    tool=Tool("Stop a task's agents.", arguments=(REQUIRED_TASK,), hidden=("title",)),
+    tool=Tool("Stop a task's agents.", arguments=(REQUIRED_TASK,), hidden=("title", "actions")),
     race_refusal="only the user who started a race can stop it",
 )
 def stop(
@@ -142,7 +148,7 @@ def stop(
 
 def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None) -> StoppedRace:
     """Write a stop to the log, and wait for the agents on this device."""
-    space, name = context.space, shorten_id(task.id)
+    space = context.space
     running = recipients.list_agents_to_stop(space, task, agent)
     _, waiting = message.append_and_send(context, AgentStop(task=task.id, to=agent))
     _wait(context, lambda: not recipients.list_working_slots(space, task.id, agent))
@@ -153,15 +159,11 @@ def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None)
         for item in running
         if item.is_local
     ]
+    actions = [build_continue_action(task.id)]
     if exist_for_task(space.refresh_view(), task.id):
-        notes.append(
-            "A change that is already finished can still be approved and land. To prevent that, "
-            f"run `waggle reject {name} --reason TEXT`."
-        )
-    notes.append(
-        "No worker will start this task until you continue it. To continue it with a message for "
-        f"the agent, run `waggle remark {name} TEXT`."
-    )
+        notes.append("A change that is already finished can still land, unless you reject it.")
+        actions.append(replace(build_reject_action(task.id), outcome="reject that change"))
+    notes.append("No worker will start this task until you continue it with a message.")
     return StoppedRace(
         task=task.id,
         title=task.body.title,
@@ -169,6 +171,7 @@ def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None)
         status=None,
         candidate=None,
         notes=tuple(notes),
+        actions=tuple(actions),
     )
 
 

@@ -54,11 +54,7 @@ def _format_pause_state(result: Paused) -> Iterator[str | UserAction]:
     if result.reason:
         origin = join_sentences(origin, f"The reason given was: {sanitize_line(result.reason)}")
     yield origin
-    yield (
-        "Other devices pause when they next sync, if they trust this one as an operator (`waggle "
-        "members trust --operator`)."
-    )
-
+    yield "Other devices pause when they next sync, if they trust this one as an operator."
     yield UserAction(label="Resume", command="resume", outcome="end the pause")
 
 
