@@ -246,7 +246,7 @@ from waggle.interfaces.web.serve import PageClosed, WebUiStopped
 from waggle.isolation.clients.output.transcript_render import Passage
 from waggle.isolation.sandbox.base import RejectedBackend
 from waggle.testrunner.comparison.cross_tests import BroughtTest, DistinguishingTest
-from waggle.workqueue.attention.items import AttentionItem, PossibleAnswer, SkippedRoutine
+from waggle.workqueue.attention.items import AttentionItem, PossibleAnswer
 from waggle.workqueue.attention.next_actors import NextActor
 from waggle.workqueue.attention.queue_notices import QueueNotice
 from waggle.workqueue.attention.summary_shapes import Morning, QueueSummary, WaitingTask
@@ -560,7 +560,6 @@ __all__ = [
     "Similar",
     "Skipped",
     "SkippedFile",
-    "SkippedRoutine",
     "SkippedTests",
     "SpaceSynced",
     "SpotChecks",

@@ -159,7 +159,6 @@ def ask_for_effect(workspace):
 def deny_effect(workspace):
     request_effect(workspace)
     (item,) = list_items(workspace)
-    workspace.json("task", "add", "Announce it", "--depends", item["task"])
     workspace.json("effects", "approve", item["subject"], "--refuse")
 
 

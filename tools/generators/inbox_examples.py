@@ -278,12 +278,7 @@ def _iter_effect_examples() -> Iterator[Example]:
         effects=(outdated,),
     )
     denied = _build_effect(request=replace(request, is_approved=False, denier="You"))
-    yield _build_example(
-        "on hold",
-        "You have denied a deployment, and another task depends on it.",
-        effects=(denied,),
-        unfinished={_TASK: (), _OTHER_TASK: (_TASK,)},
-    )
+    yield _build_example("on hold", "You have denied a deployment.", effects=(denied,))
     yield _build_example(
         "failed",
         "The device that runs a deployment cannot reach the git remote.",
@@ -366,12 +361,6 @@ def _iter_unattended_examples() -> Iterator[Example]:
     yield _build_example(
         "routine",
         "Yesterday's run of a daily routine is still going.",
-        routines=(RoutineStatus(name="brief", periods=(skipped, unfinished)),),
-    )
-    yield _build_example(
-        "effect",
-        "Yesterday's run of a daily routine still waits for your approval.",
-        effects=(_build_effect(request=CommitRequest(id=_REQUEST, commit=_COMMIT)),),
         routines=(RoutineStatus(name="brief", periods=(skipped, unfinished)),),
     )
     schedules = parse_schedules({"brief": {"cron": "0 7 * *", "tasks": "- Write my brief"}})

@@ -5,12 +5,17 @@ from __future__ import annotations
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Locator, Page, expect
+from tests.support.attention import open_context
 from tests.support.race.workspace import wait_until
 from tests.support.web.fixtures import WAIT_TIMEOUT_MS, WebProject, expect_action_result
 from tests.support.web.inbox import unfold_rest
 from tests.support.web.public import find_form, list_forms, start_signed_in
 from tests.support.web.sheets import confirm_sheet, open_sheet, submit_sheet
 
+from waggle.base.errors import WaggleError
+from waggle.interfaces.commands.output.queue_summary import DAY_MS
+from waggle.interfaces.commands.results.approve import Rejected
+from waggle.interfaces.web import change_buttons, queue_page
 from waggle.interfaces.web.diff_view import PART_LINES
 
 LONG_LINES = PART_LINES + 5
@@ -213,10 +218,41 @@ def test_a_reverted_task_can_be_dropped_and_a_failing_revert_is_named(
     web_project.waggle(*work)
     html = client.get("/next").text
     assert "The tests fail after the revert" in html
+    (item,) = web_project.json("status")["attention"]
+    assert "The tests fail after the revert" in item["cause"]
     assert "no longer dropped" in client.submit_form(
         web_project, "approve", find_form(html, "approve")
     )
     assert web_project.json("task", "show", ant)["task"]["stage"] == "landed"
+
+
+def test_undo_and_revert_are_offered_for_a_day(
+    web_project: WebProject, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ant, _ = add_task(web_project, "ant"), add_task(web_project, "bee")
+    run_worker(web_project)
+    web_project.json("task", "edit", ant, "--state=dropped")
+    web_project.json("land")
+    with web_project.space() as space:
+        context, now_ms = open_context(space), space.runtime.now_ms()
+        for later_ms, titles in ((DAY_MS // 2, ["write ant", "write bee"]), (DAY_MS + 1, [])):
+            monkeypatch.setattr(space.runtime, "now_ms", lambda at_ms=now_ms + later_ms: at_ms)
+            dropped = queue_page.list_dropped_changes(context, reverting=())
+            landed = queue_page.list_landed_changes(context).values()
+            assert [buttons.title for buttons in (*dropped, *landed)] == titles
+
+
+def test_a_revert_says_that_it_is_recorded_if_its_task_cannot_be_dropped(
+    web_project: WebProject, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(*_arguments: object) -> None:
+        raise WaggleError("environment", "the disk is full", "Free some space.")
+
+    fields = {"change": [add_task(web_project, "ant")], "also_drop": ["on"]}
+    rejection = Rejected(results=["c"], instead={}, rejected=[], landed=["c"])
+    monkeypatch.setattr(change_buttons, "execute_for_person", fail)
+    with web_project.space() as space, pytest.raises(WaggleError, match=r"was recorded.*is full"):
+        change_buttons.finish_change_request(open_context(space), "reject", rejection, fields)
 
 
 def test_a_pause_holds_the_reviewer_and_offers_to_stop_running_agents(
@@ -234,6 +270,7 @@ def test_a_pause_holds_the_reviewer_and_offers_to_stop_running_agents(
     expect_action_result(page, "Work is paused")
     confirm_sheet(page.locator(".still-running", has_text="write bee"), "Stop")
     expect_action_result(page, "stopped")
+    expect(page.locator("main")).not_to_contain_text("waggle remark")
     web_project.unblock("go")
     wait_until(lambda: web_project.json("task", "show", ant)["verdict"], "the change is tested")
     assert web_project.json("task", "show", ant)["verdict"]["is_review_owed"]
@@ -241,6 +278,7 @@ def test_a_pause_holds_the_reviewer_and_offers_to_stop_running_agents(
     page.reload()
     confirm_sheet(page.locator("#pause"), "Resume")
     expect_action_result(page, "Work resumed")
+    expect(page.locator("main")).not_to_contain_text("overrides")
     worker.finish()
     (change,) = web_project.json("next")["results"]
     assert (change["task"], change["briefing"]["review"]["risk"]) == (ant, "low")

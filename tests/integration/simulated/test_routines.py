@@ -252,8 +252,7 @@ def test_an_approved_mail_that_fails_is_news_after_a_skipped_day(world):
         world.clock.advance(faults.DAY_S)
         actors.run_worker(world, "a")
     space = world.get_space("a")
-    (mail,) = space.status().attention
-    earlier = {skip.notice_id for skip in mail.skipped_routines}
+    earlier = {item.notice_id or item.id for item in space.status().attention if item.routine}
     assert earlier
     for _ in range(2):  # the old mail gives way to today's, which then asks
         for effect in space.effects().tasks:

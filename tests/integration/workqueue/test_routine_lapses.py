@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 import pytest
-from tests.support.attention import open_context, send_notifications
+from tests.support.attention import open_context
 from tests.support.queue.answering import answer_question
 from tests.support.queue.routine_life import HOUR_MS, Routine
 
@@ -119,18 +119,6 @@ def test_failed_sends_stay_listed_and_notify_once_until_one_succeeds(routine):
     expected = {("failed", send) for send in sends[:2]}
     expected |= {("in doubt", send) for send in (sends[2], sends[3], sends[5])}
     assert set(routine.list_items()) == expected
-
-
-def test_a_skipped_routine_shares_the_item_of_its_mail_and_is_still_notified(routine):
-    send = routine.write_next_brief()
-    (request,) = send_notifications(routine.space)
-    routine.wait(1)
-    assert routine.list_states() == ["unfinished", "skipped"]
-    assert routine.list_items() == [("effect", send)]
-    (skip,) = send_notifications(routine.space)
-    assert (request.event, skip.event) == ("effect", "routine")
-    assert (skip.title, skip.item) == ("brief", request.item)
-    assert routine.send_notices() == []
 
 
 def test_a_send_that_happened_after_its_worker_stopped_does_not_cost_the_next_period(routine):

@@ -46,11 +46,8 @@ def check_list(world: World, space: Space, *, has_running_worker: bool) -> None:
     # One task of a step stands for the others.
     listed = {tasks[item.task].title for item in status.attention if item.task in tasks}
     next_actors = {task: actor.who for actor in status.next_actors for task in actor.tasks}
-    needed = {other.id for task in tasks.values() if task.id in next_actors for other in task.waits}
     for task in tasks.values():
-        # A denial needs nobody, unless other tasks wait for its effect.
-        is_settled = task.stage == "refused" and task.id not in needed
-        if task.stage in WAITS_FOR_PERSON and not (has_running_worker or is_settled):
+        if task.stage in WAITS_FOR_PERSON and not has_running_worker:
             is_fine = task.title in listed or _is_question_of_remote_worker(space, task)
             oracle.require("listed", is_fine, f"{task.title}: {task.stage}")
         if task.stage not in FINISHED | {"conflict"}:
@@ -91,13 +88,10 @@ def check_notifications(world: World) -> None:
         world.git("-C", name, "fetch", "../hub.git", "+main:refs/remotes/origin/main")
     with world.use("a") as space:
         notified = _list_notified_items(space)  # it reads the ledger, which can add an item
-        attention = space.status().attention
-        listed = [item for item in attention if not item.is_own_decision]
+        listed = [item for item in space.status().attention if not item.is_own_decision]
+        items = {item.id for item in listed}
         # As documented, the failures of a routine since its last success share one notification.
         notices = {item.id: (item.routine and item.notice_id) or item.id for item in listed}
-        for item in attention:
-            notices |= {skip.name: skip.notice_id for skip in item.skipped_routines}
-        items = set(notices)
         sent = [notices.get(item, item) for item in notified]
         text = f"{sorted(items)} are listed, but {sorted(notified)} were notified"
         oracle.require("notified", sorted(set(notices.values())) == sorted(sent), text)
@@ -111,16 +105,10 @@ def check_notifications(world: World) -> None:
 
 
 def _list_notified_items(space: Space) -> list[str]:
-    """Return the id of each notified item, or the name of a skipped routine that shares one."""
     with space.stored() as local:
         sent = send_notifications(local)
     parts = [part for message in sent for part in message.items or [message]]
-    shared = {item.id for item in space.status().attention if item.skipped_routines}
-    return [
-        part.title if part.kind == "routine" and part.item in shared else part.item
-        for part in parts
-        if part.item and not part.is_reminder
-    ]
+    return [part.item for part in parts if part.item and not part.is_reminder]
 
 
 def check_actions(world: World) -> None:

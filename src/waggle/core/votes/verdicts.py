@@ -25,6 +25,7 @@ from waggle.core.votes.skipped_tests import (
     describe_skipped_tests,
 )
 
+CAVEAT_LABEL = "caveat: "
 OPENED_BY_TASK = "--work"
 """In place of a reviewer's name: the task allows the candidate's edits to tests."""
 NO_PROOF_REASON = "no test fails without this change"
@@ -172,7 +173,7 @@ def iter_warning_lines(verdict: Verdict, names_max: int) -> Iterator[str]:
     if verdict.stray_files:
         yield f"stray files: {_format_stored_names(verdict.stray_files, names_max)}"
     for caveat in verdict.caveats[:names_max]:
-        yield f"caveat: {caveat}"
+        yield CAVEAT_LABEL + caveat
 
 
 def format_approval(verdict: Verdict) -> str:

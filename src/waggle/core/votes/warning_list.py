@@ -20,7 +20,7 @@ from waggle.base.utils.text import (
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.votes.candidates import get_origin, read_stored_flags
 from waggle.core.votes.stored_reasons import explain_caveat
-from waggle.core.votes.verdicts import Verdict, iter_warning_lines
+from waggle.core.votes.verdicts import CAVEAT_LABEL, Verdict, iter_warning_lines
 
 NAMES_SHOWN = 3
 CHANGES_SHOWN = 5
@@ -52,6 +52,14 @@ def list_warnings(
         explained = replace(verdict, caveats=tuple(map(explain_caveat, verdict.caveats)))
         warnings += iter_warning_lines(explained, NAMES_SHOWN)
     return [sanitize_line(warning, len(warning)) for warning in warnings]
+
+
+def list_page_warnings(
+    verdict: Verdict | None, flags: Sequence[str] = (), kept_both: Sequence[str] = ()
+) -> list[str]:
+    """Return what `list_warnings` does for a web page, where a color replaces the label."""
+    warnings = list_warnings(verdict, flags, kept_both)
+    return [warning.removeprefix(CAVEAT_LABEL) for warning in warnings]
 
 
 def group_shared_warnings(changes: Iterable[tuple[str, Sequence[str]]]) -> dict[str, list[str]]:

@@ -25,7 +25,7 @@ from waggle.core.votes.ballot import BallotCandidate, summarize_checks
 from waggle.core.votes.checks import CheckResult
 from waggle.core.votes.outcome import Outcome, Place
 from waggle.core.votes.verdicts import Verdict
-from waggle.core.votes.warning_list import list_warnings, read_flags
+from waggle.core.votes.warning_list import list_page_warnings, read_flags
 from waggle.core.winners import leaderboard
 from waggle.core.winners.task_answers import build_task_answers, list_untrusted_devices
 from waggle.interfaces import system
@@ -231,7 +231,7 @@ def _build_candidate_rows(
                 visible=visible,
                 hidden=hidden,
                 flags=tuple(_iter_candidate_warnings(first, run)),
-                warnings=list_warnings(first.verdict, read_flags(view, first.id)),
+                warnings=list_page_warnings(first.verdict, read_flags(view, first.id)),
                 denied_hosts=filter_valid_entries(
                     host for place in group for host in place.candidate.denied_hosts
                 ),

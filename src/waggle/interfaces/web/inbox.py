@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
 from waggle.base.utils.text import format_count, format_dollars, truncate_at_word
 from waggle.core.votes.briefing_text import format_line_counts
 from waggle.core.votes.finding_text import list_choices
+from waggle.workqueue.attention.inbox_rule import list_inbox_items, list_skipped_routines
 from waggle.workqueue.attention.items import AttentionItem, format_full_title, sort_for_inbox
 from waggle.workqueue.attention.next_actors import NextActor
 
@@ -54,27 +55,34 @@ def format_time_ago(at_ms: int, now_ms: int) -> str:
     return f"{format_age(at_ms, now_ms)} ago"
 
 
-def list_rows(items: Iterable[AttentionItem], now_ms: int) -> list[InboxRow]:
-    """Return a row for each of `items`, problems first."""
+def list_rows(items: Sequence[AttentionItem], now_ms: int) -> list[InboxRow]:
+    """Return a row for each decision among `items`, problems first."""
     return [
         InboxRow(
             item=item,
             title=format_full_title(item),
-            line=" · ".join(_iter_line_parts(item)),
+            line=" · ".join(_iter_line_parts(item, items)),
             age=format_age(item.since_ms, now_ms),
             has_buttons=not _approves_unseen_effect(item),
             is_selectable=_is_plain_review(item),
         )
-        for item in sort_for_inbox(items)
+        for item in sort_for_inbox(list_inbox_items(items))
     ]
 
 
-def _iter_line_parts(item: AttentionItem) -> Iterator[str]:
+def describe_skips(item: AttentionItem, items: Sequence[AttentionItem]) -> list[str]:
+    """Return a clause for each skipped routine among `items` that shares the row of `item`."""
+    return [
+        f"the routine “{routine.subject}” has skipped {format_count(routine.blocks, 'run')}"
+        for routine in list_skipped_routines(item, items)
+    ]
+
+
+def _iter_line_parts(item: AttentionItem, items: Sequence[AttentionItem]) -> Iterator[str]:
     """Yield what a row says after its label and risk. Only an agent's words are shortened."""
     if item.blocks and item.task:
         yield f"blocks {format_count(item.blocks, 'task')}"
-    for skip in item.skipped_routines:
-        yield f"the routine “{skip.name}” has skipped {format_count(skip.periods, 'run')}"
+    yield from describe_skips(item, items)
     if item.kind == "review" and format_line_counts(item.briefing):
         yield format_line_counts(item.briefing).replace("-", "\N{MINUS SIGN}")
     review = item.briefing.review

@@ -29,8 +29,8 @@ from waggle.interfaces.web.inbox import describe_progress
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.task_attempts import list_attempts
 from waggle.testrunner.runs import case_store
+from waggle.workqueue.attention.inbox_rule import find_row_item
 from waggle.workqueue.attention.items import AttentionItem, sort_for_inbox
-from waggle.workqueue.attention.rule import list_denied_items
 
 if TYPE_CHECKING:
     from waggle.interfaces.commands.context import Context
@@ -59,8 +59,8 @@ class _EntryKind(Struct, frozen=True):
 
 def build_item_page(context: Context, request: PageRequest) -> PageView:
     """Build the page of an item, or one that says that it no longer waits."""
-    items = sort_for_inbox(request.attention.items)
-    known = (*items, *list_denied_items(request.attention.facts))
+    items = sort_for_inbox(request.attention.inbox_items)
+    known = request.attention.items
     item = next((item for item in known if item.id == request.path["item"]), None)
     if item is None:
         return PageView(
@@ -70,6 +70,7 @@ def build_item_page(context: Context, request: PageRequest) -> PageView:
             status=404,
             values={"items": items, "progress": describe_progress(request.attention.next_actors)},
         )
+    item = find_row_item(item, known)  # a skipped routine's notification links to its own item
     place = {"items": items, "position": items.index(item) if item in items else None}
     if item.kind == "goal":
         goal_page = find_goal_page(context.space, item.task or "", request.attention)

@@ -37,8 +37,8 @@ def _collect_live_values(
             **(table_page.collect_live_values(context, table, input_id) if table else {}),
             **running_page.collect_live_values(context),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
-            "needed": len(attention.items),
-            "heading": inbox.format_heading(len(attention.items)),
+            "needed": len(attention.inbox_items),
+            "heading": inbox.format_heading(len(attention.inbox_items)),
             "state": read_header_state(context, attention),
             "trials": site.actions.compute_trials_version(),
             "actions": {

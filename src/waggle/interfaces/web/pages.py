@@ -60,7 +60,7 @@ def build_overview_page(context: Context, request: PageRequest) -> PageView:
         title="Inbox",
         nav="overview",
         values={
-            "heading": inbox.format_heading(len(attention.items)),
+            "heading": inbox.format_heading(len(attention.inbox_items)),
             "inbox_rows": inbox.list_rows(attention.items, now_ms)[:ROWS_MAX],
             "summary": attention.facts.queue,
             "tables": tables,

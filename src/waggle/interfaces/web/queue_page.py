@@ -13,7 +13,7 @@ from waggle.core.state.tasks import list_tasks_by_id, read_latest_edits
 from waggle.core.votes import candidates
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.briefings import Briefing
-from waggle.core.votes.warning_list import list_omissions, list_warnings
+from waggle.core.votes.warning_list import list_omissions, list_page_warnings
 from waggle.core.winners.representatives import find_landed_candidate
 from waggle.interfaces.commands.landing.land import refresh_queue_snapshot
 from waggle.interfaces.commands.landing.output import QueuedTaskState, build_branch_model
@@ -121,14 +121,14 @@ def _read_queue(context: Context) -> dict[str, object]:
         "titles": {change.task: change.title for change in changes},
         "common_warnings": common,
         "sent_back": [task for task in branch.tasks if task.task in outdated and not task.result],
-        "dropped": _list_dropped_changes(context, {card.buttons.task for card in reverts}),
-        "landed": _list_landed_changes(context),
+        "dropped": list_dropped_changes(context, {card.buttons.task for card in reverts}),
+        "landed": list_landed_changes(context),
         "other_targets": list(format_other_targets(branch.other_targets)),
     }
 
 
 def _list_change_warnings(change: QueuedTaskState) -> list[str]:
-    return list_warnings(change.verdict, change.flags, change.kept_both)
+    return list_page_warnings(change.verdict, change.flags, change.kept_both)
 
 
 def list_common_warnings(warnings_by_change: Sequence[Sequence[str]]) -> list[str]:
@@ -196,7 +196,7 @@ def _list_revert_cards(
     return cards
 
 
-def _list_dropped_changes(context: Context, reverting: Container[str]) -> list[ChangeButtons]:
+def list_dropped_changes(context: Context, reverting: Container[str]) -> list[ChangeButtons]:
     """Return the tasks with a change that were dropped in the last day, latest first.
 
     Those in `reverting` are left out, because their Undo would seem to take back the revert.
@@ -219,7 +219,7 @@ def _list_dropped_changes(context: Context, reverting: Container[str]) -> list[C
     return [read_change_buttons(context.space, task) for task in dropped[:RECENT_MAX]]
 
 
-def _list_landed_changes(context: Context) -> dict[str, ChangeButtons]:
+def list_landed_changes(context: Context) -> dict[str, ChangeButtons]:
     """Return the candidates that landed in the last day and are not rejected, latest first."""
     view = context.space.read_snapshot()
     since = make_timestamp(context.runtime.now_ms() - DAY_MS)

@@ -23,7 +23,6 @@ from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.interfaces.commands.attention.reader import read_attention
 from waggle.interfaces.commands.landing.land import REVERT_MARK, describe_landing
 from waggle.workqueue.attention.items import AttentionItem
-from waggle.workqueue.attention.rule import list_denied_items
 from waggle.workqueue.effects.deployments import list_started_effects
 
 if TYPE_CHECKING:
@@ -152,8 +151,7 @@ def require_shown_item(context: Context, command: str, digest: str) -> Attention
     """Return the item that has `digest`. Raise `busy` if it has changed or no longer waits."""
     if command == "effects resolve":
         reread_ledger(context.space)
-    attention = read_attention(context)
-    for item in (*attention.items, *list_denied_items(attention.facts)):
+    for item in read_attention(context).items:
         if digest_item(item) == digest:
             return item
     # An item can ask to approve a change as well as an answer.

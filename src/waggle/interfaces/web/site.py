@@ -37,7 +37,7 @@ from waggle.core.votes import briefing_text, finding_text
 from waggle.core.votes.ballot import read_ballot
 from waggle.core.votes.evidence import format_test_summary
 from waggle.core.votes.skipped_tests import describe_skipped_tests
-from waggle.core.votes.warning_list import list_warnings
+from waggle.core.votes.warning_list import list_page_warnings
 from waggle.interfaces import system
 from waggle.interfaces.api.space import Space
 from waggle.interfaces.commands.attention.reader import Attention, read_attention
@@ -59,9 +59,10 @@ from waggle.interfaces.web.forms import (
     needs_passphrase,
 )
 from waggle.interfaces.web.header_state import read_header_state
+from waggle.interfaces.web.inbox import describe_skips
 from waggle.interfaces.web.race_headline import fails_other_tests
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
-from waggle.workqueue.attention.rule import list_denied_items
+from waggle.workqueue.attention.inbox_rule import is_settled_denial
 from waggle.workqueue.scheduling import status_cache
 
 if TYPE_CHECKING:
@@ -172,7 +173,7 @@ class Site:
             verdict_caveat=verdict_text.format_unverified_warning,
             test_name=format_test_name,
             verdict_evidence=verdict_text.format_evidence,
-            list_warnings=list_warnings,
+            list_page_warnings=list_page_warnings,
             verdict_key=verdict_text.get_label_key,
             describe_next_actor=describe_next_actor,
             pull_request_labels=list_state_labels,
@@ -294,8 +295,9 @@ class Site:
         values = {
             "title": view.title,
             "nav": view.nav,
-            "needed": len(attention.items),
-            "list_denied_items": lambda: list_denied_items(attention.facts),
+            "needed": len(attention.inbox_items),
+            "denied_items": [item for item in attention.items if is_settled_denial(item)],
+            "describe_skips": lambda item: describe_skips(item, attention.items),
             "mark": count_accepted_entries(context.space.view.get_accepted_heads()),
             "actions": [action for action in actions if action.name != "try"],
             "trials": [action for action in actions if action.name == "try"],

@@ -41,7 +41,7 @@ def list_task_cards(
     """Return a card for each of `tasks`, in their order."""
     stages = read_stages(space, tasks)
     notes = _NoteReader(space, attention)
-    items = {item.task: item for item in reversed(attention.items)}  # the first is the best
+    items = {item.task: item for item in reversed(attention.inbox_items)}  # the first is the best
     risks = {
         change.task: change.briefing.risk
         for queue in attention.facts.queues

@@ -72,7 +72,7 @@ def build_task_list_page(context: Context, request: PageRequest) -> PageView:
 def _list_tasks(space: LocalSpace, attention: Attention) -> list[Task]:
     """Return the tasks to list. A chain has thousands of steps, so only those for a person are."""
     db = space.refresh_view()
-    in_inbox = {item.task for item in attention.items if item.task}
+    in_inbox = {item.task for item in attention.inbox_items if item.task}
     for_person = in_inbox | task_lists.list_reserved_step_ids(db)
     steps = [task for task in task_lists.list_tasks(db, -1, ids=for_person) if task.body.step]
     return [*task_lists.list_tasks(db, -1, steps=False), *steps]

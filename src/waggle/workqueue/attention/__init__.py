@@ -16,6 +16,7 @@ decision_items      its rules for decisions that have crossed between devices
 worker_states       whether each worker is alive, and the rule for one that is lost
 forge_items         its rules for the forge, pull requests and refused landings
 forge_waits         what this clone's rounds with the forge have left to a person
+inbox_rule          which items have a row of their own in the inbox
 next_actors         who acts next on each unfinished task
 notifications       the notification about an item, and when it is due
 sightings           when this device has seen each item come and go

@@ -94,18 +94,6 @@ class PossibleAnswer(Model, frozen=True, kw_only=True):
     by: str
 
 
-class SkippedRoutine(Model, frozen=True, kw_only=True):
-    """A routine whose periods are skipped, because an earlier one has not finished."""
-
-    name: str
-    cause: str
-    notice_id: str
-    """Its notification is separate from that of its item, and is sent once until it succeeds."""
-    since_ms: int
-    periods: int
-    """How many it has skipped."""
-
-
 class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
     """Something that waits for a person. Its texts can quote agents, and are untrusted."""
 
@@ -133,8 +121,6 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
     """The device on which it arose."""
     routine: str | None = None
     """The routine that has failed, is skipped or is invalid."""
-    skipped_routines: tuple[SkippedRoutine, ...] = ()
-    """The routines that are skipped while it waits. They have no items of their own."""
     notice_id: str | None = None
     """Items that share this get one notification, such as a routine's failures in a row."""
     verdict: Verdict | None = None
@@ -222,18 +208,6 @@ def build_item(kind: AttentionKind, subject: str, title: str, reason: Reason) ->
         since_ms=None,
         blocks=0,
         actions=reason.actions,
-    )
-
-
-def build_skip_item(skip: SkippedRoutine, reason: Reason) -> AttentionItem:
-    """Return the item of the kind `routine` for `skip`."""
-    return replace(
-        build_item("routine", skip.name, skip.name, reason),
-        id=build_item_id("routine", skip.name, "skipped"),
-        notice_id=skip.notice_id,
-        routine=skip.name,
-        since_ms=skip.since_ms,
-        blocks=skip.periods,
     )
 
 

@@ -156,7 +156,7 @@ class _ActorRules:
         effect, facts = self._effects[task], self._facts
         if effect.state == "running":
             return Actor("agent", f"the effect {sanitize_line(effect.offer, 40)}")
-        if effect.state == "refused" or facts.block or "landing" in self._kinds:
+        if facts.block or "landing" in self._kinds:
             return _YOU
         if effect.device != facts.replica:
             return _name_worker(effect.device)

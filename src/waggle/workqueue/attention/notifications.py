@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Sequence
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from waggle.base.actions import Reason, format_action
-from waggle.base.utils.text import end_sentence, join_sentences, sanitize_line
-from waggle.workqueue.attention.items import AttentionItem, build_skip_item, format_full_title
+from waggle.base.actions import format_action
+from waggle.base.utils.text import end_sentence, sanitize_line
+from waggle.workqueue.attention.items import AttentionItem, format_full_title
 from waggle.workqueue.monitoring.notifier import (
     MESSAGE_CHARS_MAX,
     PROJECT_CHARS_MAX,
@@ -58,15 +57,6 @@ def build_notice_subject(item: AttentionItem) -> str:
     without such a time arises again when it returns after it was gone (sightings.py).
     """
     return f"item {item.notice_id or item.id}"
-
-
-def iter_notified_items(items: Iterable[AttentionItem]) -> Iterator[AttentionItem]:
-    """Yield `items`, and the news of each skipped routine, which links to the item that has it."""
-    for item in items:
-        yield item
-        for skip in item.skipped_routines:
-            reason = Reason(join_sentences(skip.cause, item.cause), item.actions)
-            yield replace(build_skip_item(skip, reason), id=item.id)
 
 
 def compute_due_ms(

@@ -29,13 +29,12 @@ from waggle.workqueue.attention.facts import AttentionFacts
 from waggle.workqueue.attention.forge_items import merge_forge_items
 from waggle.workqueue.attention.items import (
     AttentionItem,
-    SkippedRoutine,
     add_onset_to_id,
     build_item,
     build_item_id,
-    build_skip_item,
 )
 from waggle.workqueue.attention.next_actors import list_idle_tasks
+from waggle.workqueue.attention.summary_shapes import QueueSummary
 from waggle.workqueue.attention.task_items import add_landing_changes, iter_task_items
 from waggle.workqueue.attention.worker_states import iter_lost_worker_items
 from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
@@ -43,25 +42,6 @@ from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
 
 def list_attention_items(facts: AttentionFacts) -> tuple[AttentionItem, ...]:
     """Return what needs a person: the riskiest changes first, then what blocks the most."""
-    return tuple(item for item in _list_items(facts) if not _is_settled(item))
-
-
-def list_denied_items(facts: AttentionFacts) -> list[AttentionItem]:
-    """Return the denied effects that need nobody, with the actions that reverse a denial."""
-    if all(effect.state != "refused" for effect in facts.effects):
-        return []
-    return [item for item in _list_items(facts) if _is_settled(item)]
-
-
-def _is_settled(item: AttentionItem) -> bool:
-    """Return whether `item` is a denied effect about which nothing is left to decide."""
-    if item.effect is None or item.effect.state != "refused":
-        return False
-    # Its dependents would wait unnoticed, and someone whose approval was blocked must learn of it.
-    return item.is_own_decision and not item.blocks
-
-
-def _list_items(facts: AttentionFacts) -> tuple[AttentionItem, ...]:
     dependents = Counter(needed for waits in facts.unfinished.values() for needed in waits)
     items = [_add_task_facts(item, facts, dependents) for item in _list_one_per_task(facts)]
     items += _iter_landing_items(facts)
@@ -138,12 +118,12 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         is_landed_by_worker = any(
             note.plans.lands and note.branch == queue.onto for note in facts.workers
         )
-        if queue.stuck:
+        if obstacle := _explain_blocked_landing(queue):
             retry = replace(
                 land, label="Try again", outcome="land the changes once you have fixed this problem"
             )
             reason = Reason(
-                join_sentences(f"Nothing can land on {queue.onto}.", queue.stuck), (retry,)
+                join_sentences(f"Nothing can land on {queue.onto}.", obstacle), (retry,)
             )
             item = build_item("landing", queue.onto, title, reason)
             yield replace(add_landing_changes(item, queue), blocks=len(to_land))
@@ -152,6 +132,16 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             item = build_item("landing", queue.onto, title, Reason(cause, (land,)))
             item = add_landing_changes(item, queue)
             yield replace(item, blocks=len(waiting), since_ms=_find_earliest_ms(facts, to_land))
+
+
+def _explain_blocked_landing(queue: QueueSummary) -> str:
+    """Return what keeps all of `queue` from landing until a person acts, or ""."""
+    if queue.is_revert_failing and not queue.stuck:
+        return (
+            "The tests fail after the revert of a rejected change, and no worker will repair that. "
+            "Keep that change by approving it, or also reject the change that needs it."
+        )
+    return queue.stuck
 
 
 def _has_no_other_obstacle(effect: EffectTask, facts: AttentionFacts) -> bool:
@@ -192,7 +182,7 @@ def _add_routine(items: list[AttentionItem], routine: RoutineStatus) -> list[Att
         for item in items
     ]
     failed = {item.task for item in items if item.routine == routine.name}
-    # A period with a failure or a denial keeps no later one from starting.
+    # A period with a failure or a denial is listed already, and keeps no later one from starting.
     open_tasks = [
         task
         for period in routine.periods
@@ -200,7 +190,9 @@ def _add_routine(items: list[AttentionItem], routine: RoutineStatus) -> list[Att
         for task in period.open_tasks
     ]
     if open_tasks and routine.periods[0].state == "skipped":
-        return _add_skipped_routine(items, routine, open_tasks)
+        causes = [item for item in items if item.task in open_tasks]
+        causes += [item for item in items if item.kind in {"agent", "worker", "landing"}]
+        return [*items, _build_skipped_routine_item(routine, open_tasks, causes)]
     return items
 
 
@@ -249,50 +241,36 @@ def _attribute_to_routine(
     )
 
 
-def _add_skipped_routine(
-    items: list[AttentionItem], routine: RoutineStatus, open_tasks: Sequence[str]
-) -> list[AttentionItem]:
-    """Return `items` with the skipped `routine`, as a part of the item that holds it up, if any."""
-    skip = _describe_skip(routine, open_tasks[0])
-    causes = [item for item in items if item.task in open_tasks]
-    causes += [item for item in items if item.kind in {"agent", "worker", "landing"}]
-    if not causes:
-        return [*items, _build_skipped_routine_item(skip, open_tasks[0])]
-    cause = causes[0]
-    # A problem with an agent, a worker or a landing need not concern this run.
-    verb = "is" if cause.task in open_tasks else "may be"
-    obstacle = f"That run {verb} held up by {quote_title(cause.title)}."
-    skip = replace(skip, cause=join_sentences(skip.cause, obstacle))
-    shared = replace(
-        cause,
-        skipped_routines=(*cause.skipped_routines, skip),
-        summary=join_sentences(cause.summary, skip.cause),
-    )
-    return [shared if item is cause else item for item in items]
-
-
-def _describe_skip(routine: RoutineStatus, open_task: str) -> SkippedRoutine:
+def _build_skipped_routine_item(
+    routine: RoutineStatus, open_tasks: Sequence[str], causes: Sequence[AttentionItem]
+) -> AttentionItem:
     skipped = [period for period in routine.periods if period.state == "skipped"]
     skipped = [period for period in skipped if period.start_ms > routine.last_done_ms] or skipped
-    unfinished = next(period for period in routine.periods if open_task in period.open_tasks)
-    return SkippedRoutine(
-        name=routine.name,
-        cause=(
-            f"The routine “{routine.name}” did not run on {skipped[0].time}, because its run of "
-            f"{unfinished.time} has not finished."
-        ),
-        notice_id=_build_routine_id(routine, routine.periods[0]),
-        since_ms=skipped[-1].start_ms,
-        periods=len(skipped),
+    task = open_tasks[0]
+    unfinished = next(period for period in routine.periods if task in period.open_tasks)
+    cause = (
+        f"The routine “{routine.name}” did not run on {skipped[0].time}, because its run of "
+        f"{unfinished.time} has not finished."
     )
-
-
-def _build_skipped_routine_item(skip: SkippedRoutine, task: str) -> AttentionItem:
-    actions = (
+    actions: tuple[UserAction, ...] = (
         replace(build_drop_action(task), outcome=f"give up that run's task {shorten_id(task)}"),
         build_task_show_action(task, "see what that run is waiting for"),
     )
-    return build_skip_item(skip, Reason(skip.cause, actions))
+    if causes:
+        # A problem with an agent, a worker or a landing need not concern this run.
+        verb = "is" if causes[0].task in open_tasks else "may be"
+        obstacle = f"That run {verb} held up by {quote_title(causes[0].title)}."
+        cause = join_sentences(cause, obstacle, causes[0].cause)
+        actions = causes[0].actions
+    item = build_item("routine", routine.name, routine.name, Reason(cause, actions))
+    return replace(
+        item,
+        id=build_item_id(item.kind, routine.name, "skipped"),
+        notice_id=_build_routine_id(routine, routine.periods[0]),
+        routine=routine.name,
+        since_ms=skipped[-1].start_ms,
+        blocks=len(skipped),
+    )
 
 
 def _is_failure(item: AttentionItem, period: PeriodStatus) -> bool:

@@ -376,6 +376,7 @@ def build_status(
         excluded=snapshot.review_branch.excluded,
         stuck=branch.blocked_reason,
         reverting=tuple(item for item in branch.reverted if item not in branch.candidates),
+        is_revert_failing=snapshot.for_landing().has_failing_revert,
         already_failing=snapshot.already_failing,
         skipped_tests=snapshot.skipped_tests,
         tested_on=snapshot.queue.passed_on.get(snapshot.trees[-1], ()),

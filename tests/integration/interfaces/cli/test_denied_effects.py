@@ -36,13 +36,11 @@ def test_a_denial_outlasts_runs_for_other_tasks(workspace, has_newer_commit):
         if has_newer_commit:
             workspace.commit({"notes.txt": workspace.git("rev-parse", "HEAD")})
         workspace.waggle("work")
-    status = workspace.json("status")
-    (effect,) = status["effects"]
-    assert (effect["task"], effect["state"]) == (denied["task"], "refused")
-    assert status["attention"] == []
-    assert [actor["who"] for actor in status["next_actors"]] == ["you"]
+    (item,) = list_items(workspace)
+    assert (item["task"], item["effect"]["state"]) == (denied["task"], "refused")
+    assert item["is_own_decision"]
 
-    workspace.json("effects", "approve", effect["request"])
+    workspace.json("effects", "approve", item["effect"]["request"])
     workspace.waggle("work")
     if has_newer_commit:  # a run on the older one would undo the others
         assert [item["kind"] for item in list_items(workspace)] == ["effect"]
@@ -70,7 +68,6 @@ def test_a_denial_is_still_the_cause_during_an_outage(workspace):
     workspace.json("task", "add", "Go live", "--assignee", "deploy")
     workspace.waggle("work")
     (request,) = list_items(workspace)
-    workspace.json("task", "add", "Announce it", "--depends", request["task"])
     workspace.json("effects", "approve", request["subject"], "--refuse")
     (workspace.directory / "hub.git").rename(workspace.directory / "away.git")
     workspace.waggle("work")

@@ -120,7 +120,6 @@ def test_a_second_doubt_arises_anew_but_a_restart_does_not(workspace):
 def test_a_denial_is_no_news(workspace):
     workspace.json("init")
     causes.request_effect(workspace)
-    workspace.json("task", "add", "Announce it", "--depends", find_item(workspace)["task"])
     assert "is_own_decision" not in find_item(workspace)
 
     press(workspace, "Deny")

@@ -16,11 +16,12 @@ from waggle.core.sync.replication_status import RemoteStatus
 from waggle.core.task_actions import build_drop_action
 from waggle.workqueue.attention import notifications
 from waggle.workqueue.attention.facts import Activity, AttentionFacts, TaskStop
+from waggle.workqueue.attention.inbox_rule import list_inbox_items, list_skipped_routines
 from waggle.workqueue.attention.items import add_onset_to_id, build_item, build_item_id
 from waggle.workqueue.attention.next_actors import list_next_actors
 from waggle.workqueue.attention.notifications import NoticeHistory
 from waggle.workqueue.attention.queue_notices import QueueNotice
-from waggle.workqueue.attention.rule import list_attention_items, list_denied_items
+from waggle.workqueue.attention.rule import list_attention_items
 from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
 from waggle.workqueue.attention.task_items import LANDING_OUTCOME_MS, WORKER_REACTION_MS
 from waggle.workqueue.goals.goal_state import GoalStatus
@@ -167,21 +168,33 @@ def test_a_skipped_routine_names_the_run_that_has_not_finished():
     assert "`waggle task show aaaaaaaa`" in item.action
 
 
-@pytest.mark.parametrize(("dependents", "kinds"), [({}, []), ({C: (B,)}, ["on hold"])])
-def test_a_denied_effect_is_an_item_only_while_others_wait_for_it(dependents, kinds):
+def build_skipping_facts(effect_state, period_state, dependents):
+    """Return the facts of a routine whose last run has ended with an effect in `effect_state`."""
     periods = (
         PeriodStatus(start_ms=2, time="Wed 07:00", state="skipped"),
-        PeriodStatus(start_ms=1, time="Tue 07:00", state="refused", open_tasks=(B,)),
+        PeriodStatus(start_ms=1, time="Tue 07:00", state=period_state, open_tasks=(B,)),
     )
-    facts = replace(
+    approve = UserAction(label="Approve", command="effects approve", operands=(C,))
+    return replace(
         FACTS,
         unfinished={B: (), **dependents},
-        effects=(replace(DEPLOYMENT, state="refused"),),
+        effects=(replace(DEPLOYMENT, state=effect_state, actions=(approve,)),),
         routines=(RoutineStatus(name="brief", periods=periods),),
     )
-    assert list_kinds(facts) == kinds
-    assert len(list_denied_items(facts)) == 1 - len(kinds)
-    assert set(map_actors(facts).values()) == {"you"}
+
+
+@pytest.mark.parametrize(("dependents", "rows"), [({}, 0), ({C: (B,)}, 1)])
+def test_a_denied_effect_has_a_row_only_while_others_wait_for_it(dependents, rows):
+    items = list_attention_items(build_skipping_facts("refused", "refused", dependents))
+    assert [item.kind for item in items] == ["on hold"]
+    assert len(list_inbox_items(items)) == rows
+
+
+def test_a_skipped_routine_shares_the_row_of_the_item_that_holds_it_up():
+    items = list_attention_items(build_skipping_facts("needs approval", "unfinished", {}))
+    (row,) = list_inbox_items(items)
+    (skip,) = list_skipped_routines(row, items)
+    assert (row.kind, skip.kind, skip.subject) == ("effect", "routine", "brief")
 
 
 def test_a_time_in_a_cause_has_its_day_and_stays_the_same_when_the_day_changes():

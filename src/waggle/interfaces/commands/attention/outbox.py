@@ -199,7 +199,7 @@ def _map_items_by_subject(
 ) -> dict[str, AttentionItem]:
     """Return the first of `items` for each notice that this device may send."""
     by_subject: dict[str, AttentionItem] = {}
-    for item in notifications.iter_notified_items(items):
+    for item in items:
         # An invited worker cannot record what it sends, so it keeps to its own work.
         if not space.is_enrolled or item.device == space.replica:
             by_subject.setdefault(notifications.build_notice_subject(item), item)

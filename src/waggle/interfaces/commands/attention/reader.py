@@ -65,6 +65,7 @@ from waggle.workqueue.attention.facts import (
     InvalidLog,
     TaskConflict,
 )
+from waggle.workqueue.attention.inbox_rule import list_inbox_items
 from waggle.workqueue.attention.items import AttentionItem
 from waggle.workqueue.attention.next_actors import NextActor, list_next_actors
 from waggle.workqueue.attention.queue_notices import list_older_devices, list_queue_notices
@@ -90,6 +91,11 @@ class Attention(Struct, frozen=True):
     facts: AttentionFacts
     items: tuple[AttentionItem, ...]
     next_actors: tuple[NextActor, ...]
+
+    @property
+    def inbox_items(self) -> list[AttentionItem]:
+        """The items that have a row of their own in the inbox."""
+        return list_inbox_items(self.items)
 
 
 def read_attention(context: Context) -> Attention:

@@ -73,7 +73,6 @@ def format_items(items: Sequence[AttentionItem]) -> Iterator[str]:
         if cause := _get_cause(item):
             yield INDENT + label_sentence(_join_lines(cause))
         yield from _format_short_notes(item)
-        yield from _format_skipped_routines(item)
         yield from (INDENT + hint for hint in hints)
     if omitted:
         counts = verdict_text.format_counts(Counter(map(_get_label, omitted)))
@@ -91,7 +90,6 @@ def format_items_in_full(items: Sequence[AttentionItem]) -> Iterator[str]:
         if cause := _get_cause(item):
             yield from _format_whole_cause(cause)
         yield from _format_evidence(item)
-        yield from _format_skipped_routines(item)
         yield from (INDENT + hint for hint in hints)
 
 
@@ -140,11 +138,6 @@ def _list_agent_texts(item: AttentionItem) -> list[str]:
     if item.kind == "question":
         return [item.cause]
     return []
-
-
-def _format_skipped_routines(item: AttentionItem) -> Iterator[str]:
-    for skip in item.skipped_routines:
-        yield INDENT + _join_lines(skip.cause)
 
 
 def _join_lines(text: str) -> str:

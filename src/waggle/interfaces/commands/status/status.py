@@ -264,8 +264,7 @@ def _format_effects(effects: Sequence[EffectTask]) -> Iterator[str]:
     if is_debug_enabled():
         yield from format_effect_tasks(effects)
         return
-    # Denied effects stay until they are given up, and must not push out those that will run.
-    for effect in sorted(effects, key=lambda effect: effect.state == "refused")[:ROWS_MAX]:
+    for effect in effects[:ROWS_MAX]:
         title = shorten_prose(effect.title, TITLE_CHARS_MAX)
         yield f"effect   task {shorten_id(effect.task)} {title}: {effect.state}"
         if effect.why:
