@@ -109,3 +109,19 @@ def test_a_race_on_a_trusted_devices_task_runs_the_tests(team):
     assert first.result["status"] == "failing"
     resumed = team.waggle(*race, "--resume", write_author(team, "bob"))
     assert resumed.result["winner"]["checks"]["passed"] == 1
+
+
+@pytest.mark.usefixtures("without_remote")
+def test_combined_attempts_do_not_carry_the_change_of_another_task(team):
+    other = team.add_task("prepare")
+    team.waggle("work", write_author(team, "cy"))
+    task = team.add_task("greet", "--attempts=2")
+    team.waggle("work", write_author(team, "ann"), write_author(team, "bob"))
+    attempts = [candidate["id"] for candidate in team.json("show", task)["candidates"]]
+    combined = team.waggle("combine", *attempts, "--json").result["candidate"]
+    assert "b/cy.txt" not in team.json("diff", combined)["diff"]
+    assert combined not in [change["result"] for change in team.json("next")["results"]]
+    team.json("task", "edit", other, "--state=dropped")
+    team.json("approve", combined)
+    team.json("land")
+    assert team.list_changes() == {"ann", "bob"}

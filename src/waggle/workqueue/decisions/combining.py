@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from waggle.agents.races.outdated_candidates import require_current_text
 from waggle.agents.runs.author_reports import combine_reports
-from waggle.agents.runs.publish import publish_commit
+from waggle.agents.runs.publish import WorkerReport, publish_commit
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.text import format_truncated_list, shorten_id
@@ -109,6 +109,7 @@ def publish_merge(
         claims=combine_reports(space, claims, [part.id for part in parts]),
         flags=list(dict.fromkeys(list_omissions(flags))),
         key=key,
+        worker_report=_build_base_report(task, parts[0]),
     )
     if written is None:
         raise WaggleError(
@@ -118,3 +119,15 @@ def publish_merge(
             f"run `waggle show {shorten_id(task.id)}`.",
         )
     return written
+
+
+def _build_base_report(task: Task, first: BallotCandidate) -> WorkerReport | None:
+    """Return the report that gives a merge the base of `first`, if that is not the task's base.
+
+    A worker's base contains the changes of other tasks. They would otherwise count as the merge's
+    own, and land with it even if they were dropped.
+    """
+    if first.base is None or first.base == task.body.base:
+        return None
+    # No worker has passed the merge, so it lands only if a person approves it.
+    return WorkerReport(base=first.base, on=(), passed=False)

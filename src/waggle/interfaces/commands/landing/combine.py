@@ -108,7 +108,7 @@ def combine(
     )
     if kept_both:
         context.emit("warning", describe_kept_both(kept_both))
-    base = task.body.base or candidate_a.base or ""
+    base = candidate_a.base or ""
     origin = Origin(base=base, name=f"combined-{commit[:12]}")
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(context.checkout, context.space, task, directory)
