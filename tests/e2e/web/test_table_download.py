@@ -199,6 +199,8 @@ def test_an_earlier_file_can_still_be_searched_answered_and_downloaded(
         page.locator("#find").fill(query)
         page.keyboard.press("Enter")
         expect(page.locator("#cards > :visible")).to_have_id(f"row-{number}")
+        if number == 3:  # its text is empty
+            expect(page.locator("#row-3 .row-note")).to_contain_text("fill in one of those cells")
     page.get_by_role("button", name="support").click()
     page.locator("#unlock [autocomplete=current-password]").fill(PASSPHRASE)
     page.keyboard.press("Enter")

@@ -163,9 +163,9 @@ class TablePlan:
             return ListedRow(
                 "",
                 known,
-                "All cells that the prompt uses are empty, so there is nothing to ask. If the row "
-                "needs an answer, fill them in, or type the answer into a column of the input and "
-                "give that column as `--known`.",
+                "All cells that the prompt uses are empty, so there is no question for a model or "
+                "for you to answer. If the row needs an answer, fill in one of those cells in the "
+                "input file, and run the table again.",
             )
         return ListedRow(hash_step(self.body, self.template.fill(cells), ()), known)
 
