@@ -28,6 +28,7 @@ from waggle.agents.tables.row_records import RowRecord
 from waggle.agents.tables.saved_cells import CellChange, compare_cells
 from waggle.agents.tables.table_result import RowStatus
 from waggle.agents.tables.template import normalize_column
+from waggle.base.utils.text import sanitize_line
 from waggle.core.votes import answer_schemas, conclusions
 from waggle.core.votes.json_values import decode_json, encode_json
 from waggle.core.votes.record_fields import list_record_fields
@@ -298,12 +299,15 @@ def compare_with_closest(row: SavedRow, answers: Sequence[str]) -> TypedAnswer:
 
     closest = min(answers, key=count_changes, default="null")
     changes = _list_changes(row, closest)
-    if CellChange.UNCLEAR in changes.values():
+    if unclear := [field for field, change in changes.items() if change is CellChange.UNCLEAR]:
+        column = f"{ANSWER_COLUMN}.{unclear[0]}" if unclear[0] else ANSWER_COLUMN
         raise NoLabelError(
-            "The answer differs from what waggle wrote, but your spreadsheet program may have "
-            "changed it while saving, as it does with dates. If you changed it yourself, run "
-            "`waggle approve ID --text ANSWER`, where ID is in the row's answer_task column. "
-            "Otherwise you do not need to do anything."
+            f"The cell in the column {sanitize_line(column, 60)} differs from what waggle wrote. "
+            "waggle cannot tell whether you changed it, or a program that saved the file in its "
+            "own format, so it took nothing from the row. If you corrected any cell of the row, "
+            "give that answer on the table's page in `waggle web`. Or run "
+            "`waggle approve ID --text ANSWER` with the id in the row's answer_task column, and "
+            "write a record as JSON and a date as 2027-02-28."
         )
     edits = {field: read_cell_text(row.cells[field]) for field in changes}
     return TypedAnswer(decode_json(closest), edits)

@@ -3,6 +3,8 @@
 import pytest
 
 from waggle.agents.tables.saved_cells import CellChange, compare_cells
+from waggle.agents.tables.saved_rows import NoLabelError, compare_with_closest, iter_saved_rows
+from waggle.agents.tables.table_file import parse_file
 
 CHANGES = {
     CellChange.NONE: [
@@ -25,3 +27,10 @@ CHANGES = {
 @pytest.mark.parametrize("change", CellChange)
 def test_a_change_is_attributed_to_a_person_only_if_no_program_makes_it(change):
     assert [pair for pair in CHANGES[change] if compare_cells(*pair) is not change] == []
+
+
+def test_a_date_in_another_format_is_refused_with_its_column_and_a_way_to_answer():
+    data = b"answer.due,answer.amount,answer_status\n3/4/2027,20,open\n"
+    [row] = iter_saved_rows(parse_file("out.csv", data, ["answer_status"]))
+    with pytest.raises(NoLabelError, match=r"answer\.due .*cannot tell.*any cell.*`waggle web`"):
+        compare_with_closest(row, ['{"due": "2027-02-01", "amount": 10}'])
