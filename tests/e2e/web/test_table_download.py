@@ -260,6 +260,9 @@ def test_the_report_and_the_page_name_the_approvals_that_another_file_shares(
     assert sentence in "\n".join(format_table_summary(february))
     page.goto(f"{url}table/{february.name}")
     expect(page.locator("#shared")).to_contain_text(sentence)
+    expect(page.locator("#progress")).to_have_text("1 row left 0 of 1 reviewed")
+    earlier = page.get_by_role("link", name="jan.csv").get_attribute("href")
+    assert "1 of 2 reviewed" in httpx.get(httpx.URL(url).join(earlier)).text
     page.get_by_role("link", name="Check these rows").click()
     expect(page.locator("#rows .row-number")).to_have_text(["2"])
     page.wait_for_load_state()

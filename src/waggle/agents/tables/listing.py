@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from waggle.base.utils import local_files
 from waggle.base.utils.files import translate_write_errors
 
-RULES_VERSION = 11
+RULES_VERSION = 12
 """Raise this when the same log and listing give other records of rows, or another summary."""
 
 

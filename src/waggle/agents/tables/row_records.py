@@ -73,6 +73,7 @@ class RowRecord(Struct, frozen=True, array_like=True, gc=False):
     """Whether the agents have ever decided it, whatever a person has done since."""
     is_overruled: bool = False
     """Whether a person has replaced or rejected the first answer that they decided on."""
+    approved_ms: int = 0
 
 
 def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRecord | None:
@@ -100,6 +101,7 @@ def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRe
         has_ignored_order=bool(explain_ignored_order(space, task, decision)),
         was_decided=was_decided,
         is_overruled=is_overruled,
+        approved_ms=decision.approved_ms,
     )
 
 

@@ -21,6 +21,7 @@ from waggle.agents.tables.recorded_input import read_recorded_input
 from waggle.agents.tables.spot_checks import list_rows_to_check
 from waggle.agents.tables.table_reader import (
     TableReading,
+    read_last_run_ms,
     read_report_premises,
     read_table_with_sources,
 )
@@ -77,7 +78,7 @@ def read_row_lists(space: LocalSpace, input_id: str = "") -> RowLists:
         earlier_premises, lists = _remembered.pop(key, ("", None))
         if lists is None or premises != earlier_premises:
             reading = _require_reading(space, earlier_id)
-            lists = _build_lists(reading, earlier_id)
+            lists = _build_lists(reading, earlier_id, read_last_run_ms(space.store_dir, earlier_id))
             if reading.records.has_unread:
                 return lists
         _remembered[key] = premises, lists
@@ -97,8 +98,10 @@ def _require_reading(space: LocalSpace, earlier_id: str) -> TableReading:
     return reading
 
 
-def _build_lists(reading: TableReading, earlier_id: str) -> RowLists:
+def _build_lists(reading: TableReading, earlier_id: str, run_ms: int) -> RowLists:
     rows = reading.table.rows
+    shared = list_shared_approvals(rows, reading.other_files)
+    shared_tasks = {row.task for row in shared}
     approved: dict[str, DecidedRow] = {}
     reviewed = set()
     for listed, row in zip(reading.listing.rows, rows, strict=True):
@@ -108,7 +111,10 @@ def _build_lists(reading: TableReading, earlier_id: str) -> RowLists:
         is_accepted_known = row.status == "known" and reading.listing.voted_fields
         if row.status == "approved" or (is_accepted_known and not row.is_partly_known):
             approved.setdefault(row.task, row)
-            if row.status == "known" or not record.was_decided:
+            # The log does not say in which file a person answered, but such a row needed nobody
+            # when this file was run.
+            is_inherited = row.task in shared_tasks and record.approved_ms < run_ms
+            if not is_inherited and (row.status == "known" or not record.was_decided):
                 reviewed.add(row.task)
     by_doubt = list_rows_to_review(rows)
     return RowLists(
@@ -119,7 +125,7 @@ def _build_lists(reading: TableReading, earlier_id: str) -> RowLists:
         by_name={
             "review": [row for row in by_doubt if row.status != "decided"],
             "approved": list(approved.values()),
-            "shared": list_shared_approvals(rows, reading.other_files),
+            "shared": shared,
             "all": rows,
             "doubtful": [row for row in by_doubt if row.status == "decided"],
             "unasked": [row for row in rows if row.status == "failed" and not row.task],
