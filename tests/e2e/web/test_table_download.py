@@ -238,8 +238,13 @@ def test_a_row_names_the_other_files_that_its_answer_changes(
     expect(page.locator("#row-2 .other-files")).to_have_count(0)
     expect(page.locator("#shared")).to_have_count(0)
 
+    page.set_viewport_size({"width": 390, "height": 664})
     page.get_by_role("link", name="jan.csv").click()
     expect(warning).to_contain_text("in other files: 1 row in feb.csv.")
+    page.wait_for_load_state()
+    expect(page.locator("#unwritten")).to_be_visible()
+    button = page.get_by_role("button", name="billing").bounding_box()
+    assert button["y"] + button["height"] <= page.locator(".table-bar").bounding_box()["y"]
 
 
 def test_the_report_and_the_page_name_the_approvals_that_another_file_shares(

@@ -195,7 +195,7 @@ def _describe_other_files(lists: RowLists, row: DecidedRow) -> str:
         return ""
     return (
         f"Your answer also changes the rows with the same text in other files: {counts}. It "
-        f"replaces any answer that you gave there. {TO_TELL_ROWS_APART}"
+        "replaces any answer that you gave there."
     )
 
 
@@ -216,6 +216,7 @@ def _describe_inputs(store_dir: str, lists: RowLists) -> dict[str, object]:
     kept = {listing.source for listing in listings.values()}
     return {
         "input_id": lists.input_id,
+        "to_tell_rows_apart": TO_TELL_ROWS_APART,
         "is_earlier": bool(lists.earlier_id),
         "out_name": lists.listing.input.out_name if lists.listing.input else "",
         "inputs": sorted(links, key=lambda link: -link.run_ms),
