@@ -17,6 +17,7 @@ const failed = new Set(); // rows whose last answer was not saved, or not confir
 const unconfirmed = new WeakSet(); // those of them whose answer may have been saved after all
 const edited = new Set(); // rows with a correction that is typed but not saved
 const outdated = new WeakMap(); // rows whose markup is from before their answer, with the reply to that
+const beforeTyping = new WeakMap(); // how a row looked before its typed answer was sent
 const links = new WeakMap(); // each row's item in the list
 let current = null; // a row, or the end of the list
 let passphrase = "";
@@ -269,6 +270,17 @@ function noteEdit(form) {
 }
 
 function discardEdit(form) {
+  const row = form.closest("article");
+  const before = beforeTyping.get(row);
+  // An answer that may have been saved after all cannot be discarded.
+  if (before && failed.has(row) && !unconfirmed.has(row)) {
+    failed.delete(row);
+    row.dataset.state = before.state;
+    links.get(row).querySelector(".row-answer").replaceWith(before.label);
+    for (const control of form.querySelectorAll(CONTROLS)) control.removeAttribute("aria-invalid");
+    showProblem(row, "");
+    showLast(`${row.dataset.name}:`, "changes discarded");
+  }
   form.reset();
   noteEdit(form);
   openFields(); // the button that had the focus is gone
@@ -302,6 +314,8 @@ function queueAnswer(form, submitter) {
   const fields = new URLSearchParams(new FormData(form));
   if (button) fields.set(button.name, button.value);
   const label = button?.dataset.label ?? "saved"; // the server says what it has made of a typed answer
+  if (button) beforeTyping.delete(row);
+  else if (!failed.has(row)) beforeTyping.set(row, { state: row.dataset.state ?? "", label: links.get(row).querySelector(".row-answer").cloneNode(true) });
   queue.push({ row, button, fields, label, url: form.action });
   if (answered.includes(row)) answered.splice(answered.indexOf(row), 1);
   answered.push(row);
