@@ -238,6 +238,8 @@ def test_a_correction_starts_from_the_saved_answer(
         new KeyboardEvent("keydown", { key: "1", bubbles: true })))""")
     expect(page.locator("#last")).to_have_text("Row 2: Acme · 2027-02-01 · 10")
     expect_row(page, 3)
+    page.go_back()
+    expect(page.locator("#row-2 .choice").first).to_have_attribute("aria-pressed", "true")
     approved = read_approved()
     assert approved.keys() == {1, 2}
     assert approved[1] == {"vendor": "Acme", "due": "2027-03-04", "amount": 20}
@@ -333,6 +335,12 @@ def test_random_checks_follow_the_open_rows_and_bound_the_wrong_ones(
     expect_accessible(page)
     page.get_by_role("link", name="Read the most doubtful decided rows").click()
     expect_row(page, 2)
+    page.go_back()
+    expect(page.locator("#end h2")).to_be_visible()
+    page.go_back()
+    expect_row(page, 1)  # it has left its list
+    page.go_forward()
+    expect(page.locator("#end h2")).to_be_visible()
 
     page.keyboard.press("s")
     expect(page.locator("#list-random")).to_have_attribute("aria-current", "page")

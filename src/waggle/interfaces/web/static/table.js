@@ -20,6 +20,7 @@ const outdated = new WeakMap(); // rows whose markup is from before their answer
 const beforeTyping = new WeakMap(); // how a row looked before its typed answer was sent
 const links = new WeakMap(); // each row's item in the list
 let current = null; // a row, or the end of the list
+let listUrl = location.href;
 let passphrase = "";
 let sending = null;
 let isLoadingMore = false;
@@ -83,6 +84,27 @@ function moveTo(target) {
   target.tabIndex = -1;
   target.focus({ preventScroll: true });
   if (target.getBoundingClientRect().top < 0) scrollTo(0, 0);
+  recordVisit();
+}
+
+// Each row gets an entry in the browser's history, so that its Back button returns to the row before.
+const describeVisit = () => ({ listUrl, row: current.dataset.row ?? "end" });
+function recordVisit() {
+  const visit = describeVisit();
+  if (visit.listUrl === history.state?.listUrl && visit.row === history.state.row) return;
+  try {
+    history.pushState(visit, "", listUrl);
+  } catch {
+    // Safari refuses entries that come too fast, which must not stop an answer from being sent.
+  }
+}
+
+function returnToVisit({ state: visit }) {
+  if (!visit) return; // a link within the page has made this entry
+  loads++; // a list that is still loading is no longer wanted
+  const target = byId(visit.row === "end" ? "end" : `row-${visit.row}`);
+  if (target && visit.listUrl === listUrl) moveTo(target);
+  else loadList(visit.listUrl, visit.row);
 }
 
 // Put a row of an earlier list into this one, in place of its copy there.
@@ -147,14 +169,16 @@ function pairLinks(page) {
   for (const row of listRows(page)) links.set(row, page.getElementById(`link-${row.dataset.row}`));
 }
 
-async function loadList(url) {
+async function loadList(url, firstRow) {
   const load = ++loads;
+  const source = new URL(url);
+  if (firstRow) source.searchParams.set("row", firstRow);
   await sending; // the list depends on those answers
-  const page = await fetchPage(url);
+  const page = await fetchPage(source);
   if (!page || load !== loads) return;
   byId("table-page").replaceWith(page.getElementById("table-page"));
   byId("find").value = page.getElementById("find").value;
-  history.replaceState(null, "", url);
+  listUrl = url;
   restoreEditedRows();
   moveTo(listRows()[0] ?? byId("end"));
 }
@@ -526,7 +550,10 @@ byId("unsaved").addEventListener("click", () => {
   moveTo(rows[(rows.indexOf(current) + 1) % rows.length]);
   if (edited.has(current)) openFields();
 });
+addEventListener("popstate", returnToVisit);
 addEventListener("beforeunload", (event) => (queue.length || listUnsaved().length) && event.preventDefault());
 
 pairLinks(document);
 show(listRows()[0] ?? byId("end"));
+history.scrollRestoration = "manual"; // the row has to be in view
+history.replaceState(describeVisit(), "");
