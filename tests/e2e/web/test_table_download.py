@@ -233,14 +233,16 @@ def test_a_row_names_the_other_files_that_its_answer_changes(
     page.goto(f"{web_project.start_web_ui()}table/{table.name}")
     warning = page.locator("#row-1 .other-files")
     expect(warning).to_be_visible()
-    expect(warning).to_contain_text("in other files: 2 rows in jan.csv. It replaces")
+    expect(warning).to_contain_text(
+        "replaces the answers of the rows with the same text: 2 rows in jan.csv."
+    )
     expect(warning).to_contain_text("add a column that tells them apart")
     expect(page.locator("#row-2 .other-files")).to_have_count(0)
     expect(page.locator("#shared")).to_have_count(0)
 
     page.set_viewport_size({"width": 390, "height": 664})
     page.get_by_role("link", name="jan.csv").click()
-    expect(warning).to_contain_text("in other files: 1 row in feb.csv.")
+    expect(warning).to_contain_text("same text: 1 more in this file, 1 row in feb.csv.")
     page.wait_for_load_state()
     expect(page.locator("#unwritten")).to_be_visible()
     button = page.get_by_role("button", name="billing").bounding_box()

@@ -193,10 +193,9 @@ def _describe_other_files(lists: RowLists, row: DecidedRow) -> str:
     counts = describe_equal_rows(row, lists.other_files)
     if not counts:
         return ""
-    return (
-        f"Your answer also changes the rows with the same text in other files: {counts}. It "
-        "replaces any answer that you gave there."
-    )
+    if equal_rows := lists.copies[row.task] - 1:
+        counts = f"{equal_rows:,} more in this file, {counts}"
+    return f"Your answer also replaces the answers of the rows with the same text: {counts}."
 
 
 def _describe_inputs(store_dir: str, lists: RowLists) -> dict[str, object]:
