@@ -45,6 +45,9 @@ EQUAL_ROWS_DIFFER = (
     "Rows with the same text in the cells that the prompt uses must get the same answer, but their "
     f"labels differ. Give them all the same label, and run the command again. {TO_TELL_ROWS_APART}"
 )
+_TO_ANSWER_EMPTY_ROW = (
+    "Or type the answer into a column of the input, and give that column as `--known`."
+)
 TO_OVERRULE = (
     "To set the row's answer yourself, run `waggle approve ID --text ANSWER`, where ID is in the "
     "row's answer_task column."
@@ -219,7 +222,10 @@ def sort_labels(space: LocalSpace, plan: TablePlan, labels: Iterable[RowLabel]) 
         decisions = read_decisions(space, step) if step else RowDecisions()
         if not step:
             for other in equal:
-                result.refuse(other, listing.rows[other.row].problem)
+                reason = listing.rows[other.row].problem
+                if not plan.table.rows[other.row].problem:  # it is only empty
+                    reason += f" {_TO_ANSWER_EMPTY_ROW}"
+                result.refuse(other, reason)
         elif any(encode_json(other.value) != answer for other in equal):
             for other in equal:
                 result.refuse(other, EQUAL_ROWS_DIFFER)
