@@ -16,19 +16,17 @@ from xml.sax.saxutils import escape
 from waggle.agents.tables.input_rows import UnreadableRowsError, format_cell
 from waggle.agents.tables.workbooks import package
 from waggle.agents.tables.workbooks.addresses import COLUMNS_MAX, Area, name_column
-from waggle.agents.tables.workbooks.cell_text import DIGITS_MAX, count_days, escape_string
+from waggle.agents.tables.workbooks.cell_text import DIGITS_MAX, escape_string
 from waggle.agents.tables.workbooks.origin import SheetOrigin
 from waggle.agents.tables.workbooks.package import XmlEdit
 from waggle.agents.tables.workbooks.ranges import RangeEditor
 from waggle.agents.tables.workbooks.sheet_table import quote_sheet, translate_read_errors
 from waggle.agents.tables.workbooks.sheets import SheetRow
-from waggle.base.utils.grouping import group_by
 from waggle.base.utils.text import sanitize_line
 
 CELL_CHARS_MAX = 32_767
 """Excel takes a workbook with a longer text for damaged."""
 COLUMN_WIDTH_CHARS = 18
-_BUILT_IN_FORMAT_ID_MAX = 163
 _PLAIN_NUMBER = re.compile(rf"-?[0-9.]{{1,{DIGITS_MAX}}}")
 _SPANS = re.compile(rb"""\sspans\s*=\s*["'][^"']*["']""")
 _STYLE = re.compile(rb"""<[^>]*?\ss\s*=\s*["']([0-9]+)""")
@@ -48,7 +46,6 @@ class AnswerCopy:
         self._renamed = renamed
         self._columns = range(origin.last_column + 1, origin.last_column + 1 + len(names))
         self._xml = origin.book.package.read(self._tab.part)
-        self._date_style = 0
         self.warnings: list[str] = []
         self._require_room()
         with translate_read_errors(origin.file_name, self._tab):
@@ -115,45 +112,8 @@ class AnswerCopy:
         edits: dict[str, Iterable[XmlEdit]] = {
             part: sorted(own) for part, own in self._edits.items()
         }
-        lines = list(lines)
-        if any(self._count_days(value) for line in lines for value in line):
-            with translate_read_errors(self._origin.file_name, self._tab):
-                edits |= self._add_date_style()
         edits[self._tab.part] = heapq.merge(edits[self._tab.part], self._edit_rows(lines))
         return self._origin.book.package.copy(edits)
-
-    # --- dates -----------------------------------------------------------------------------------
-
-    def _count_days(self, value: object) -> int | None:
-        return count_days(value, counts_from_1904=self._origin.book.counts_from_1904)
-
-    def _add_date_style(self) -> dict[str, list[XmlEdit]]:
-        """Return the edits that add a style for dates. Without a list of styles, they stay text."""
-        book = self._origin.book
-        part = next(iter(book.package.find_links(book.part, "styles").values()), "")
-        elements = book.package.list_elements(part) if part else []
-        children = group_by(elements, lambda element: element.parent)
-        if "cellXfs" not in children:
-            return {}
-        xml = book.package.read(part)
-        lists = {element.name: element for element in children[elements[0].name]}
-        prefix = lists["cellXfs"].prefix
-        ids = [int(item.attributes.get("numFmtId", 0)) for item in elements]
-        format_id = max(_BUILT_IN_FORMAT_ID_MAX, *ids) + 1
-        # The built-in format follows the locale, so a sheet saved as CSV would seem edited.
-        code = {"numFmtId": format_id, "formatCode": r"yyyy\-mm\-dd"}
-        new_format = package.format_tag(f"{prefix}numFmt", code)
-        if "numFmts" in lists:
-            count = len(children.get("numFmts", ())) + 1
-            format_edit = package.append_child(xml, lists["numFmts"], new_format, count)
-        else:
-            tag = f"{prefix}numFmts".encode()
-            start = elements[1].start  # the formats have to be the first list
-            format_edit = XmlEdit(start, start, b'<%s count="1">%s</%s>' % (tag, new_format, tag))
-        self._date_style = len(children["cellXfs"])
-        style = package.format_tag(f"{prefix}xf", {"numFmtId": format_id, "applyNumberFormat": 1})
-        style_edit = package.append_child(xml, lists["cellXfs"], style, self._date_style + 1)
-        return {part: sorted([format_edit, style_edit])}
 
     # --- cells -----------------------------------------------------------------------------------
 
@@ -191,8 +151,6 @@ class AnswerCopy:
             rest = f' t="b"><{prefix}v>{int(value)}</{prefix}v>'
         elif isinstance(value, int | float | Decimal) and _PLAIN_NUMBER.fullmatch(text):
             rest = f"><{prefix}v>{text}</{prefix}v>"  # the cell's style might make it a date
-        elif self._date_style and (days := self._count_days(value)):
-            rest = f' s="{self._date_style}"><{prefix}v>{days}</{prefix}v>'
         else:
             # An inline string is never a formula, whatever it starts with.
             content = escape(escape_string(self._fit_text(text)))

@@ -23,7 +23,6 @@ _EPOCH_1900 = datetime(1899, 12, 30)  # noqa: DTZ001 - a workbook has no time zo
 _EPOCH_1904 = datetime(1904, 1, 1)  # noqa: DTZ001
 _FALSE_LEAP_DAY = 60
 """Excel counts 29 February 1900, which did not exist."""
-_ISO_DATE = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _LITERALS = re.compile(r'"[^"]*"|[\\_*].|\[(?![hms]+\])[^]]*\]|general')
 _ESCAPED = re.compile("_x([0-9A-Fa-f]{4})_")
 _NEEDS_ESCAPE = re.compile("[\0-\x08\x0b-\x1f\ud800-\udfff\ufffe\uffff]|_(?=x[0-9A-Fa-f]{4}_)")
@@ -103,19 +102,6 @@ def _format_date(days: float, *, counts_from_1904: bool) -> str:
     if days < 1:
         return moment.time().isoformat()
     return format_iso_date(moment.isoformat())
-
-
-def count_days(value: object, *, counts_from_1904: bool) -> int | None:
-    """Return the number for a date cell that reads back as `value`, or None if there is none."""
-    if not (isinstance(value, str) and _ISO_DATE.fullmatch(value)):
-        return None
-    epoch = _EPOCH_1904 if counts_from_1904 else _EPOCH_1900
-    try:
-        days = (datetime.fromisoformat(value) - epoch).days
-    except ValueError:  # no calendar has that day
-        return None
-    # Programs disagree about the earlier days.
-    return days if _FALSE_LEAP_DAY < days < _DAYS_MAX else None
 
 
 def format_iso_date(value: str) -> str:

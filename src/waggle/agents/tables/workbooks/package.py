@@ -202,15 +202,6 @@ def set_attributes(xml: bytes, element: Element, **values: object) -> XmlEdit:
     return XmlEdit(element.start, match.end(), tag)
 
 
-def append_child(xml: bytes, element: Element, child: bytes, count: int) -> XmlEdit:
-    """Return the edit of `xml` that adds `child` to the list `element`, which then has `count`."""
-    match = match_start_tag(xml, element.start)
-    children = b"" if match[1] else xml[match.end() : element.end]
-    start_tag = format_tag(element.tag, {**element.attributes, "count": count}, is_empty=False)
-    end_tag = encode_xml(f"</{element.tag}>")
-    return replace_element(xml, element, start_tag + children + child + end_tag)
-
-
 def replace_element(xml: bytes, element: Element, data: bytes) -> XmlEdit:
     """Return the edit of `xml` that puts `data` in the place of the whole `element`."""
     match = match_start_tag(xml, element.start)

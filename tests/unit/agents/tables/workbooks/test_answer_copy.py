@@ -2,7 +2,6 @@
 
 import io
 import re
-from datetime import date
 
 import openpyxl
 import pytest
@@ -47,22 +46,6 @@ def test_an_answer_keeps_its_type_and_is_never_a_formula():
     assert [(cell.value, cell.data_type) for cell in cells] == list(
         zip(values, "ssnb", strict=True)
     )
-
-
-@pytest.mark.parametrize(("code", "date_1904"), [("General", False), ("d.m.yyyy", True)])
-def test_a_date_is_a_date_cell_that_reads_back(code, date_1904):
-    def fill(book, sheet):
-        samples.write_rows(sheet, [["text", "n"], *TICKETS])
-        sheet.write("B2", 45_000, book.add_format({"num_format": code}))
-
-    original = build_workbook(fill, date_1904=date_1904)
-    values = ["2027-02-01", "2027-02-30", "1899-01-01", "20270201"]
-    copy = label_workbook("in.xlsx", original, values).data
-    cells = read_cells(copy, "Data")
-    assert cells[2, 2] == read_cells(original, "Data")[2, 2]
-    assert cells[2, 3].date() == date(2027, 2, 1)
-    assert [cells[row, 3] for row in (3, 4, 5)] == values[1:]
-    assert [row.cells[2] for row in parse_file("out.xlsx", copy, ["answer"]).rows] == values
 
 
 @given(st.lists(st.text(min_size=1).filter(str.strip), min_size=4, max_size=4))
