@@ -123,6 +123,16 @@ def test_a_pending_revert_and_a_pause_hold_it(team):
     assert list_deployed_files(team) == [[]]
 
 
+@pytest.mark.usefixtures("without_remote")
+def test_a_denial_stands_while_a_revert_is_pending(team):
+    bad = land_task(team, "bad")
+    offer(team, settings="")
+    add_effect(team)
+    team.json("effects", "approve", serve(team)[0]["request"], "--refuse")
+    team.json("reject", bad, "--reason", "no")
+    assert serve(team)[0]["state"] == "refused"
+
+
 @pytest.mark.parametrize("names_result", [True, False])
 @pytest.mark.usefixtures("without_remote")
 def test_a_change_that_is_only_marked_done_has_not_landed(team, names_result):
