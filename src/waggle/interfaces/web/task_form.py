@@ -6,6 +6,7 @@ A browser sends every field, so an old page would otherwise undo the edits made 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import cast
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -13,6 +14,7 @@ from msgspec.structs import replace
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.prompts import load_full_prompt
 from waggle.core.state.tasks import Task, find_task
+from waggle.interfaces.commands.tasks.edit import EditRequest
 from waggle.interfaces.web.shown import build_changed_error, digest_subject
 
 
@@ -53,7 +55,21 @@ def keep_edited_fields(
             raise build_changed_error("task edit", f": its {name} was edited elsewhere")
         elif name == "prompt" and not typed:
             request = replace(request, prompt="")  # any other empty field means "not given"
-    return request
+    return _copy_title_into_prompt(space, task, cast("EditRequest", request))
+
+
+def _copy_title_into_prompt(space: LocalSpace, task: Task, request: EditRequest) -> EditRequest:
+    """Return `request` with its new title in a prompt that begins with the old one.
+
+    "Add a task" writes such a prompt, and agents get only that.
+    """
+    if not request.title:
+        return request
+    prompt = load_full_prompt(space, task) if request.prompt is None else request.prompt
+    first_line, separator, details = prompt.partition("\n\n")
+    if not separator or first_line != task.body.title:
+        return request
+    return replace(request, prompt=request.title + separator + details)
 
 
 def _digest_field(name: str, value: str) -> str:
