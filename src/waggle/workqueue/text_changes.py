@@ -14,9 +14,7 @@ from waggle.core.state import claims
 from waggle.core.state.fields import get_task_state_candidate
 from waggle.core.state.tasks import Task, find_task, read_task_fields
 from waggle.core.votes import candidates
-from waggle.core.winners.chosen_answers import (
-    find_outdated_candidates,
-)
+from waggle.core.winners.chosen_answers import AnswerReader, find_outdated_candidates
 from waggle.core.winners.representatives import find_landed_candidate
 
 
@@ -32,6 +30,18 @@ def require_open_task(space: LocalSpace, task: Task) -> None:
             f"{'has landed' if landed else 'is closed'} and no agent will work on it again",
             "To request the change in a new task, run `waggle task add TITLE`.",
         )
+
+
+def list_candidates_outlasting_notes(space: LocalSpace, task: Task) -> list[str]:
+    """Return the changes for `task` that a new note does not make out of date.
+
+    They were published by hand, or by a version that did not record the task's text.
+    """
+    view = space.read_snapshot()
+    hashes = candidates.read_text_hashes(view.db, task.id)
+    under_any_note = {None, AnswerReader(space).read_text_version(task).hash_without_note()}
+    changes = candidates.list_landable(view, [task.id])
+    return [change.id for change in changes if hashes.get(change.id) in under_any_note]
 
 
 def explain_text_change(space: LocalSpace, task: Task, holders: Sequence[claims.Claim]) -> str:

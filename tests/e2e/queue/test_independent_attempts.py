@@ -123,5 +123,8 @@ def test_combined_attempts_do_not_carry_the_change_of_another_task(team):
     assert combined not in [change["result"] for change in team.json("next")["results"]]
     team.json("task", "edit", other, "--state=dropped")
     team.json("approve", combined)
+    team.json("task", "edit", task, "--note=Be brief.")
+    assert team.json("next")["results"] == []
+    team.json("task", "edit", task, "--keep")
     team.json("land")
     assert team.list_changes() == {"ann", "bob"}

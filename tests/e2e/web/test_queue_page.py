@@ -7,7 +7,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Locator, Page, expect
 from tests.support.attention import open_context
 from tests.support.race.workspace import wait_until
-from tests.support.web.fixtures import WAIT_TIMEOUT_MS, WebProject, expect_action_result
+from tests.support.web.fixtures import PASSPHRASE, WAIT_TIMEOUT_MS, WebProject, expect_action_result
 from tests.support.web.inbox import unfold_rest
 from tests.support.web.public import find_form, list_forms, start_signed_in
 from tests.support.web.sheets import confirm_sheet, open_sheet, submit_sheet
@@ -220,10 +220,30 @@ def test_a_reverted_task_can_be_dropped_and_a_failing_revert_is_named(
     assert "The tests fail after the revert" in html
     (item,) = web_project.json("status")["attention"]
     assert "The tests fail after the revert" in item["cause"]
+    assert "test -e ant.txt" in item["cause"]
     assert "no longer dropped" in client.submit_form(
         web_project, "approve", find_form(html, "approve")
     )
     assert web_project.json("task", "show", ant)["task"]["stage"] == "landed"
+
+
+def test_a_change_that_no_note_holds_back_is_rejected(web_project: WebProject, page: Page) -> None:
+    task = add_task(web_project, "ant")
+    run_worker(web_project)
+    link = web_project.start_web_ui()
+    web_project.write({"ant.txt": "by hand"})
+    by_hand = web_project.json("publish", task)["candidate"]["id"]
+    web_project.submit_form("approve", of=by_hand, passphrase=PASSPHRASE)
+    page.goto(f"{link}next")
+    card = find_card(page, "write ant")
+    expect(card).not_to_contain_text("Ask for changes")
+    binding = card.locator("[name=change]").first.input_value()
+    assert "would not keep" in web_project.submit_form(
+        "task edit", task=task, change=binding, note="add the word red"
+    )
+    confirm_sheet(card, "Reject", "It is too short.")
+    expect_action_result(page, "Rejected")
+    assert by_hand not in [change["result"] for change in web_project.json("next")["results"]]
 
 
 def test_undo_and_revert_are_offered_for_a_day(

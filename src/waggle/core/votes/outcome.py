@@ -52,7 +52,7 @@ REJECTED = "rejected"
 NEXT_REJECTED = "left"
 ON_BRANCH = "branch"
 LISTED_NAMES_MAX = 6
-_IN_MERGE_QUEUE = "it is already in the merge queue, where other changes may build on it"
+_IN_MERGE_QUEUE = "the merge queue has already picked it, and other changes may build on it"
 _ON_BRANCH_REASON = f"ranks first because {_IN_MERGE_QUEUE}"
 _DECIDED_REASON = "the voters that the task names have approved it"
 _TRUST_REASON = "the next candidate is from a device that this device does not trust"
@@ -506,7 +506,7 @@ def _explain_why_no_winner(places: Sequence[Place]) -> str:
 _UNCONTESTED_SENTENCES = {
     "only": "The only candidate is {name}'s: {tests}",
     NEXT_REJECTED: "The only candidate that was not rejected is {name}'s: {tests}",
-    ON_BRANCH: "{name}'s candidate ranks first because it is already in the merge queue: {tests}",
+    ON_BRANCH: "{name}'s candidate ranks first because the merge queue has picked it: {tests}",
 }
 
 

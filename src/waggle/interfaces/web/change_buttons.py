@@ -6,7 +6,7 @@ Each form has the field `change`, which names the task and says what the page kn
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, cast
 
 from msgspec import Struct
@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from waggle.agents.records.runs import list_race_tasks
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import quote_title
+from waggle.base.utils.text import quote_title, shorten_id
 from waggle.core.state.fields import is_bookkeeping
 from waggle.core.state.prompts import load_trusted_note
 from waggle.core.state.task_entries import State
@@ -28,6 +28,7 @@ from waggle.interfaces.commands.tasks.edit import EditRequest
 from waggle.interfaces.web.result_lines import list_result_lines
 from waggle.interfaces.web.shown import build_changed_error, digest_subject
 from waggle.workqueue.integration.task_targets import find_task_target
+from waggle.workqueue.text_changes import list_candidates_outlasting_notes
 
 if TYPE_CHECKING:
     import sqlite3
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from waggle.core.log.space import LocalSpace
     from waggle.interfaces.commands.context import Context
     from waggle.interfaces.commands.results.approve import Rejected
+    from waggle.workqueue.scheduling.snapshot import Snapshot
 
 CHANGE_FIELD = "change"
 DROP_FIELD = "also_drop"
@@ -54,6 +56,8 @@ class ChangeButtons(Struct, frozen=True, kw_only=True):
     """The task's note, which a request for changes is added to."""
     dependents: Sequence[str]
     """The titles of the tasks that cannot land without it."""
+    outlasting: Collection[str]
+    """The candidates that a note would not hold back, and that have to be rejected instead."""
 
 
 def read_change_buttons(space: LocalSpace, task_id: str) -> ChangeButtons:
@@ -71,6 +75,7 @@ def read_change_buttons(space: LocalSpace, task_id: str) -> ChangeButtons:
         binding=_SEPARATOR.join([task.id, _digest_task(db, task.id)]),
         note=load_trusted_note(space, task),
         dependents=list(dict.fromkeys(titles)),
+        outlasting=list_candidates_outlasting_notes(space, task),
     )
 
 
@@ -79,7 +84,9 @@ def bind_change_request(
 ) -> Struct:
     """Return the `request` to run for a button. Raise `busy` if its page is out of date."""
     task = _find_bound_task(context, fields)
-    _require_shown_place(context, command, task)
+    # Only the branch itself shows a landing that the log of this device does not have yet.
+    snapshot = rebuild_queue_snapshot(context, find_task_target(context.space, task.id), [task.id])
+    _require_shown_place(snapshot, command, task)
     db = context.space.refresh_view()
     if fields[CHANGE_FIELD][0] != _SEPARATOR.join([task.id, _digest_task(db, task.id)]):
         title = quote_title(task.body.title)
@@ -89,6 +96,7 @@ def bind_change_request(
         return request
     request = replace(request, supersedes=_list_edit_ids(db, task.id))
     if "note" in fields:
+        _require_effective_note(context.space, snapshot, task)
         earlier = load_trusted_note(context.space, task)
         request = replace(request, note=extend_note(earlier, fields["note"][0]))
     return request
@@ -151,10 +159,8 @@ def _find_bound_task(context: Context, fields: Mapping[str, Sequence[str]]) -> T
     return context.resolve_task(task)
 
 
-def _require_shown_place(context: Context, command: str, task: Task) -> None:
+def _require_shown_place(snapshot: Snapshot, command: str, task: Task) -> None:
     """Raise `busy` if a landing has made `command` come too late for the change of `task`."""
-    # Only the branch itself shows a landing that the log of this device does not have yet.
-    snapshot = rebuild_queue_snapshot(context, find_task_target(context.space, task.id), [task.id])
     branch, onto = snapshot.branch, snapshot.target.name
     own = [item for item in snapshot.queue.candidates.values() if item.task == task.id]
     title = quote_title(task.body.title)
@@ -171,6 +177,19 @@ def _require_shown_place(context: Context, command: str, task: Task) -> None:
         raise build_changed_error(
             "change", f". The revert of {title} has landed, or was taken back"
         )
+
+
+def _require_effective_note(space: LocalSpace, snapshot: Snapshot, task: Task) -> None:
+    """Raise `not_allowed` if a change for `task` could land in spite of a new note."""
+    for name in list_candidates_outlasting_notes(space, task):
+        candidate = snapshot.queue.candidates.get(name)
+        if candidate and candidate.is_acceptable and not candidate.is_outdated:
+            raise WaggleError(
+                "not_allowed",
+                f"nothing was done, because a note would not keep candidate {shorten_id(name)} of "
+                f"{quote_title(task.body.title)} from landing",
+                "Reject that candidate on the task's page, and give your request as the reason.",
+            )
 
 
 def extend_note(earlier: str, typed: str) -> str:

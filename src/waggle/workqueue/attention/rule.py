@@ -34,7 +34,6 @@ from waggle.workqueue.attention.items import (
     build_item_id,
 )
 from waggle.workqueue.attention.next_actors import list_idle_tasks
-from waggle.workqueue.attention.summary_shapes import QueueSummary
 from waggle.workqueue.attention.task_items import add_landing_changes, iter_task_items
 from waggle.workqueue.attention.worker_states import iter_lost_worker_items
 from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
@@ -118,7 +117,7 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         is_landed_by_worker = any(
             note.plans.lands and note.branch == queue.onto for note in facts.workers
         )
-        if obstacle := _explain_blocked_landing(queue):
+        if obstacle := queue.stuck or queue.revert_failure:
             retry = replace(
                 land, label="Try again", outcome="land the changes once you have fixed this problem"
             )
@@ -132,16 +131,6 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             item = build_item("landing", queue.onto, title, Reason(cause, (land,)))
             item = add_landing_changes(item, queue)
             yield replace(item, blocks=len(waiting), since_ms=_find_earliest_ms(facts, to_land))
-
-
-def _explain_blocked_landing(queue: QueueSummary) -> str:
-    """Return what keeps all of `queue` from landing until a person acts, or ""."""
-    if queue.is_revert_failing and not queue.stuck:
-        return (
-            "The tests fail after the revert of a rejected change, and no worker will repair that. "
-            "Keep that change by approving it, or also reject the change that needs it."
-        )
-    return queue.stuck
 
 
 def _has_no_other_obstacle(effect: EffectTask, facts: AttentionFacts) -> bool:

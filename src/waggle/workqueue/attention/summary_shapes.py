@@ -102,8 +102,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """The queue's tasks without those of races, counted by the state that every view shows."""
     skipped_tests: SkippedTests | None = None
     """The tests that were skipped when the branch passed."""
-    is_revert_failing: bool = False
-    """Whether nothing can land, because the tests fail after the revert of a rejected change."""
+    revert_failure: str = ""
+    """Why nothing can land, if the tests fail after the revert of a rejected change."""
 
 
 Morning = QueueSummary  # the released name

@@ -17,6 +17,7 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
 from waggle.core.votes.warning_list import list_omissions, read_flags
 from waggle.core.winners import leaderboard
+from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.publishing import Claims
 from waggle.isolation.merge.tree_diff import FileEntry
 from waggle.isolation.merge.tree_merge import (
@@ -109,6 +110,8 @@ def publish_merge(
         claims=combine_reports(space, claims, [part.id for part in parts]),
         flags=list(dict.fromkeys(list_omissions(flags))),
         key=key,
+        # Unlike a change that is published by hand, it is out of date after a note, like its parts.
+        text_hash=AnswerReader(space).read_text_version(task).hash_with_note(),
         worker_report=_build_base_report(task, parts[0]),
     )
     if written is None:

@@ -456,6 +456,8 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """How many tests ran on each passing tree, by device."""
     excused: Mapping[str, tuple[str, ...]] = {}
     """The tests that fail on each passing tree, as they do on the target."""
+    failed_tests: Mapping[str, tuple[str, ...]] = {}
+    """The tests that failed in the last failing run on each tree."""
     skipped_tests: Mapping[str, SkippedTests] = {}
     """The tests that were skipped on each passing tree that has any."""
     shortfalls: Mapping[str, str] = {}

@@ -44,6 +44,10 @@ _FIND_CULPRIT_HINT = (
     "To find the change that is at fault, run `waggle work`. If you know which one it is, leave "
     "it out with `waggle reject ID`."
 )
+_KEEP_OR_CORRECT_HINT = (
+    "The revert of a rejected change fails the tests by itself. Keep that change by approving it, "
+    "or else revert or correct what needs it."
+)
 
 RunTests = Callable[[WorkSettings, BranchPrefix], TreeCheck]
 """Tests the tip of some commits with the given settings, and logs the run."""
@@ -84,7 +88,8 @@ def take_tested_snapshot(
     prefix = snapshot.get_prefix(len(snapshot.branch.commits))
     if not (settings.branch_tests or prefix.due_goals):
         return snapshot
-    _require_tests_passed(run_tests(settings, prefix))
+    next_step = _KEEP_OR_CORRECT_HINT if snapshot.revert_failure else _FIND_CULPRIT_HINT
+    _require_tests_passed(run_tests(settings, prefix), next_step)
     # A passing run is not enough: the snapshot also compares the number of tests.
     sync()
     fresh = refresh()
@@ -221,13 +226,13 @@ def count_awaiting_review(snapshot: Snapshot, included: Sequence[str] = ()) -> i
     )
 
 
-def _require_tests_passed(check: TreeCheck) -> None:
+def _require_tests_passed(check: TreeCheck, next_step: str = _FIND_CULPRIT_HINT) -> None:
     if check.exit:
         raise WaggleError(
             "failed",
             "nothing landed, because the changes do not pass the tests when they are merged. "
             f"{describe_failing_tests(check.failing)} Your branch was not changed",
-            _FIND_CULPRIT_HINT,
+            next_step,
         )
 
 

@@ -17,6 +17,7 @@ from waggle.core.state.task_lists import add_all_dependents
 from waggle.core.task_actions import TaskNotice
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.skipped_tests import SkippedTests
+from waggle.core.votes.stored_reasons import describe_failing_tests
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.isolation.worktree import commits
 from waggle.workqueue.integration import refs
@@ -173,12 +174,20 @@ class Snapshot(Struct, frozen=True, kw_only=True):
         return self.trees[-1] in self.queue.passing
 
     @property
-    def has_failing_revert(self) -> bool:
-        """Whether the tip fails the tests, and so does the revert with which the branch starts."""
+    def revert_failure(self) -> str:
+        """What to say if the tip fails the tests, and so does the revert that starts the branch."""
         commits, failing = self.branch.commits, self.queue.failing
         if not commits or commits[0].candidate is not None:
-            return False
-        return self.trees[1] in failing and self.trees[-1] in failing
+            return ""
+        if self.trees[1] not in failing or self.trees[-1] not in failing:
+            return ""
+        names = self.queue.failed_tests.get(self.trees[1], ())
+        return join_sentences(
+            "The tests fail after the revert of a rejected change, and no worker will repair that.",
+            describe_failing_tests(names) if names else "",
+            f"Something on {self.target.name} may still need that change. Keep the change by "
+            f"approving it, or else revert or correct on {self.target.name} what needs it.",
+        )
 
     @property
     def skipped_tests(self) -> SkippedTests | None:
@@ -376,7 +385,7 @@ def build_status(
         excluded=snapshot.review_branch.excluded,
         stuck=branch.blocked_reason,
         reverting=tuple(item for item in branch.reverted if item not in branch.candidates),
-        is_revert_failing=snapshot.for_landing().has_failing_revert,
+        revert_failure=snapshot.for_landing().revert_failure,
         already_failing=snapshot.already_failing,
         skipped_tests=snapshot.skipped_tests,
         tested_on=snapshot.queue.passed_on.get(snapshot.trees[-1], ()),

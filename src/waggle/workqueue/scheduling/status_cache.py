@@ -103,8 +103,8 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     """What lands without a pull request, if `results` has tasks from a forge."""
     reverting: tuple[str, ...] = ()
     """The landed candidates that the next landing reverts."""
-    is_revert_failing: bool = False
-    """Whether nothing can land, because the tests fail after that revert."""
+    revert_failure: str = ""
+    """Why nothing can land, if the tests fail after that revert."""
 
     @property
     def landing_results(self) -> tuple[str, ...]:

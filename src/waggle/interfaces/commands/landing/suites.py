@@ -81,7 +81,8 @@ def run_and_record_tests(
     async def test_tip() -> TreeCheck:
         tests = await build_tests_and_run_baseline(context, work_settings, prefix.onto, "land")
         changes = format_count(len(prefix.candidates), "change")
-        context.emit("testing", f"the merged result of {changes}, before landing")
+        subject = f"the merged result of {changes}" if prefix.candidates else "the revert"
+        context.emit("testing", f"{subject}, before landing")
         check = await tests.run_on_branch(prefix)
         context.space.append(Draft(body=check), context.agent)
         if not check.exit:

@@ -104,7 +104,7 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
         tested=cached.tested,
         tests_fail=cached.tests_fail,
         stuck=cached.stuck,
-        is_revert_failing=cached.is_revert_failing,
+        revert_failure=cached.revert_failure,
         stopped=select_by_state("stopped"),
         attempting=[
             WaitingTask(task=task, title=titles.get(task, ""), why=item.progress)
