@@ -159,6 +159,7 @@ def test_typed_answers_untrusted_text_and_errors_at_their_rows(
     assert "row 2" in web_project.submit_form("approve", passphrase=PASSPHRASE, **elsewhere)
     press_keys(page, "a")
     expect(page.locator("#last")).to_have_text("Row 2: not saved")
+    expect(page.locator("#row-2 .pill")).to_have_text("approved")
 
     lost: list[Route] = []
 
@@ -177,14 +178,17 @@ def test_typed_answers_untrusted_text_and_errors_at_their_rows(
     expect(page.locator("#row-4")).to_contain_text("secret")
     assert secret not in page.content()
     page.locator("#unsaved").click()
-    expect(page.get_by_role("alert")).to_contain_text("It was decided elsewhere")
+    expect(page.get_by_role("alert")).to_contain_text("It now has the answer “legal”")
+    expect(page.locator("#unsaved")).to_have_text("1 not saved: show")
+    press_keys(page, "1")
+    expect(page.locator("#last")).to_have_text("Row 2: billing")
     page.locator("#unsaved").click()
     expect(page.get_by_role("alert")).to_contain_text("The server did not confirm this")
     expect_accessible(page)
     press_keys(page, "a")
     expect(page.locator("#last")).to_have_text("Row 3: billing")
     approved = map_approved_values(decide_table(web_project, texts, None))
-    assert approved == {1: f"a jk 2 {MARKUP}", 2: "legal", 3: "billing"}
+    assert approved == {1: f"a jk 2 {MARKUP}", 2: "billing", 3: "billing"}
     assert web_project.get("table/table-000000000000").status == 404
 
     expect(page.locator("#live")).to_be_hidden()
@@ -277,6 +281,7 @@ def test_a_refused_answer_keeps_its_field_and_is_not_forgotten(
     assert read_approved().keys() == {1, 2}
     page.set_viewport_size({"width": PHONE_WIDTH_PX, "height": 664})
     expect(page.locator("#row-3 .choice").first).to_be_in_viewport(ratio=1)
+    expect(page.locator("#row-3 .takes + tr")).to_contain_text("due (differs)")
 
 
 def test_a_correction_that_is_only_typed_is_kept_and_warned_about(
@@ -309,15 +314,36 @@ def test_answers_with_votes_are_in_view_among_many_and_keep_their_digits(
     web_project: WebProject, page: Page
 ) -> None:
     teams = [*(f"team {number}" for number in range(1, 9)), "sales", "legal", "other", "billing"]
-    table = decide_table(web_project, list_tickets(2), {"enum": teams})
+    prompt = "Which team? Text: {{text}}"
+    table = decide_table(web_project, list_tickets(4), {"enum": teams}, prompt=prompt)
     page.set_viewport_size({"width": 1366, "height": 680})
     page.goto(f"{web_project.start_web_ui()}table/{table.name}")
-    expect(page.locator("#row-1 .leading-key")).to_have_text("a takes billing")
+    expect(page.locator("#row-1 h3")).to_have_text("Which team?")
+    expect(page.locator("#row-1 .leading-key")).to_contain_text("billing, whose model was asked")
+    expect(page.locator("#row-1 .leading")).to_have_count(0)
+    expect(page.locator("#row-1 .choice")).to_have_count(len(teams))
+    expect(page.locator("#row-1 .key-note")).to_be_in_viewport(ratio=1)
     expect(page.get_by_role("button", name="billing")).to_be_in_viewport(ratio=1)
     expect(page.get_by_role("button", name="sales")).to_be_in_viewport(ratio=1)
     press_keys(page, "2")
     enter_passphrase(page, PASSPHRASE)
     expect(page.locator("#last")).to_have_text("Row 1: team 2")
+    page.keyboard.press("0")
+    expect(page.locator("#last")).to_contain_text("The key 0 does nothing")
+    page.keyboard.type("tle\n")
+    expect(page.locator("#last")).to_have_text("Row 2: legal")
+
+    page.route("**/do/approve", lambda route: route.abort())
+    press_keys(page, "a")
+    expect(page.locator("#row-4")).to_contain_text("takes no new answer")
+    page.keyboard.press("a")
+    expect(page.locator("#last")).to_have_text("Row 4: That answer was not taken.")
+    page.unroute("**/do/approve")
+    page.locator("#unsaved").click()
+    press_keys(page, "a")
+    expect_row(page, 4)
+    press_keys(page, "a")
+    expect(page.locator("#last")).to_have_text("Row 4: billing")
 
 
 def test_random_checks_follow_the_open_rows_and_bound_the_wrong_ones(

@@ -40,7 +40,6 @@ _SUBJECTS = {
     "land": "the merge queue",
     "question": "the tie-break",
     "resume": "the pause",
-    "row": "this row",
     "stop": "this goal",
     "task edit": "this task",
 }
@@ -90,7 +89,11 @@ def require_shown_row(space: LocalSpace, task: str, fields: Mapping[str, Sequenc
     """Raise `busy` unless the row `task` is as shown, or an old page could undo a decision."""
     shown = fields.get("shown", [""])[0]
     if shown and digest_row(space, task) != shown:
-        raise build_changed_error("row", ". It was decided elsewhere, or its text was edited")
+        raise WaggleError(
+            "busy",
+            "your answer was not saved, because the row has changed since the page showed it",
+            "Load the row again to see it as it is now.",
+        )
 
 
 def list_answerable_questions(space: LocalSpace, task: str) -> list[AgentQuestion]:

@@ -12,10 +12,11 @@ from waggle.agents.tables.track_record import rank_by_backers
 from waggle.base.utils.text import format_count, join_sentences
 from waggle.core.votes.conclusions import normalize_value
 from waggle.core.votes.json_values import encode_json, format_json
-from waggle.core.votes.typed_answers import list_allowed_values
+from waggle.core.votes.typed_answers import list_allowed_values, list_typed_choices
 
 DIGIT_KEYS = 9
-"""A value that nobody gave gets a button only while a digit is left for it."""
+BUTTONS_MAX = 24
+"""If a schema allows more values, only those with a digit or a vote get a button."""
 PART_DEPTH_MAX = 16
 """A model can nest an answer more deeply than Python can recurse."""
 
@@ -33,6 +34,8 @@ class AnswerButton(Struct, frozen=True, kw_only=True):
     """Who has given it, and how confidently."""
     explanation: str = ""
     is_leading: bool = False
+    is_tied: bool = False
+    """Whether it leads only because its model was asked first."""
 
 
 class GridLine(Struct, frozen=True):
@@ -89,7 +92,7 @@ def summarize_answer(value: object) -> str:
 def list_choices(
     row: DecidedRow, schema: str, agents: Sequence[str] = ()
 ) -> tuple[list[AnswerButton], list[str]]:
-    """Return the buttons of `row`, and the labels of the allowed values that have none.
+    """Return the buttons of `row`, and all allowed values if there are too few digits for them.
 
     The first allowed values come first on every row, so that a digit always means the same one.
     Other answers are ordered by their votes and their `agents`, which an approval does not change.
@@ -103,14 +106,13 @@ def list_choices(
     texts = [encode_json(answer.value) for answer in answers]
     allowed = {encode_json(value): value for value in list_allowed_values(schema)}
     choices = []
-    suggestions = []
-    for position, (text, value) in enumerate(allowed.items()):
-        if position < DIGIT_KEYS and text in texts:
+    button_count = len(allowed) if len(allowed) <= BUTTONS_MAX else DIGIT_KEYS
+    for text, value in list(allowed.items())[:button_count]:
+        if text in texts:
             choices.append(given[texts.index(text)])
-        elif position < DIGIT_KEYS:
+        else:
             choices.append(AnswerButton(value=value, text=text))
-        elif text not in texts:
-            suggestions.append(format_value(value))
+    suggestions = list_typed_choices(schema) if len(allowed) > DIGIT_KEYS else []
     placed = {choice.candidate for choice in choices}
     return choices + [button for button in given if button.candidate not in placed], suggestions
 
@@ -123,7 +125,13 @@ def _build_button(answer: RowAnswer, row: DecidedRow) -> AnswerButton:
         support=_describe_support(answer),
         explanation=answer.explanation,
         is_leading=answer is row.answers[0],
+        is_tied=answer is row.answers[0] and _is_tied(row),
     )
+
+
+def _is_tied(row: DecidedRow) -> bool:
+    votes = [len(answer.agents) for answer in row.answers if answer.agents]
+    return row.status == "open" and votes.count(max(votes, default=0)) > 1
 
 
 def _describe_support(answer: RowAnswer) -> str:
@@ -175,10 +183,8 @@ def explain_doubt(row: DecidedRow) -> str:
 def _explain_vote(row: DecidedRow) -> str:
     votes = [len(answer.agents) for answer in row.answers if answer.agents]
     if len(votes) > 1:
-        text = f"The models disagree, {' to '.join(map(str, votes))}."
-        if row.status == "open" and votes.count(max(votes)) > 1:
-            text += " In a tie, the model that is asked first leads."
-        return text
+        count = " to ".join(map(str, votes))
+        return f"The vote is tied, {count}." if _is_tied(row) else f"The models disagree, {count}."
     if row.votes < row.samples:
         return f"Only {row.votes} of {format_count(row.samples, 'attempt')} gave a usable answer."
     if row.status == "open":

@@ -37,11 +37,18 @@ def test_only_a_closed_schema_has_allowed_values(schema: object, values: list[ob
 
 def test_a_digit_means_the_same_value_whatever_the_answers() -> None:
     schema = json.dumps({"enum": [True, "1", 1, *range(2, 9), 0]})
-    choices, suggestions = table_rows.list_choices(build_row("open", 3, 2, 1), schema)
+    choices, _ = table_rows.list_choices(build_row("open", 3, 2, 1), schema)
     assert [choice.candidate or choice.text for choice in choices[:4]] == ["true", '"1"', "c1", "2"]
-    (leader,) = choices[table_rows.DIGIT_KEYS :]
+    leader = choices[-1]
     assert [choice for choice in choices if choice.is_leading] == [leader]
-    assert (leader.support, suggestions) == ("ant (2 times) · 70 % sure", ["8"])
+    assert (leader.support, leader.is_tied) == ("ant (2 times) · 70 % sure", False)
+
+
+@pytest.mark.parametrize(("count", "buttons", "listed"), [(9, 9, 0), (12, 12, 12), (25, 10, 25)])
+def test_every_allowed_value_can_be_chosen(count: int, buttons: int, listed: int) -> None:
+    schema = json.dumps({"enum": list(reversed(range(count)))})
+    choices, suggestions = table_rows.list_choices(build_row("open", 1, 1), schema)
+    assert (len(choices), len(suggestions)) == (buttons, listed)
 
 
 @pytest.mark.parametrize(("vote_on", "differing"), [((), ["b", "c"]), (("a", "c"), ["c"])])
@@ -56,10 +63,7 @@ def test_a_grid_marks_the_fields_that_differ_and_count(vote_on: tuple, differing
     ("row", "reason"),
     [
         (build_row("open", 3, 2, 1), "The models disagree, 2 to 1."),
-        (
-            build_row("open", 2, 1, 1),
-            "The models disagree, 1 to 1. In a tie, the model that is asked first leads.",
-        ),
+        (build_row("open", 2, 1, 1), "The vote is tied, 1 to 1."),
         (build_row("open", 3, 1), "Only 1 of 3 attempts gave a usable answer."),
         (build_row("decided", 2, 2), ""),
     ],

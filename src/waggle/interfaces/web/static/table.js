@@ -9,12 +9,15 @@ const ROWS_AHEAD_MIN = 20;
 // Nobody reads a row faster. An answer that comes sooner was meant for something else.
 const READING_MS_MIN = 250;
 const CONTROLS = "input:not([type=hidden]), select, textarea";
+// A local server has a new link after each start, so this page cannot reconnect to it.
+const RESTART_HINT = "public" in document.body.dataset ? "" : " If waggle web has stopped, run it again and continue at the new link that it prints.";
 const byId = (id) => document.getElementById(id);
 const unlock = byId("unlock");
 const queue = [];
 const answered = []; // the rows to which Back returns, the latest last
 const failed = new Set(); // rows whose last answer was not saved, or not confirmed
 const unconfirmed = new WeakSet(); // those of them whose answer may have been saved after all
+const overtaken = new WeakMap(); // those of them that were answered elsewhere, until the person has seen that
 const edited = new Set(); // rows with a correction that is typed but not saved
 const outdated = new WeakMap(); // rows whose markup is from before their answer, with the reply to that
 const beforeTyping = new WeakMap(); // how a row looked before its typed answer was sent
@@ -23,6 +26,7 @@ let current = null; // a row, or the end of the list
 let listUrl = location.href;
 let passphrase = "";
 let sending = null;
+let isCutOff = false; // whether an answer has failed to reach the server, and no request has succeeded since
 let isLoadingMore = false;
 let loads = 0;
 let readingTimer = null;
@@ -30,6 +34,9 @@ let wantsFields = false; // whether t was pressed before the current row was rea
 
 const listRows = (page = document) => [...page.querySelectorAll("#cards > article")];
 const listUnsaved = () => [...new Set([...failed, ...edited])];
+const listControls = (row) => [...row.querySelectorAll(`.own :is(${CONTROLS})`)];
+// An answer that has failed can be repeated, which shows whether the server is back.
+const isPaused = (row) => isCutOff && failed.size > 0 && !failed.has(row);
 const needsAnswer = (row) => !row.dataset.state || failed.has(row) || edited.has(row);
 // Equal rows share their answer, and several of them can be in one list.
 const areEqual = (row, other) => row.dataset.task === other.dataset.task;
@@ -49,6 +56,7 @@ function show(target) {
   current = target;
   wantsFields = false;
   startReading();
+  settleOvertakenRow();
   showSkippedCheck();
   if (outdated.has(target)) reloadRow(target);
   byId("skip").hidden = !links.has(target);
@@ -146,15 +154,19 @@ function goBack() {
 
 // --- loading ---
 
+// page.js disables the buttons once the server has stopped, and its address is no longer safe.
+const hasServerStopped = () => document.querySelector("#download button:disabled") !== null;
+
 async function fetchPage(url) {
-  // page.js disables the buttons once the server has stopped, and its address is no longer safe.
-  if (document.querySelector("#download button:disabled")) return null;
+  if (hasServerStopped()) return null;
   const response = await fetch(url).catch(() => null);
   const html = response?.ok && (await response.text().catch(() => ""));
   if (!html) {
     showLast("", response?.status === 401 ? "You are signed out. Sign in again." : "The rows could not be loaded.");
     return null;
   }
+  isCutOff = false;
+  showReadiness();
   const page = new DOMParser().parseFromString(html, "text/html");
   if (page.getElementById("table-page").dataset.input !== byId("table-page").dataset.input) {
     showLast("", "A later run has replaced these rows. Reload the page.");
@@ -206,20 +218,54 @@ async function loadMoreRows() {
   else if (current === byId("end")) moveTo(byId(rows[0].id));
 }
 
+async function fetchRow(row) {
+  const { input } = byId("table-page").dataset;
+  const page = await fetchPage(`${location.pathname}?input=${input}&rows=all&row=${row.dataset.row}`);
+  const fresh = page?.getElementById(row.id);
+  return fresh && areEqual(fresh, row) ? fresh : null;
+}
+
 // Only the server draws a row, so that a correction starts from the answer that was saved.
 async function reloadRow(row) {
   const reply = outdated.get(row);
-  const { input } = byId("table-page").dataset;
-  const page = await fetchPage(`${location.pathname}?input=${input}&rows=all&row=${row.dataset.row}`);
+  const fresh = await fetchRow(row);
   if (outdated.get(row) !== reply) return; // another request was faster
-  const fresh = page?.getElementById(row.id);
-  if (!fresh || !areEqual(fresh, row)) return showProblem(row, "Your answer was saved, but this row could not be loaded again. Reload the page to change it.");
+  if (!fresh) return showProblem(row, "Your answer was saved, but this row could not be loaded again. Reload the page to change it.");
   outdated.delete(row);
   row.replaceChildren(...fresh.children);
   showState(row, "saved", fresh.dataset.answer);
   if (row !== current) return;
   startReading();
   if (wantsFields) openFields();
+}
+
+// A row that has changed elsewhere refuses every answer until it is drawn again.
+async function reloadRefusedRow(row, button) {
+  const readShown = (article) => article.querySelector("[name=shown]")?.value;
+  const fresh = await fetchRow(row);
+  if (!fresh || !failed.has(row) || readShown(fresh) === readShown(row)) return;
+  const typed = listControls(row).filter(isChanged);
+  row.replaceChildren(...fresh.children);
+  for (const { name, type, value, checked } of typed) {
+    const control = listControls(row).find((other) => other.name === name && (type !== "checkbox" || other.value === value));
+    if (control) Object.assign(control, { value, checked }).closest(".own").open = true;
+  }
+  const { answer, status } = fresh.dataset;
+  const refusal = `Your answer${button ? ` “${button.dataset.label}”` : ""} was not saved, because this row has changed since the page showed it.`;
+  const problem = status === "approved" ? `${refusal} It now has the answer “${answer}”, which stays unless you answer again.` : `${refusal} Read it, and answer again.`;
+  showProblem(row, problem);
+  if (status === "approved") overtaken.set(row, { answer, problem });
+  if (row !== current) return;
+  moveTo(row);
+  scrollTo(0, 0); // the row's text would cover the notice
+}
+
+// The person may well agree with the other answer, so the row needs nothing once they have seen it.
+function settleOvertakenRow() {
+  if (!overtaken.has(current)) return;
+  const { answer, problem } = overtaken.get(current);
+  showState(current, "saved", answer, problem);
+  showEdited(current, hasChanges(current));
 }
 
 // --- answering ---
@@ -233,8 +279,14 @@ function startReading() {
   showReadiness();
 }
 
+const pauseNotice = Object.assign(document.createElement("p"), {
+  className: "notice failed",
+  textContent: `This page takes no new answer, because the server has not confirmed an earlier one. To repeat that answer, press “not saved: show” below.${RESTART_HINT}`,
+});
 function showReadiness() {
-  const isBusy = isChanging(current);
+  if (isPaused(current) && !isChanging(current)) current.querySelector(".row-box")?.after(pauseNotice);
+  else pauseNotice.remove();
+  const isBusy = isChanging(current) || isPaused(current);
   current.setAttribute("aria-busy", isBusy);
   for (const button of current.querySelectorAll(".choice")) button.setAttribute("aria-disabled", isBusy || readingTimer !== null);
   for (const field of current.querySelectorAll(".own :is(input, textarea)")) field.readOnly = isBusy;
@@ -248,7 +300,7 @@ function showProblem(row, text, place = row.querySelector(".row-box")) {
 
 function showRefusedField(row, reply) {
   const own = row.querySelector(".own");
-  const controls = [...own.querySelectorAll(CONTROLS)];
+  const controls = listControls(row);
   const refused = controls.find((control) => control.name === reply.field);
   for (const control of controls) control.setAttribute("aria-invalid", control === refused);
   own.open = true;
@@ -274,7 +326,7 @@ function isChanged(control) {
   return control.value !== control.defaultValue;
 }
 
-const hasChanges = (row) => [...row.querySelectorAll(`.own :is(${CONTROLS})`)].some(isChanged);
+const hasChanges = (row) => listControls(row).some(isChanged);
 
 function showEdited(row, isEdited) {
   if (isEdited) edited.add(row);
@@ -312,6 +364,7 @@ function discardEdit(form) {
 
 function showState(row, state, label, problem = "") {
   row.dataset.state = state;
+  overtaken.delete(row);
   if (state === "failed") failed.add(row);
   else failed.delete(row);
   if (state === "saved") unconfirmed.delete(row);
@@ -330,6 +383,7 @@ function markSent(row, sent) {
 function queueAnswer(form, submitter) {
   const row = form.closest("article");
   const button = submitter?.closest(".choice");
+  if (isPaused(row)) return showLast(`${row.dataset.name}:`, "That answer was not taken.");
   if (isChanging(row) || (button && readingTimer !== null)) {
     if (button) showLast(`${row.dataset.name}:`, "That answer came before the row was ready. Give it again.");
     // Waiting anew lets a whole word or number pass, if it is typed here by mistake.
@@ -340,14 +394,15 @@ function queueAnswer(form, submitter) {
   const label = button?.dataset.label ?? "saved"; // the server says what it has made of a typed answer
   if (button) beforeTyping.delete(row);
   else if (!failed.has(row)) beforeTyping.set(row, { state: row.dataset.state ?? "", label: links.get(row).querySelector(".row-answer").cloneNode(true) });
-  queue.push({ row, button, fields, label, url: form.action });
+  const waitsForReply = !button || isCutOff;
+  queue.push({ row, button, fields, label, waitsForReply, url: form.action });
   if (answered.includes(row)) answered.splice(answered.indexOf(row), 1);
   answered.push(row);
   byId("back").hidden = false;
   markSent(row, button);
   showState(row, "saving", label);
-  if (button) moveOn();
-  else showReadiness();
+  if (waitsForReply) showReadiness();
+  else moveOn();
   startSending();
 }
 
@@ -361,6 +416,7 @@ function startSending() {
 async function sendQueue() {
   while (queue.length && (passphrase || !unlock)) {
     const reply = await sendAnswer(queue[0]);
+    isCutOff = !reply.status; // every reply of the server has one
     // The other answers wait, as each would count as one more wrong guess.
     if (reply.needs_passphrase && unlock) {
       askForPassphrase(reply.message);
@@ -390,18 +446,18 @@ async function sendAnswer({ fields, url }) {
     unansweredKeys.delete(identity);
     return reply;
   } catch {
-    return { isUnconfirmed: true, message: "The server did not confirm this answer. Give it again once the server is reachable." };
+    return { isUnconfirmed: true, message: `The server did not confirm this answer, so it may not be saved. Try to give it again.${RESTART_HINT}` };
   }
 }
 
-function showReply({ row, button, label }, reply) {
+function showReply({ row, button, label, waitsForReply }, reply) {
   if (reply.status === "done") {
     for (const other of new Set([...listRows(), ...answered])) {
       if (!areEqual(other, row)) continue;
       outdated.set(other, reply);
       showState(other, "saved", label);
     }
-    if (!button && row === current) moveOn();
+    if (waitsForReply && row === current) moveOn();
     else if (outdated.has(current)) reloadRow(current);
     if (!button) reloadRow(row);
   } else {
@@ -410,6 +466,7 @@ function showReply({ row, button, label }, reply) {
     showState(row, "failed", label, reply.message);
     if (!button) showRefusedField(row, reply);
     else if (wantsFields) openFields();
+    if (reply.status && !reply.field) reloadRefusedRow(row, button);
   }
   showReadiness();
   showSkippedCheck();
@@ -489,11 +546,19 @@ async function download(form) {
 // --- input ---
 
 function findControl(key) {
-  if (key === "a") return current.querySelector(".choice.leading");
+  if (key === "a") return current.querySelector(".choice[data-leading]");
   if (key === "t") return current.querySelector(".own > summary");
   if (key === "u") return byId("back").hidden ? null : byId("back");
   if (key === "s") return byId("list-random");
   return /^[1-9]$/.test(key) ? current.querySelector(`.choice[data-position="${key}"]`) : null;
+}
+
+function explainUnusedKey(key) {
+  const { name, status } = current.dataset;
+  // Once the server has stopped, every button is disabled, and page.js says why.
+  if (!name || hasServerStopped() || !/^[0-9at]$/.test(key)) return;
+  const isFixed = status === "known" && !current.querySelector(".choice:not([data-known])");
+  showLast(`${name}:`, isFixed ? "Its known answer comes from your file, and cannot be changed here." : `The key ${key} does nothing on this row.`);
 }
 
 document.addEventListener("keydown", (event) => {
@@ -503,10 +568,16 @@ document.addEventListener("keydown", (event) => {
     if (own) own.open = false;
     moveTo(current);
   }
+  // Unlike a text field, a list does not submit its form on Enter.
+  if (event.key === "Enter" && event.target.matches(".own select[name=text]")) {
+    event.preventDefault();
+    own.querySelector("button.main").click();
+  }
   if (event.target.closest("input, select, textarea")) return;
   const step = { j: 1, ArrowRight: 1, k: -1, ArrowLeft: -1 }[event.key];
-  const control = event.repeat ? null : findControl(event.key);
-  if (!step && !control) return;
+  if (event.repeat && !step) return;
+  const control = findControl(event.key);
+  if (!step && (!control || control.disabled)) return explainUnusedKey(event.key);
   event.preventDefault();
   if (step) moveBy(step);
   else if (event.key === "t") openFields();
