@@ -74,6 +74,16 @@ def test_the_question_waits_for_every_task_and_is_told_which_one_failed(pursuit)
     assert pursuit.answer("ANSWER: yes").state == "met"
 
 
+def test_a_snapshot_from_before_the_check_does_not_stop_the_goal(pursuit):
+    done, dropped = pursuit.goal.tasks
+    pursuit.publish(done)
+    pursuit.edit(dropped, state="dropped")
+    old_snapshot = pursuit.refresh()
+    pursuit.work()
+    pursuit.pursuer.advance(old_snapshot, lambda _task: False)
+    assert [goal.state for goal in list_goal_statuses(pursuit.space)] == ["working"]
+
+
 def test_a_round_that_changes_nothing_is_the_last(pursuit):
     for task in pursuit.goal.tasks:
         pursuit.fail(task)

@@ -74,7 +74,6 @@ def read_goal(
     failed = [check for check in current if not check.passed]
     chosen, answer = read_answer(space, question)
     next_steps = build_next_steps(answer.follow_ups) if answer else []
-    asked = reader.read_outcome(question.id)
     done = {result.task for result in results if result.is_done}
     run = find_checked_run(view, goal, question.id) if failed else None
     passing = find_checked_run(view, goal, question.id) if current and not failed else None
@@ -94,7 +93,7 @@ def read_goal(
         lasting_cause=find_lasting_cause(run, previous) if run else "",
         is_extended=goal.extended_at > find_last_check_time(view, question.id),
         is_marked_done=is_done_without_answer(view, question),
-        question_failure=asked.reason if asked.state == "stopped" else "",
+        question_failure=_explain_question_failure(goal, question, snapshot, reader),
         answer=answer,
         has_next_tasks=bool(next_steps),
         is_budget_spent=_is_held_by_budget(goal, snapshot, is_over_budget),
@@ -109,6 +108,19 @@ def read_goal(
         missing=_list_missing_parts(answer, goal, snapshot, reader),
         uncounted=run.uncounted if run else (),
     )
+
+
+def _explain_question_failure(
+    goal: Goal, question: Task, snapshot: Snapshot, reader: OutcomeReader
+) -> str:
+    """Return why `question` will get no answer, or "" if it still can."""
+    # A check removes the stopped tasks from its dependencies, and `snapshot` may be from before.
+    queued = snapshot.queue.tasks.get(question.id)
+    removed = set(goal.tasks).difference(question.body.depends)
+    if queued and not removed.isdisjoint(queued.depends):
+        return ""
+    outcome = reader.read_outcome(question.id)
+    return outcome.reason if outcome.state == "stopped" else ""
 
 
 def hash_basis(space: LocalSpace, goal: Goal, question: Task, results: Sequence[TaskResult]) -> str:
