@@ -18,6 +18,7 @@ from waggle.agents.runs.checkpointer import find_unfinished_work
 from waggle.core.state.effect_tasks import build_effect_key
 from waggle.core.state.effects import list_logged_attempts
 from waggle.core.state.tasks import Task, read_task_fields
+from waggle.interfaces.commands.attention.reader import Attention
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.tasks.output import encode_current_writes_token
 from waggle.interfaces.web.change_buttons import read_change_buttons
@@ -56,6 +57,7 @@ def add_running_agents(
         "task_items": [item for item in request.attention.items if item.task == task.id],
         "seen": encode_current_writes_token(read_task_fields(db, task.id)),
         "read_buttons": partial(read_change_buttons, context.space, task.id),
+        "idle_claim": describe_idle_claim(request.attention, task.id),
         "is_stopped": steering.list_stops(context.space.read_snapshot(), task.id),
     }
     live = f"?race={task.id}" if agents else view.live
@@ -74,6 +76,14 @@ def describe_running_tasks(agents: Sequence[RunningAgent]) -> dict[str, str]:
         task: "; ".join(format_running_details(item) for item in agents if item.task == task)
         for task in {item.task for item in agents}
     }
+
+
+def describe_idle_claim(attention: Attention, task: str) -> str:
+    """Return that the worker which has claimed `task` is gone, or "" if that is not known."""
+    actors = (actor for actor in attention.next_actors if actor.who == "nobody")
+    if task in attention.facts.holders and any(task in actor.tasks for actor in actors):
+        return "The worker that took this task is no longer running."
+    return ""
 
 
 def _has_effect_run(context: Context, task: Task) -> bool:

@@ -43,7 +43,7 @@ from waggle.interfaces.api.space import Space
 from waggle.interfaces.commands.attention.reader import Attention, read_attention
 from waggle.interfaces.commands.attention.text import describe_next_actor
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.local_time import format_time
+from waggle.interfaces.commands.local_time import format_time, localize_time
 from waggle.interfaces.commands.named_output import use_current_names
 from waggle.interfaces.commands.output import verdict_text
 from waggle.interfaces.commands.output.answer_text import format_untrusted_devices
@@ -142,6 +142,7 @@ class Site:
             end_sentence=end_sentence,
             dollars=format_dollars,
             local_time=format_time,
+            localize_time=localize_time,
             device=format_device,
             with_device_name=label_agent,
             with_device_names=label_sentence,

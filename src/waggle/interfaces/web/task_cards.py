@@ -16,7 +16,7 @@ from waggle.core.votes import candidates
 from waggle.interfaces.commands.attention.reader import Attention
 from waggle.interfaces.commands.states.queue_state import read_queue_tasks
 from waggle.interfaces.commands.states.stage_reader import read_stages
-from waggle.interfaces.web.running_page import describe_running_tasks
+from waggle.interfaces.web.running_page import describe_idle_claim, describe_running_tasks
 from waggle.workqueue.attention.items import AttentionItem
 
 DEPENDENCIES_NAMED_MAX = 2
@@ -75,6 +75,7 @@ class _NoteReader:
     def __init__(self, space: LocalSpace, attention: Attention) -> None:
         self._replica = space.replica
         self._db = space.refresh_view()
+        self._attention = attention
         self._facts = attention.facts
         self._queued = read_queue_tasks(space)
         self._running = describe_running_tasks(list_running_agents(space))
@@ -83,6 +84,8 @@ class _NoteReader:
     def describe_task(self, task: Task, stage: TaskStage, item: AttentionItem | None) -> str:
         """Return the note for `task`, which waits for a person if it has an `item`."""
         if stage in {"running", "claimed"}:
+            if idle := describe_idle_claim(self._attention, task.id):
+                return idle
             holder = self._facts.holders.get(task.id, "")
             return self._running.get(task.id) or label_writer(holder, self._replica)
         if stage == "waiting" and task.id in self._facts.unknown:
