@@ -8,7 +8,7 @@ from waggle.agents.races.recipients import format_names
 from waggle.agents.races.running import list_running_agents
 from waggle.agents.records.steering import AgentMessage, AgentStop
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import join_sentences, shorten_id
+from waggle.base.utils.text import join_sentences, quote_title, shorten_id
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 
@@ -30,10 +30,16 @@ class SentMessage(Model, frozen=True, kw_only=True):
     durable: Durable = Durable()
     lifted: tuple[str, ...] = ()
     """Who had made each stop that it has lifted."""
+    continued_goal: str = ""
+    """The title of the goal whose pause it has ended, if any."""
 
 
 def format_sent_message(result: SentMessage) -> Iterator[str]:
     """Yield whether a message was delivered, and what it waits for."""
+    if result.continued_goal:
+        yield f"The goal {quote_title(result.continued_goal)} is no longer paused."
+        yield from result.lifted
+        return
     subject = f"Your message for task {shorten_id(result.task)}"
     if result.delivered_to:
         yield (

@@ -25,6 +25,7 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import REQUIRED_TASK, Tool, arg, operation, opt
 from waggle.interfaces.commands.race import message
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.tasks.goal_endings import read_goal_title
 
 _FINISHED = "{agent} had already finished, so its work is still tested and may land."
 _OUTCOMES = {
@@ -53,13 +54,18 @@ class StoppedRace(Model, frozen=True, kw_only=True):
     """The task's title."""
     actions: tuple[UserAction, ...] = ()
     """The commands that continue the task, or that reject a change which it already has."""
+    is_goal: bool = False
+    """Whether it has paused a goal, whose title `title` then is."""
 
 
 def _format_stopped(result: StoppedRace) -> Iterator[str | UserAction]:
     name = shorten_id(result.task)
     task = f"{quote_title(result.title)} ({name})" if result.title else f"task {name}"
     if result.notes:
-        yield f"Recorded your request to stop work on {task}."
+        if result.is_goal:
+            yield f"Paused the goal {task}."
+        else:
+            yield f"Recorded your request to stop work on {task}."
         yield from result.notes
         yield from result.actions
         return
@@ -86,7 +92,9 @@ def _format_stopped(result: StoppedRace) -> Iterator[str | UserAction]:
     example="waggle stop --agent codex",
     show=_format_stopped,
     writes=True,
-    tool=Tool("Stop a task's agents.", arguments=(REQUIRED_TASK,), hidden=("title", "actions")),
+    tool=Tool(
+        "Stop a task's agents.", arguments=(REQUIRED_TASK,), hidden=("title", "actions", "is_goal")
+    ),
     race_refusal="only the user who started a race can stop it",
 )
 def stop(
@@ -163,10 +171,15 @@ def _stop_queued_or_remote_task(context: Context, task: Task, agent: str | None)
     if exist_for_task(space.refresh_view(), task.id):
         notes.append("A change that is already finished can still land, unless you reject it.")
         actions.append(replace(build_reject_action(task.id), outcome="reject that change"))
-    notes.append("No worker will start this task until you continue it with a message.")
+    goal_title = "" if agent else read_goal_title(context, task.id)
+    if goal_title:
+        notes.append("No worker will start its tasks until you continue it.")
+    else:
+        notes.append("No worker will start this task until you continue it with a message.")
     return StoppedRace(
         task=task.id,
-        title=task.body.title,
+        title=goal_title or task.body.title,
+        is_goal=bool(goal_title),
         agent=agent,
         status=None,
         candidate=None,

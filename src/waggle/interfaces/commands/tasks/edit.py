@@ -249,15 +249,18 @@ def _describe_written_task(context: Context, entry: str, task_id: str) -> TaskWr
     task = find_task(db, task_id)
     row = output.build_task_row(context, task)
     has_worker = None
+    start_obstacle = ""
     if row.stage == "ready":
         from waggle.interfaces.commands.tasks import text_edits
 
         has_worker = text_edits.has_worker(context)
+        start_obstacle = text_edits.explain_start_obstacle(context)
     return TaskWritten(
         entry=entry,
         task=row,
         goal_title=goal_endings.read_goal_title(context, task.id),
         has_worker=has_worker,
+        start_obstacle=start_obstacle,
         conflicts=output.list_conflicting_fields(read_task_fields(db, task.id)),
         cycle=cycles.find_cycle_through(db, task.id),
     )
@@ -321,13 +324,15 @@ def _edit_goal(context: Context, goal: Goal, request: EditRequest) -> TaskWritte
     prompt = context.expand_file_argument(request.prompt or "")
     if prompt.strip() and request.title is None:
         request = replace(request, title=build_question_title(prompt))
-    if not (request.has_goal_terms or request.has_globs):
-        return _edit_task(context, request, prompt)
-    options = convert(request, goal_edits.GoalOptions, from_attributes=True)
-    entries = goal_edits.build_term_entries(context, goal, options)
+    entries = []
+    if request.has_goal_terms or request.has_globs:
+        options = convert(request, goal_edits.GoalOptions, from_attributes=True)
+        entries = goal_edits.build_term_entries(context, goal, options)
     request = replace(request, work=(), protect=(), no_globs=False)
     outcome = _edit_task(context, request, prompt, entries)
-    effects = [outcome.effect, *goal_edits.describe_edit(entries)]
+    effects = [outcome.effect, *goal_edits.describe_edit(context, entries)]
+    if request.state == "open":
+        effects.append(goal_edits.describe_dropped_tasks(context, goal))
     return replace(outcome, effect=join_sentences(*effects))
 
 

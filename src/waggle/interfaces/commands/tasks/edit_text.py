@@ -10,7 +10,7 @@ from waggle.base.utils.text import quote_title, sanitize_line, shorten_id
 from waggle.interfaces.commands.context import Durable
 from waggle.interfaces.commands.tasks import output
 
-FIELDS_FOR_PEOPLE = ("goal_title", "has_worker")
+FIELDS_FOR_PEOPLE = ("goal_title", "has_worker", "start_obstacle")
 """The fields of `TaskWritten` that would only cost tokens in an agent's list of tools."""
 _FIELD_OPTIONS = {"labels": "label", "review": "", "terms": ""}
 """The option that sets a field, unless it has the field's name. "" if there are several."""
@@ -37,6 +37,8 @@ class TaskWritten(Model, frozen=True, kw_only=True):
     """If the task is a goal's question, the title of that goal."""
     has_worker: bool | None = None
     """If the task is ready, whether a worker is running in this clone. None for a race's agent."""
+    start_obstacle: str = ""
+    """If the task is ready, what is known to keep agents from starting, such as a pause."""
 
 
 def format_task_summaries(result: TaskList) -> Iterator[str]:
@@ -59,7 +61,7 @@ def format_edited_task(
     elif task.state == "dropped":
         yield f"Gave up {name}. Its state is “dropped”, so no worker will attempt it."
     else:
-        yield f"Saved {name}. {_describe_state(result)}"
+        yield f"Saved {name}. {_describe_state(result)}".rstrip()
         if with_details:
             details = [f"priority {task.priority}", *output.list_annotations(task)]
             yield f"Details: {', '.join(details)}"
@@ -71,10 +73,12 @@ def format_edited_task(
 def format_done_task(result: TaskWritten) -> Iterator[str | UserAction]:
     if result.effect:  # only the caller's attempt has ended
         yield result.effect
+    elif result.goal_title and not result.task.goal_state:
+        yield f"Closed the goal {_name_task(result)}."
     elif result.task.stage == "done":
         yield f"Marked {_name_task(result)} as done."
     else:
-        yield f"Marked {_name_task(result)} as done. {_describe_state(result)}"
+        yield f"Marked {_name_task(result)} as done. {_describe_state(result)}".rstrip()
     yield from _format_warnings(result)
 
 
@@ -108,11 +112,16 @@ def _name_task(result: TaskWritten) -> str:
 def _describe_state(result: TaskWritten) -> str:
     task = result.task
     if task.goal_state:
-        return f"It is a goal, and its state is “{task.goal_state}”."
+        state = "waiting" if task.goal_wait else task.goal_state
+        return f"It is a goal, and its state is “{state}”."
+    if task.stage == "claimed":  # that does not show whether anyone is working on it
+        return ""
     if result.has_worker is None:
         return f"Its state is “{task.stage or task.state}”."
-    if result.has_worker:
-        return "The task is ready for an agent, and a worker is running."
+    if result.start_obstacle:
+        return f"The task is ready for an agent. {result.start_obstacle}"
+    if result.has_worker:  # a worker reports an obstacle only once it has seen a ready task
+        return "The task is ready for an agent."
     return "The task is ready for an agent, but no worker is running on this device."
 
 

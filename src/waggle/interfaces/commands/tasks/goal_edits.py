@@ -9,12 +9,13 @@ from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.revisions import resolve_head_commit
-from waggle.base.utils.text import format_count, format_truncated_list, shorten_id
+from waggle.base.utils.text import format_count, format_truncated_list, quote_title, shorten_id
 from waggle.core.log.format.entry import Body
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.interfaces.commands.callers import acts_as_user
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.tasks import goal_trial
+from waggle.interfaces.commands.unsent_writes import has_worker
 from waggle.workqueue.goals.needs import load_readable_paths
 from waggle.workqueue.goals.results import find_harness_commit
 from waggle.workqueue.integration.goal_chains import Goal, apply_edits, read_person_decision
@@ -135,7 +136,23 @@ def _require_person(context: Context, goal: Goal, action: str) -> None:
     context.load_operator_key()
 
 
-def describe_edit(entries: list[Body]) -> Iterator[str]:
+def describe_dropped_tasks(context: Context, goal: Goal) -> str:
+    """Return which tasks of the last round of `goal` its reopening leaves dropped, or ""."""
+    tasks = list_tasks_by_id(context.space.refresh_view(), goal.rounds[-1].tasks)
+    names = [
+        f"{quote_title(task.body.title)} ({shorten_id(task.id)})"
+        for task in tasks
+        if task.visible and task.state == "dropped"
+    ]
+    if not names:
+        return ""
+    return (
+        "The goal will be checked without its dropped tasks, unless you reopen them too: "
+        f"{format_truncated_list(names, 5)}."
+    )
+
+
+def describe_edit(context: Context, entries: list[Body]) -> Iterator[str]:
     """Yield what the edits of a goal among `entries` have set."""
     for edit in entries:
         if not isinstance(edit, GoalEdit):
@@ -158,4 +175,5 @@ def describe_edit(entries: list[Body]) -> Iterator[str]:
                 "The goal's test now includes the agents' changes to "
                 f"{format_truncated_list(edit.work, 3)}."
             )
-        yield "To continue working on the goal, run `waggle work`."
+        if not has_worker(context.space):
+            yield "No worker is running on this device. To start one, run `waggle work`."

@@ -299,6 +299,8 @@ def _query_task_row(
 ) -> TaskRow:
     db = view.db
     waits = list_unfinished_dependencies(db, task)
+    checked = _list_checked_tasks(view, task) if waits else ()
+    needed = [wait for wait in waits if wait.id not in checked]
     fields = tasks.read_task_fields(db, task.id)
     winner = claims.find_winning_claim(db, task.id, now_ms)
     own_claims = claims.list_writer_claims(db, writer, now_ms, task.id)
@@ -323,10 +325,20 @@ def _query_task_row(
         notes=(
             *_format_removal_notes(view, task, fields),
             *_format_terms_notes(db, task),
-            *format_unblock_hints(task, waits, render_command, _filter_replaced(db, waits)),
+            *format_unblock_hints(task, needed, render_command, _filter_replaced(db, waits)),
         ),
         forge=links,
     )
+
+
+def _list_checked_tasks(view: ViewSnapshot, task: Task) -> Collection[str]:
+    """Return the tasks of the goal that `task` checks. It does not wait for a dropped one."""
+    if not (task.body.wants_answer and view.has_entries("goals")):
+        return ()
+    from waggle.workqueue.integration.goal_chains import find_goal  # slow to load
+
+    goal = find_goal(view, task.id)
+    return goal.tasks if goal else ()
 
 
 def _format_removal_notes(view: ViewSnapshot, task: Task, fields: Fields) -> Iterator[str]:

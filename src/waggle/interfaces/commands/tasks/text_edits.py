@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from waggle.base.utils.text import shorten_id
 from waggle.core.state import claims
+from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.task_lists import add_all_dependents
 from waggle.core.state.tasks import Task, list_tasks_by_id
 from waggle.core.votes import candidates
@@ -65,6 +66,20 @@ def explain_drop(context: Context, task: Task) -> str:
         "Its change has already landed, and dropping the task does not revert it. To revert it, "
         f"run `waggle reject {shorten_id(landed)} --reason TEXT`."
     )
+
+
+def explain_start_obstacle(context: Context) -> str:
+    """Return what is known to keep agents from starting in this clone, or ""."""
+    if has_worker(context) is None:
+        return ""
+    if block := find_start_block(context.space):
+        return block.cause
+    from waggle.workqueue.integration.worker_notes import read_worker_notes  # slow to load
+
+    plans = [note.plans for note in read_worker_notes(context.space.store_dir)]
+    if not all(plan.is_blocked for plan in plans):
+        return ""
+    return next((plan.obstacle_reason.cause for plan in plans if plan.obstacle_reason), "")
 
 
 def has_worker(context: Context) -> bool | None:

@@ -19,7 +19,7 @@ from waggle.agents.races.revision_requests import (
 from waggle.agents.races.single_attempt import end_abandoned_runs
 from waggle.agents.records.remarks import Remark, list_comments_for_run
 from waggle.agents.records.runs import RunPlan, list_race_tasks, list_runs
-from waggle.agents.records.steering import AgentMessage, MessageReceipt
+from waggle.agents.records.steering import AgentMessage, MessageReceipt, read_stop_decisions
 from waggle.base.actions import UserAction
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.git.locate import Repository
@@ -28,6 +28,7 @@ from waggle.base.utils.text import format_truncated_list, quote_title, sanitize_
 from waggle.core.events import RunStatus
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.space import Draft
+from waggle.core.state.decision_text import describe_lifted
 from waggle.core.state.effects import list_reports
 from waggle.core.state.reserved_questions import refuse_if_reserved
 from waggle.core.state.tasks import Task
@@ -47,12 +48,14 @@ from waggle.interfaces.commands.results import lookup, output
 from waggle.interfaces.commands.results.leading_candidate import find_leading_candidate
 from waggle.interfaces.commands.results.output import CandidateShape
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
+from waggle.interfaces.commands.tasks import goal_endings
 from waggle.interfaces.commands.tasks.lifted_noes import describe_lifted_task_noes
 from waggle.interfaces.commands.tasks.text_edits import has_worker
 from waggle.interfaces.commands.worker.run_text import format_failed_run
 from waggle.interfaces.commands.worker.single_run import run_single_attempt
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import build_patch, format_change_size
+from waggle.workqueue.integration.goal_chains import read_person_decision
 from waggle.workqueue.text_changes import require_open_task
 
 CHANGED_LINES_MAX = 12
@@ -155,7 +158,7 @@ def _format_new_candidate(
     tool=Tool(
         "Message a task's or candidate's agent.",
         arguments=(Arg("result", "task or candidate id", name="target"), Arg("text", "messages")),
-        hidden=("lifted",),
+        hidden=("lifted", "continued_goal"),
     ),
     race_refusal="an agent that waggle started cannot start other agents",
 )
@@ -260,7 +263,7 @@ def _remark_on_task(
                 "run the "
                 "effect."
             )
-    return SentMessage(
+    result = SentMessage(
         task=task.id,
         message=sent,
         lifted=tuple(describe_lifted_task_noes(space, task.id, sent)),
@@ -268,6 +271,21 @@ def _remark_on_task(
         waiting=waiting,
         missed=[run.candidate for run in others if is_race and run.candidate],
     )
+    return _add_continued_goal(context, result)
+
+
+def _add_continued_goal(context: Context, result: SentMessage) -> SentMessage:
+    """Return `result` as the end of a goal's pause, if it is one."""
+    goal = goal_endings.find_goal_of_question(context, result.task) if result.lifted else None
+    if goal is None:
+        return result
+    view = context.space.read_snapshot()
+    decision, _ = read_person_decision(view, goal)
+    if decision:  # for example, it is also paused through the question of another round
+        return result
+    lifted = describe_lifted(read_stop_decisions(view, result.task), "this goal", view.replica)
+    title = goal_endings.read_goal_title(context, result.task)
+    return replace(result, continued_goal=title, lifted=lifted)
 
 
 def _revise_best_candidate(
