@@ -51,15 +51,35 @@ def edit_pause_and_continue(web_project: WebProject, page: Page, question: str) 
     web_project.json("task", "edit", question, "--prompt", "Name two red fruits")
     press_sheet_button(page, "Pause")
     expect(page.locator(".notice.failed")).to_contain_text("this goal has changed")
-    page.get_by_text("Edit or give up").click()
+    page.get_by_text("Edit, close or give up").click()
     expect(page.get_by_label("What should be achieved?")).to_have_value("Name two red fruits")
     press_sheet_button(page, "Edit the goal", "Name two fruits")
     expect_action_result(page, "Name two fruits")
     press_sheet_button(page, "Pause")
     expect(page.locator(".next-step h2").first).to_have_text("The goal is paused")
+    expect_action_result(page, "Paused the goal “Name two fruits”")
     assert_goal_state(web_project, question, "paused")
-    press_sheet_button(page, "Continue", "Go ahead")
+    web_project.submit_form("pause", passphrase=PASSPHRASE)
+    press_sheet_button(page, "Continue")
+    expect_action_result(page, "The goal “Name two fruits” is no longer paused")
     expect(page.locator("#goal")).to_contain_text("Waiting")
+    expect(page.locator(".next-step")).to_contain_text("Work is paused")
+    press_sheet_button(page, "Resume")
+
+
+def close_goal(web_project: WebProject, page: Page, question: str) -> None:
+    """Close the goal on its open `page`, which at first does not name a task that depends on it."""
+    dependent = web_project.json("task", "add", "Announce it", "--depends", question)["task"]["id"]
+    page.get_by_text("Edit, close or give up").click()
+    press_sheet_button(page, "Close the goal")
+    expect(page.locator(".notice.failed")).to_contain_text("has changed since the page showed it")
+    page.get_by_text("Edit, close or give up").click()
+    expect(page.locator("#other-actions")).to_contain_text("“Announce it” will stop waiting")
+    press_sheet_button(page, "Close the goal")
+    expect_action_result(page, "Closed the goal")
+    web_project.submit_form("pause", passphrase=PASSPHRASE)
+    saved = web_project.waggle("task", "edit", dependent, "--priority", "1").out
+    assert "The task is ready for an agent. Work is paused" in saved
 
 
 def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
@@ -104,13 +124,14 @@ def test_a_stopped_goal_says_what_is_missing_and_a_routine_when_it_runs(
     page.get_by_role("link", name="The goal").click()
     press_sheet_button(page, "Another round")
     expect_action_result(page, "up to 2 rounds")
-    page.get_by_text("Edit or give up").click()
+    page.get_by_text("Edit, close or give up").click()
     press_sheet_button(page, "Give up")
     expect(page.locator("#goal")).to_contain_text("Dropped")
     assert web_project.json("status")["goals"] == []
     page.get_by_text("Reopen", exact=True).click()
     press_sheet_button(page, "Reopen the goal")
     expect(page.locator("#goal")).to_contain_text("round 1 of at most 2")
+    close_goal(web_project, page, question)
 
 
 def test_a_goal_is_not_met_while_its_test_fails_and_then_leads_to_the_queue(

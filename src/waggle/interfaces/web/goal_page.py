@@ -2,26 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.base.utils.text import format_count, format_truncated_list
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.ignored_decisions import describe_ignored_decisions
 from waggle.core.state.task_stage import ENDED_STAGES
-from waggle.core.state.tasks import list_tasks_by_id
 from waggle.interfaces.commands.attention.reader import Attention
-from waggle.interfaces.web.goal_item import build_goal_item
+from waggle.interfaces.web.goal_item import build_goal_item, list_dependent_titles
 from waggle.interfaces.web.goal_rounds import RoundTask, ShownRound, read_rounds, read_test
 from waggle.interfaces.web.site import PageView
+from waggle.workqueue.attention.items import AttentionItem
 from waggle.workqueue.attention.next_actors import describe_goal_waits
 from waggle.workqueue.goals import rule
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.goals.goal_status import index_goals_by_question
 from waggle.workqueue.goals.text import read_goal_text
 from waggle.workqueue.integration.goal_chains import Goal, find_goal, read_person_decision
-from waggle.workqueue.integration.goal_outcomes import is_met, list_awaiting_tasks
+from waggle.workqueue.integration.goal_outcomes import is_met
 from waggle.workqueue.integration.goal_runs import list_unlanded_tasks
 
 _HEADINGS_BY_STOP = {
@@ -37,6 +38,8 @@ _HEADINGS_BY_STOP = {
 }
 _STOPS_EXPLAINED_BELOW = frozenset({rule.CANNOT_START, "rounds", "unchanged", "no_follow_up"})
 """Their reasons add only the test's result and the round's check, which the page has anyway."""
+_OBSTACLE_KINDS = frozenset({"paused", "blocked", "worker", "no worker", "agent"})
+"""The items that say why agents do not start, whatever the task."""
 _SENTENCES_BY_ENDING = {
     "met": "The goal is met",
     "dropped": "The goal was given up",
@@ -52,6 +55,8 @@ class NextStep(Struct, frozen=True):
     detail: str = ""
     needs_you: Sequence[RoundTask] = ()
     has_unlanded: bool = False
+    obstacle: AttentionItem | None = None
+    """What keeps agents from starting. Its remedy comes before the goal's own."""
 
 
 def find_goal_page(space: LocalSpace, task: str, attention: Attention) -> PageView | None:
@@ -74,8 +79,14 @@ def find_goal_page(space: LocalSpace, task: str, attention: Attention) -> PageVi
         wait = describe_goal_waits([status], attention.next_actors).get(status.task, "")
         next_step = describe_working_goal(status, rounds, wait)
         state = "waiting" if wait else state
+        # Between two rounds, the goal has no unfinished task on which anyone could act.
+        has_actor = any(status.task in actor.tasks for actor in attention.next_actors)
+        if (wait or not has_actor) and not next_step.needs_you:
+            next_step = _add_obstacle(next_step, attention.items, _OBSTACLE_KINDS)
     else:
         next_step = describe_halted_goal(status)
+        if status.limit == "budget":  # only the worker knows when its budget starts again
+            next_step = _add_obstacle(next_step, attention.items, {"worker"})
     values = {
         "goal": goal,
         "status": status,
@@ -89,6 +100,16 @@ def find_goal_page(space: LocalSpace, task: str, attention: Attention) -> PageVi
         "ignored_decisions": describe_ignored_decisions(space, goal.questions),
     }
     return PageView(template="goal_page.html", title=own_item.title, nav="tasks", values=values)
+
+
+def _add_obstacle(
+    step: NextStep, items: Sequence[AttentionItem], kinds: Container[str]
+) -> NextStep:
+    """Return `step` with the first of `items` that has one of `kinds` as its reason."""
+    obstacle = next((item for item in items if item.kind in kinds), None)
+    if obstacle is None:
+        return step
+    return replace(step, detail=obstacle.cause, obstacle=obstacle)
 
 
 def _read_ending(space: LocalSpace, goal: Goal) -> str:
@@ -144,8 +165,7 @@ def _describe_ended_goal(
 
 
 def _describe_dependents(space: LocalSpace, goal: Goal) -> str:
-    tasks = list_tasks_by_id(space.refresh_view(), list_awaiting_tasks(space, goal.question))
-    titles = [f"“{task.body.title}”" for task in tasks if task.visible and task.state == "open"]
+    titles = list_dependent_titles(space, goal)
     if not titles:
         return ""
     verb = "depends" if len(titles) == 1 else "depend"

@@ -64,7 +64,13 @@ def list_goal_actions(goal: GoalStatus) -> tuple[UserAction, ...]:
     drop = replace(build_drop_action(goal.task), outcome="give up the goal")
     if goal.state == "paused":
         outcome = "continue the goal, with a message from you"
-        return replace(build_continue_action(goal.task), outcome=outcome), drop
+        write = replace(build_continue_action(goal.task), label="Send a message", outcome=outcome)
+        # Only a message ends a pause, and most people have nothing to add.
+        message = (shorten_id(goal.task), "Continue")
+        resume = UserAction(
+            label="Continue", command="remark", operands=message, outcome="continue the goal"
+        )
+        return resume, write, drop
     if goal.state == "working":
         operands = (shorten_id(goal.task),)
         pause = UserAction(
@@ -72,9 +78,11 @@ def list_goal_actions(goal: GoalStatus) -> tuple[UserAction, ...]:
         )
         return pause, drop
     if goal.limit == "budget":
-        label = "Run a worker once the budget allows"
-        outcome = "continue the goal once the budget has been renewed or raised"
-        return UserAction(label=label, command="work", outcome=outcome), drop
+        advice = (
+            "A running worker continues the goal once its budget allows. To continue now, start "
+            "the worker again with a larger budget"
+        )
+        return UserAction(label=advice), drop
     return (*(_list_lasting_remedies(goal) or _list_limit_remedies(goal)), drop)
 
 
@@ -94,7 +102,7 @@ def _list_lasting_remedies(goal: GoalStatus) -> list[UserAction]:
         reopen = build_edit_action(
             task, "Continue", SUPERSEDE_ALL, state, outcome="continue the goal"
         )
-        return [reopen, _build_close_action(task)]
+        return [reopen, build_close_action(task)]
     if goal.cause == UNCOUNTED_FILES:
         import glob  # most runs of `status` do not need it
 
@@ -112,7 +120,7 @@ def _list_limit_remedies(goal: GoalStatus) -> list[UserAction]:
     ask = build_note_action(task, "Ask again with a note", outcome, replaces_note=True)
     if goal.limit in {"rounds", "unchanged"}:
         if goal.round >= GOAL_ROUNDS_MAX:
-            return [_build_close_action(task)]
+            return [build_close_action(task)]
         rounds = ("rounds", str(max(goal.rounds_max, goal.round + 1)))
         extend = build_edit_action(
             task, "Another round", rounds, outcome="allow another round of tasks"
@@ -128,5 +136,6 @@ def _list_limit_remedies(goal: GoalStatus) -> list[UserAction]:
     return [ask]
 
 
-def _build_close_action(task: str) -> UserAction:
+def build_close_action(task: str) -> UserAction:
+    """Return the action that ends the goal of the question `task` as if it were met."""
     return build_done_action(task, "Close the goal", "close the goal as it is")
