@@ -227,6 +227,19 @@ class SavedOutput:
             else:
                 yield index, step, answer
 
+    def find_written_ms(self, row: SavedRow, step: str) -> int:
+        """Return the earliest time at which waggle can have written `row`, or 0 if unknown."""
+        if self.writer is None or not row.samples or self.writer.has_unrecorded_outputs():
+            return 0
+        # An output in which the row had no answer has left no record.
+        record = self.writer.records.get(step)
+        if record is None or not any(answer.authors for answer in record.answers):
+            return 0
+        # A person edits the answer and the status, so only the votes tell the outputs apart.
+        written = self.writer.written.get(step, ())
+        alike = (item for item in written if (item.votes, item.samples) == (row.votes, row.samples))
+        return min((item.since_ms for item in alike), default=0)
+
     def keep_persons_cells(self, column: str) -> tuple[InputTable, int]:
         """Return the table with only what a person gave in `column`, and how many cells it lost."""
         steps = [""] * len(self.rows)
@@ -317,6 +330,7 @@ class LabelFinder:
                 source=source,
                 made_ms=saved_ms,
                 is_marked=row.status == "approved",
+                written_ms=output.find_written_ms(row, step),
                 edited_fields=tuple(answer.edits),
             )
             if self._add_from_file(step, label, answer):

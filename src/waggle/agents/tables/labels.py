@@ -49,8 +49,8 @@ _TO_ANSWER_EMPTY_ROW = (
     "Or type the answer into a column of the input, and give that column as `--known`."
 )
 TO_OVERRULE = (
-    "To set the row's answer yourself, run `waggle approve ID --text ANSWER`, where ID is in the "
-    "row's answer_task column."
+    "To set the row's answer yourself, search for the row on the table's page in `waggle web`. Or "
+    "run `waggle approve ID --text ANSWER`, where ID is in the row's answer_task column."
 )
 
 
@@ -68,6 +68,8 @@ class RowLabel(Struct, frozen=True, kw_only=True):
     """Whether `made_ms` is exact. A file only says when it was last saved."""
     is_marked: bool = False
     """Whether its row in a file has the status `approved`."""
+    written_ms: int = 0
+    """The earliest time at which waggle can have written its row of a file, or 0 if unknown."""
     edited_fields: tuple[str, ...] = ()
     """The fields of a record that a person has changed in a file."""
 
@@ -186,11 +188,15 @@ def find_objection(
     is_later = label.made_ms > decisions.latest_ms
     if is_later and label.is_from_log:
         return ""
-    # A file can be saved again long after its answer was taken back.
-    if encode_json(label.value) in decisions.answers:
+    # A file can be saved again long after its answer was taken back, so its own time is no proof.
+    is_typed_later = is_later and label.written_ms > decisions.latest_ms
+    if encode_json(label.value) in decisions.answers and not is_typed_later:
+        order = "The label is older than the last decision on the row"
+        if is_later:
+            order = "waggle cannot tell whether the label was typed before or after that decision"
         return (
-            "A person has already rejected that answer for the row, or replaced it with another, "
-            f"and an old file must not undo that decision. {TO_OVERRULE}"
+            "A person has already rejected that answer for the row, or replaced it with another. "
+            f"{order}, so the decision still applies. {TO_OVERRULE}"
         )
     if decisions.approved is None:
         return ""

@@ -7,6 +7,7 @@ import random
 import re
 import shutil
 import subprocess
+import time
 
 import pytest
 from tests.conftest import git
@@ -237,6 +238,30 @@ def test_a_sheet_that_stays_open_can_change_its_labels_and_is_told_what_it_canno
     table = labeller.run(labels_from="out.csv")
     assert read_labels(table) == {0: "sales", 1: "support"}
     assert ["no longer has" in text for text in table.labels_not_taken] == [True]
+
+
+@pytest.mark.parametrize("row", [0, 3])
+def test_a_replaced_answer_returns_only_if_typed_into_a_later_output(labeller, top, row):
+    def save_copy(name, **cells):
+        copy = shutil.copy(labeller.out, top / name)
+        edit_output(copy, {row: {"answer": "sales", **cells}})
+        return copy
+
+    def take(path):
+        os.utime(path, ns=(time.time_ns(), time.time_ns()))
+        return read_labels(labeller.run(labels_from=path, out=None))
+
+    task = labeller.run().rows[row].task
+    old = save_copy("old.csv", answer_status="approved")
+    for answer in ("sales", "support"):
+        labeller.space.approve(task, text=answer)
+    labeller.run()
+    fresh = save_copy("fresh.csv")
+    assert take(old) == {row: "support"}
+    assert take(fresh) == {row: "sales"}
+    labeller.space.approve(task, text="support")
+    labeller.run()
+    assert take(fresh) == {row: "support"}
 
 
 def test_an_answer_that_led_before_more_samples_came_can_be_typed_as_a_label(labeller):
