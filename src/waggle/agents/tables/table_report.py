@@ -265,6 +265,7 @@ class TableStanding:
             agreed_without_order=sum(record.has_ignored_order for record in decided),
             scored_field=self._find_scored_field(),
             spot_checks=summarize_spot_checks(rows, list(map(self._get_review, listing.rows))),
+            unaskable=sum(row.status == "failed" and not row.task for row in rows),
             rows=rows,
         )
 

@@ -225,13 +225,15 @@ class TableSummary(Model, frozen=True, kw_only=True):
     """The one field that the scores and `estimate` measure, if other fields count too."""
     spot_checks: SpotChecks = SpotChecks()
     replaced_by: str = ""
-    """The table that has since written its last output. Only `status` and `cost` look for that."""
+    """The table that has since written the output of `source`. Only `status` and `cost` set it."""
     this_run: RunCost | None = None
     """None unless this is the result of a run."""
     remaining: CostEstimate | None = None
     """Given after a run with a limit or an early stop, if the agents report what they use."""
     shared_approvals: str = ""
     """Says which approved rows also occur in other files of the table, if any do."""
+    unaskable: int = 0
+    """How many of the failed rows could not be asked, so that nobody can answer them."""
 
 
 class DecidedTable(TableSummary, frozen=True, kw_only=True):

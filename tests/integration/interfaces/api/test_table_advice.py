@@ -80,3 +80,12 @@ def test_an_open_row_counts_against_both_models_until_a_person_decides_it(space)
     space.approve(table.rows[1].task, text="billing")
     table = space.status().tables[0]
     assert [get_score(table, agent) for agent in table.agents] == [(2, 4), (3, 4), (0, 0)]
+
+
+def test_a_row_that_cannot_be_asked_gets_no_advice_to_retry_or_to_answer_it(space):
+    rows = [*build_rows(1), {"text": "", "team": "sales"}]
+    table = decide(space, rows, Panel(lambda *_: "sales").get_agents("ab"))
+    report = "\n".join(format_table_summary(table))
+    assert (table.counts["failed"], table.unaskable) == (1, 1)
+    assert "--attempts" not in report
+    assert "waggle approve" not in report

@@ -95,7 +95,7 @@ def _explain_rows(table: TableSummary) -> Iterator[str]:
         if item.rows > 1:
             rows += f" and {format_count(item.rows - 1, 'other row')}"
         yield f"{rows}: {sanitize_line(item.problem, PROBLEM_CHARS_MAX)}"
-    if table.counts["failed"]:
+    if table.counts["failed"] > table.unaskable:  # the problem of such a row says what helps
         yield (
             "To retry the failed rows, fix the cause and run the command again. waggle then asks "
             "only the models that gave no reply."
