@@ -266,11 +266,11 @@ def test_the_report_and_the_page_name_the_approvals_that_another_file_shares(
     sentence = "1 approved row shares its answer with an equal row in jan.csv (row numbers here: 2)"
     assert sentence in "\n".join(format_table_summary(february))
     page.goto(f"{url}table/{february.name}")
-    expect(page.locator("#shared")).to_contain_text(sentence)
     expect(page.locator("#progress")).to_have_text("1 row left 0 of 1 reviewed")
     earlier = page.get_by_role("link", name="jan.csv").get_attribute("href")
     assert "1 of 2 reviewed" in httpx.get(httpx.URL(url).join(earlier)).text
-    page.get_by_role("link", name="Check these rows").click()
+    page.get_by_role("link", name="Check 1 approved row").click()
+    expect(page.locator(".list-note")).to_contain_text(sentence)
     expect(page.locator("#rows .row-number")).to_have_text(["2"])
     page.wait_for_load_state()
     assert Axe().run(page).violations_count == 0
@@ -286,16 +286,19 @@ def test_a_page_gets_neither_the_numbers_nor_the_file_of_rows_that_have_replaced
     expect(page.locator("#list-review")).to_have_attribute("aria-current", "page")
     expect(page.locator("#changed")).to_be_hidden()
     path.write_text("customer,text\nLindqvist,ticket 3\n")
-    assert "The rows of export.csv have changed" in web_project.get(f"table/{table.name}").text
+    page.reload()
+    expect(page.locator("#input-problem")).to_contain_text("The rows of export.csv have changed")
 
     run_file(web_project, path, "Lindqvist,ticket 3\n")
     expect(page.locator("#changed")).to_be_visible()
+    expect(page.locator("#input-problem")).to_be_hidden()
     expect(page.locator("#progress")).to_contain_text("2 rows left")
     page.locator("#list-all").click()
     expect(page.locator("#last")).to_contain_text("A later run has replaced these rows")
     press_download(page)
     expect(page.locator("#download [role=alert]")).to_contain_text("a later run has replaced")
 
+    run_file(web_project, tmp_path / "april.csv", "Müller,ticket 4\n")
     page.reload()
     expect(page.locator("#outdated")).to_be_visible()
     expect(page.locator("#row-1")).to_contain_text("Lindqvist")
@@ -307,7 +310,46 @@ def test_a_page_names_the_labels_under_an_earlier_prompt_until_they_are_taken(
 ) -> None:
     analyst.answer_on_page(1, "sales")
     table = analyst.run(prompt="Who? {{text}}")
-    link = f'{table.labels_offered}">an earlier table'
-    assert link in web_project.get(f"table/{table.name}").text
+    option = f"--labels-from {table.labels_offered}"
+    text = web_project.get(f"table/{table.name}").text
+    assert option in text
+    assert "left out 1 label of yours" in text
     analyst.run(prompt="Who? {{text}}", labels_from=table.labels_offered)
-    assert link not in web_project.get(f"table/{table.name}").text
+    assert option not in web_project.get(f"table/{table.name}").text
+
+
+def test_a_reworded_prompt_replaces_one_file_and_its_page_names_later_answers_in_the_old_one(
+    web_project: WebProject, page: Page, tmp_path: Path
+) -> None:
+    def answer(table: DecidedTable) -> None:
+        status = web_project.submit_form(
+            "approve",
+            table=old.name,
+            result=table.rows[0].task,
+            text='"sales"',
+            passphrase=PASSPHRASE,
+        )
+        assert status.startswith("done")
+
+    lines = "Müller,ticket 1\nOkafor,ticket 2\n"
+    old = run_file(web_project, tmp_path / "jan.csv", lines)
+    url = web_project.start_web_ui()
+    page.goto(f"{url}table/{old.name}")
+    february = run_file(web_project, tmp_path / "feb.csv", "Lind,ticket 3\n")
+    new = run_file(web_project, tmp_path / "jan.csv", lines, prompt="Who? {{text}}")
+    option = f"--labels-from {old.name}"
+    expect(page.locator("#replaced")).to_contain_text(option)
+    page.locator("#download summary").click()
+    expect(page.get_by_text("on your disk gets your new answers")).to_be_hidden()
+    assert "was replaced" not in web_project.get(f"table/{old.name}").text  # that is feb.csv
+
+    answer(february)
+    assert option not in web_project.get(f"table/{new.name}").text
+    page.keyboard.press("Escape")
+    page.get_by_role("link", name="Open the later table").click()
+    answer(old)
+    expect(page.locator("#offered")).to_be_visible()
+    expect(page.locator("#offered")).to_contain_text("you answered 1 row in an earlier table")
+    expect(page.locator("#outdated")).to_have_count(0)
+    page.locator("#download summary").click()
+    expect(page.locator("#download").get_by_text(option)).to_be_visible()

@@ -458,10 +458,10 @@ def test_an_open_page_says_that_a_later_table_has_replaced_its_output(
     page.get_by_role("link", name="Open the later table").click()
     expect(page.locator("#row-1 h3")).to_have_text("Who?")
     expect(notice).to_be_hidden()
-    assert f'<a href="{later.name}"' in web_project.get(f"table/{table.name}").text
+    assert f'<a href="{later.name}?input=' in web_project.get(f"table/{table.name}").text
 
     decide_table(web_project, texts, out=out)
-    expect(notice.get_by_role("link")).to_have_attribute("href", table.name)
+    expect(notice.get_by_role("link")).to_have_attribute("href", re.compile(table.name))
     expect(notice).to_be_visible()
     assert f" · {later.name}" in web_project.get().text  # the inbox tells the tables apart
 

@@ -35,4 +35,5 @@ table_reader      reads the report of a stored table
 output_rows       encodes the rows with their answers
 output_file       replaces the output, and keeps what somebody has changed in it
 output_history    where a table was run, and what it has written
+output_writers    the tables that have written the same output, of which the last replaces the rest
 """

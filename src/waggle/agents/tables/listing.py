@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+from collections.abc import Container
 from contextlib import suppress
 
 import msgspec
@@ -16,8 +17,9 @@ from msgspec.structs import replace
 from waggle.base.utils import local_files
 from waggle.base.utils.files import translate_write_errors
 
-RULES_VERSION = 12
+RULES_VERSION = 13
 """Raise this when the same log and listing give other records of rows, or another summary."""
+SOURCE_ID_CHARS = 12
 
 
 class ListedRow(Struct, frozen=True, array_like=True, gc=False):
@@ -100,10 +102,14 @@ class TableListing(Struct, frozen=True, kw_only=True):
     input: RecordedInput | None = None
     """None if the rows came from a program or a pipe, or an earlier version has listed them."""
 
+    def compute_source_id(self) -> str:
+        """Return the start of the input's id, which stays when the rows of its file change."""
+        return hashlib.sha256(self.source.encode()).hexdigest()[:SOURCE_ID_CHARS]
+
     def compute_input_id(self) -> str:
         """Return an id that changes with the input's name and rows, but not with the settings."""
         rows = self.input.rows_digest if self.input else [row.step for row in self.rows]
-        return hashlib.sha256(msgspec.json.encode([self.source, rows])).hexdigest()[:16]
+        return self.compute_source_id() + hashlib.sha256(msgspec.json.encode(rows)).hexdigest()[:16]
 
     def get_shown_number(self, index: int) -> int:
         """Return the number by which messages name the row with `index`."""
@@ -134,6 +140,12 @@ def remember_inputs(listing: TableListing, earlier: TableListing | None) -> Tabl
         rows = [row for row in item.rows if row.step not in present]
         if rows and not _has_same_names(listing, item):
             inputs.append(replace(item, rows=rows))
+    return replace(listing, earlier_inputs=inputs)
+
+
+def forget_inputs(listing: TableListing, outputs: Container[str]) -> TableListing:
+    """Return `listing` without the rows of the other files that have one of `outputs`."""
+    inputs = [item for item in listing.earlier_inputs if item.out not in outputs]
     return replace(listing, earlier_inputs=inputs)
 
 

@@ -40,6 +40,15 @@ class WrittenFile(Struct, frozen=True):
     """A sample of its answered rows, if it is a workbook."""
 
 
+class LabelOffers(Struct, frozen=True):
+    """The labels that a run has offered, and not taken."""
+
+    at_ms: int
+    """When it has looked for them."""
+    counts: dict[str, int]
+    """By the table or the file that has them."""
+
+
 class TablePlaces(Struct):
     """Where a table was used. All paths are real ones."""
 
@@ -50,8 +59,8 @@ class TablePlaces(Struct):
     """Whether it was run before this record began, so that an output can have unknown answers."""
     downloads: dict[str, WrittenFile] = {}
     """The last download with each name since a run wrote a file. Its path is unknown."""
-    labels_offered: str = ""
-    """The table or the file with labels that the last run has offered, and not taken."""
+    offers: dict[str, LabelOffers] = {}
+    """Those of the last run on each input, by its id."""
 
 
 class WrittenAnswer(Struct, frozen=True, array_like=True, gc=False):
@@ -108,13 +117,12 @@ def record_download(store_dir: str, name: str, file: WrittenFile) -> None:
         _save(local_files.TABLE_PLACES.get_path(store_dir), places)
 
 
-def record_offer(store_dir: str, source: str) -> None:
-    """Record the `labels_offered` of a run, which may be "". Raise `environment`."""
+def record_offers(store_dir: str, input_id: str, offers: LabelOffers) -> None:
+    """Record the `offers` of a run on the input with `input_id`. Raise `environment`."""
     with hold_lock(store_dir, _LOCK):
         places = load_places(store_dir)
-        if places.labels_offered != source:
-            places.labels_offered = source
-            _save(local_files.TABLE_PLACES.get_path(store_dir), places)
+        places.offers[input_id] = offers
+        _save(local_files.TABLE_PLACES.get_path(store_dir), places)
 
 
 def load_answers(store_dir: str) -> dict[str, list[WrittenAnswer]]:

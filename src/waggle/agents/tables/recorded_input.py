@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from waggle.agents.tables.table_plan import TablePlan
 
 _TO_RUN_AGAIN = (
-    "Run the table on that file again, and then reload the table's page. Your answers are saved."
+    "In a terminal, repeat your `waggle race` command with that file as `--rows`, and then reload "
+    "the table's page. Your answers are saved."
 )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
@@ -11,6 +12,7 @@ from msgspec.structs import replace
 from waggle.agents.tables.listing import (
     RULES_VERSION,
     TableListing,
+    forget_inputs,
     load_earlier_listing,
     load_listing,
 )
@@ -38,13 +40,18 @@ class TableReading(Struct, frozen=True):
     other_files: list[OtherFile]
 
 
-def read_table(space: LocalSpace) -> DecidedTable | None:
-    """Return the table whose space is `space`, or None if no run has listed its rows yet."""
-    reading = read_table_with_sources(space)
+def read_table(space: LocalSpace, replaced_outputs: Sequence[str] = ()) -> DecidedTable | None:
+    """Return the table whose space is `space`, or None if no run has listed its rows yet.
+
+    The report does not ask for work on the other files that have one of `replaced_outputs`.
+    """
+    reading = read_table_with_sources(space, replaced_outputs=replaced_outputs)
     return reading.table if reading else None
 
 
-def read_table_with_sources(space: LocalSpace, earlier_id: str = "") -> TableReading | None:
+def read_table_with_sources(
+    space: LocalSpace, earlier_id: str = "", replaced_outputs: Sequence[str] = ()
+) -> TableReading | None:
     """Do as `read_table`, and also return the listing and the records.
 
     With one of `list_earlier_input_ids`, this reads the rows of that input.
@@ -65,7 +72,7 @@ def read_table_with_sources(space: LocalSpace, earlier_id: str = "") -> TableRea
     records = RowRecords(space.store_dir, steps)
     records.refresh(space)
     records.save()
-    standing = TableStanding(listing, records.by_step)
+    standing = TableStanding(forget_inputs(listing, replaced_outputs), records.by_step)
     usages = sum_usage_by_agent(space.view.db)
     table = standing.build_report(usages, describe_ignored_decisions(space))
     other_files = find_other_files(space.store_dir, listing)
@@ -89,7 +96,7 @@ def read_last_run_ms(store_dir: str, earlier_id: str = "") -> int:
         return 0
 
 
-def read_report_premises(space: LocalSpace) -> str:
+def read_report_premises(space: LocalSpace, replaced_outputs: Sequence[str]) -> str:
     """Return a text that changes with the log, the listing and the rules, or "" without a listing.
 
     The caller holds a snapshot of `space`.
@@ -101,20 +108,23 @@ def read_report_premises(space: LocalSpace) -> str:
     view = space.read_snapshot()
     cursor = get_mention_cursor(view.db)
     listing_stamp = f"{listed.st_ino} {listed.st_mtime_ns}"
+    outputs = ascii(list(replaced_outputs))
     # Every version compares the whole text, so none uses a summary made under other rules.
-    return f"{view.trust_digest} {cursor} {listing_stamp} {RULES_VERSION}"
+    return f"{view.trust_digest} {cursor} {listing_stamp} {outputs} {RULES_VERSION}"
 
 
-def read_table_summary(space: LocalSpace) -> TableSummary | None:
+def read_table_summary(
+    space: LocalSpace, replaced_outputs: Sequence[str] = ()
+) -> TableSummary | None:
     """Return the summary of `read_table`, stored until the log, listing or rules change."""
     with space.hold_snapshot():
-        premises = read_report_premises(space)
+        premises = read_report_premises(space, replaced_outputs)
         if not premises:
             return None
         saved = local_files.TABLE_SUMMARY.load(space.store_dir, _SavedSummary)
         if saved and saved.premises == premises:
             return saved.summary
-        table = read_table(space)
+        table = read_table(space, replaced_outputs)
     if table is None:
         return None
     summary = summarize_table(table)

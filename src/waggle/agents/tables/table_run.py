@@ -21,6 +21,7 @@ from waggle.agents.tables.left_out_agents import update_left_out
 from waggle.agents.tables.listing import (
     ListedRow,
     TableListing,
+    forget_inputs,
     load_listing,
     remember_inputs,
     remember_known_rows,
@@ -85,6 +86,8 @@ class TableHooks(Struct, frozen=True, kw_only=True):
     """The agents whose vendor would bill what the budget cannot count."""
     out: str = ""
     """The real path of the output, or else of the current directory."""
+    replaced_outputs: Sequence[str] = ()
+    """The table's outputs that another table has since written."""
 
 
 class TableRun:
@@ -97,6 +100,7 @@ class TableRun:
         self._store_dir = space.store_dir
         self._earlier = load_listing(self._store_dir)
         listing = remember_inputs(replace(plan.listing, out=hooks.out), self._earlier)
+        listing = forget_inputs(listing, hooks.replaced_outputs)
         self._listing = remember_known_rows(listing, self._earlier)
         self._now_ms = space.runtime.now_ms
         known_before = self._earlier.list_known_steps() if self._earlier else []

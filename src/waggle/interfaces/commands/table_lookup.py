@@ -15,6 +15,7 @@ from waggle.base.utils import local_files
 from waggle.base.utils.ids import normalize_id_prefix
 
 if TYPE_CHECKING:
+    from waggle.agents.tables.output_writers import OutputWriters
     from waggle.interfaces.commands.context import Context
 
 ROW_COMMANDS = frozenset(
@@ -62,27 +63,11 @@ def list_tables(context: Context) -> list[str]:
     return [name for name in stores if name in own or was_run_here(name)]
 
 
-def find_later_tables(context: Context) -> dict[str, tuple[str, str]]:
-    """Return for each replaced table the one that has since written its last output, and the path.
+def find_output_writers(context: Context) -> OutputWriters:
+    """Return which of the tables that can be named here have written which outputs."""
+    from waggle.agents.tables.output_writers import OutputWriters  # few projects need it
 
-    A table that was run again after that is in use, and does not count as replaced.
-    """
-    # Few projects need these.
-    from waggle.agents.tables.output_history import load_places
-    from waggle.agents.tables.table_reader import read_last_run_ms
-
-    stores = find_table_stores(context)
-    files = {table: load_places(store).files for table, store in stores.items()}
-    later = {}
-    for name, own in files.items():
-        if not own:
-            continue
-        path = max(own, key=lambda path: own[path].at_ms)
-        times = {table: written[path].at_ms for table, written in files.items() if path in written}
-        latest = max(times, key=lambda table: times[table])
-        if times[latest] > max(times[name], read_last_run_ms(stores[name])):
-            later[name] = latest, path
-    return later
+    return OutputWriters(find_table_stores(context))
 
 
 def require_table(context: Context, name: str) -> str:

@@ -41,7 +41,7 @@ def _encode_output(site: Site, table: str, input_id: str, chosen: str) -> tuple[
     with site.open_context() as context:
         require_table(context, table)
         with closing(context.create_child(table)) as child:
-            lists = read_row_lists(child.space, input_id)
+            lists = read_row_lists(child, input_id)
             store_dir = child.space.store_dir
         now_ms = context.runtime.now_ms()
     if input_id and input_id != lists.input_id:

@@ -15,7 +15,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.tables.input_rows import InputTable, format_cell
-from waggle.agents.tables.listing import RecordedInput, TableListing, list_earlier_input_ids
+from waggle.agents.tables.listing import (
+    SOURCE_ID_CHARS,
+    RecordedInput,
+    TableListing,
+    list_earlier_input_ids,
+    load_listing,
+)
 from waggle.agents.tables.other_files import OtherFile, list_shared_approvals
 from waggle.agents.tables.recorded_input import read_recorded_input
 from waggle.agents.tables.spot_checks import list_rows_to_check
@@ -33,6 +39,8 @@ from waggle.base.utils.text import join_sentences
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.prompts import load_full_prompt
 from waggle.core.state.tasks import list_tasks_by_id
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.table_lookup import find_output_writers
 from waggle.interfaces.web.table_rows import summarize_answer
 
 TABLES_REMEMBERED_MAX = 3
@@ -65,19 +73,21 @@ _remembered: dict[tuple[str, str], tuple[str, RowLists]] = {}
 _lock = threading.Lock()
 
 
-def read_row_lists(space: LocalSpace, input_id: str = "") -> RowLists:
-    """Return the lists of the table in `space`, kept until it changes. Raise `not_found`.
+def read_row_lists(context: Context, input_id: str = "") -> RowLists:
+    """Return the lists of the table of `context`, kept until it changes. Raise `not_found`.
 
-    They are those of the last run, unless `input_id` is that of an earlier input.
+    They are those of `input_id`, or else of the last run on its file, or else of the last run.
     """
+    space = context.space
+    replaced = find_output_writers(context).list_replaced_outputs(space.name)
     # A page and its live updates ask at the same time, and one of them can wait for the other.
     with space.hold_snapshot(), _lock:
-        premises = read_report_premises(space)
-        earlier_id = input_id if input_id in list_earlier_input_ids(space.store_dir) else ""
+        premises = read_report_premises(space, replaced)
+        earlier_id = _find_earlier_id(space.store_dir, input_id)
         key = space.store_dir, earlier_id
         earlier_premises, lists = _remembered.pop(key, ("", None))
         if lists is None or premises != earlier_premises:
-            reading = _require_reading(space, earlier_id)
+            reading = _require_reading(space, earlier_id, replaced)
             lists = _build_lists(reading, earlier_id, read_last_run_ms(space.store_dir, earlier_id))
             if reading.records.has_unread:
                 return lists
@@ -87,8 +97,24 @@ def read_row_lists(space: LocalSpace, input_id: str = "") -> RowLists:
         return lists
 
 
-def _require_reading(space: LocalSpace, earlier_id: str) -> TableReading:
-    reading = read_table_with_sources(space, earlier_id)
+def _find_earlier_id(store_dir: str, input_id: str) -> str:
+    """Return the earlier input that `input_id` stands for, or "" for that of the last run."""
+    source_id = input_id[:SOURCE_ID_CHARS]
+    namesakes = [
+        other for other in list_earlier_input_ids(store_dir) if other[:SOURCE_ID_CHARS] == source_id
+    ]
+    if input_id in namesakes:
+        return input_id
+    if not namesakes:
+        return ""
+    last = load_listing(store_dir)
+    if last and last.compute_source_id() == source_id:
+        return ""
+    return max(namesakes, key=lambda other: read_last_run_ms(store_dir, other))
+
+
+def _require_reading(space: LocalSpace, earlier_id: str, replaced: Sequence[str]) -> TableReading:
+    reading = read_table_with_sources(space, earlier_id, replaced)
     if reading is None:
         raise WaggleError(
             "not_found",

@@ -7,16 +7,17 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from urllib.parse import urlencode
 
 from msgspec import Struct
 
 from waggle.agents.races.running import format_usage
 from waggle.agents.tables.input_rows import InputTable
-from waggle.agents.tables.listing import load_earlier_listings, load_listing
+from waggle.agents.tables.listing import TableListing, load_earlier_listings, load_listing
 from waggle.agents.tables.other_files import describe_equal_rows
-from waggle.agents.tables.output_history import load_places
+from waggle.agents.tables.output_history import LabelOffers, load_places
+from waggle.agents.tables.output_writers import OutputWriters, count_labels_since
 from waggle.agents.tables.spot_checks import CHECKS_MIN
 from waggle.agents.tables.table_plan import TO_TELL_ROWS_APART
 from waggle.agents.tables.table_reader import read_last_run_ms
@@ -33,7 +34,12 @@ from waggle.core.votes.typed_answers import list_allowed_values
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.output import table_status
 from waggle.interfaces.commands.output.spot_check_text import describe_spot_checks
-from waggle.interfaces.commands.table_lookup import find_later_tables, list_tables, require_table
+from waggle.interfaces.commands.race.table_output import format_labels_option
+from waggle.interfaces.commands.table_lookup import (
+    find_output_writers,
+    find_table_stores,
+    require_table,
+)
 from waggle.interfaces.web import shown, table_fields, table_lists, table_rows
 from waggle.interfaces.web.site import PageRequest, PageView
 from waggle.interfaces.web.table_download import list_download_names
@@ -86,7 +92,7 @@ def build_table_page(context: Context, request: PageRequest) -> PageView:
     input_id = request.get_query_param("input")
     # With one snapshot, each form is bound to the state that its row shows.
     with closing(context.create_child(name)) as child, child.space.hold_snapshot():
-        lists = table_lists.read_row_lists(child.space, input_id)
+        lists = table_lists.read_row_lists(child, input_id)
         table = lists.table
         given, input_problem = None, ""
         # Like a download, the other columns must not be readable with a browser's cookie alone.
@@ -104,7 +110,7 @@ def build_table_page(context: Context, request: PageRequest) -> PageView:
         start, window = _select_window(request, table.rows, rows)
         cards = [_build_card(child.space, lists, given, row) for row in window[:ROWS_PER_PAGE]]
         store_dir = child.space.store_dir
-    is_outdated = input_id not in {"", lists.input_id}
+    is_outdated = input_id not in {"", lists.input_id, lists.listing.compute_source_id()}
     list_query = {"find": query} if query else {"rows": selected}
     return PageView(
         template="table.html",
@@ -117,7 +123,7 @@ def build_table_page(context: Context, request: PageRequest) -> PageView:
             "is_outdated": is_outdated,
             "input_problem": input_problem,
             "question": RowTemplate(table.question).shared_text,
-            "numbers": _format_numbers(context, lists),
+            "numbers": _format_numbers(context, store_dir, lists),
             "selected": selected,
             "find": query,
             "list_query": urlencode({"input": lists.input_id, **list_query}),
@@ -130,7 +136,6 @@ def build_table_page(context: Context, request: PageRequest) -> PageView:
             "format_answer": table_rows.format_answer,
             "summarize_answer": table_rows.summarize_answer,
             **_describe_inputs(store_dir, lists),
-            **_describe_offer(context, store_dir, lists),
             **_describe_downloads(lists),
             **_describe_models(table),
         },
@@ -215,6 +220,9 @@ def _describe_inputs(store_dir: str, lists: RowLists) -> dict[str, object]:
     kept = {listing.source for listing in listings.values()}
     return {
         "input_id": lists.input_id,
+        "source_id": lists.listing.compute_source_id(),
+        "sheet": _find_unnamed_sheet(lists.listing),
+        "shared_rows": len(lists.by_name["shared"]),
         "to_tell_rows_apart": TO_TELL_ROWS_APART,
         "is_earlier": bool(lists.earlier_id),
         "out_name": lists.listing.input.out_name if lists.listing.input else "",
@@ -223,13 +231,59 @@ def _describe_inputs(store_dir: str, lists: RowLists) -> dict[str, object]:
     }
 
 
-def _describe_offer(context: Context, store_dir: str, lists: RowLists) -> dict[str, object]:
-    """Return the template's values for the labels that the last run has offered."""
-    source = "" if lists.earlier_id else load_places(store_dir).labels_offered
-    if is_table_name(source):
-        exists = source in list_tables(context)
-        return {"offered_table": source if exists else "", "offered_file": ""}
-    return {"offered_table": "", "offered_file": source}
+def _find_unnamed_sheet(listing: TableListing) -> str:
+    """Return the sheet of the input of `listing`, unless `--sheet` has put it into its name."""
+    sheet = sanitize_line(listing.input.sheet or "") if listing.input else ""
+    return "" if listing.source.endswith(f"({sheet})") else sheet
+
+
+def _describe_replacement(writers: OutputWriters, lists: RowLists) -> dict[str, str]:
+    """Return the texts about the table that has replaced this one for the file of `lists`."""
+    later_table, path = writers.find_later_table(lists.table.name, lists.listing, lists.earlier_id)
+    if not later_table:
+        return {"replaced": "", "later": "", "later-option": ""}
+    return {
+        "replaced": (
+            f"This table was replaced for {sanitize_line(lists.table.source)}: another table has "
+            f"since written its output, {sanitize_line(os.path.basename(path))}."
+        ),
+        "later": f"{later_table}?input={lists.listing.compute_source_id()}",
+        "later-option": format_labels_option(lists.table.name),
+    }
+
+
+def _describe_offers(
+    context: Context, store_dir: str, writers: OutputWriters, lists: RowLists
+) -> dict[str, str]:
+    """Return the texts about a person's labels for the file of `lists` that are elsewhere."""
+    unrecorded = LabelOffers(read_last_run_ms(store_dir, lists.earlier_id), {})
+    offers = load_places(store_dir).offers.get(lists.input_id, unrecorded)
+    stores = find_table_stores(context)
+    sentences = []
+    sources = []
+    for source, count in offers.counts.items():
+        if is_table_name(source) and source not in stores:  # it was deleted
+            continue
+        place = "an earlier table" if source in stores else sanitize_line(source)
+        sentences.append(
+            f"The last run left out {format_count(count, 'label')} of yours in {place}."
+        )
+        sources.append(source)
+    out = lists.listing.out
+    tables = writers.list_tables(out)
+    earlier_tables = tables[1:] if tables[:1] == [lists.table.name] else []
+    for table in earlier_tables:
+        # `status` names a damaged table, which must not stop this page.
+        with suppress(WaggleError), closing(context.create_child(table)) as child:
+            if count := count_labels_since(child.space, out, offers.at_ms):
+                rows = format_count(count, "row")
+                sentences.append(f"Since the last run, you answered {rows} in an earlier table.")
+                sources.append(table)
+    options = map(format_labels_option, dict.fromkeys(sources))
+    return {
+        "offered": " ".join(sentences),
+        "offered-options": sanitize_line(" ".join(options), 2000),
+    }
 
 
 def _describe_downloads(lists: RowLists) -> dict[str, object]:
@@ -257,6 +311,9 @@ def _summarize_models(table: TableSummary) -> str:
     # An estimate with a reservation needs the whole of `describe_accuracy`.
     has_reservation = table.scored_field or table.decided_otherwise or table.has_other_evidence
     if estimate is None or has_reservation or table.scores_from or not table.counts["decided"]:
+        return decided
+    # The spot checks measure the same thing on the rows themselves, and the page shows both.
+    if table.spot_checks.errors or table.spot_checks.wrong_about is not None:
         return decided
     share = table_status.format_share(estimate.right, estimate.decided)
     return (
@@ -300,11 +357,12 @@ def _describe_review(lists: RowLists) -> dict[str, str]:
     }
 
 
-def _format_numbers(context: Context, lists: RowLists) -> dict[str, str]:
+def _format_numbers(context: Context, store_dir: str, lists: RowLists) -> dict[str, str]:
     """Return the texts that live updates replace. The rows stay as they were loaded."""
     table = lists.table
     left = len(lists.by_name["review"])
     rows = format_count(len(table.rows), "row")
+    writers = find_output_writers(context)
     own = {
         "end": f"{format_count(left, 'row')} left to review" if left else "No row needs you",
         "counts": f"{rows}: {table_status.format_row_counts(table)}",
@@ -312,21 +370,12 @@ def _format_numbers(context: Context, lists: RowLists) -> dict[str, str]:
         "models": _summarize_models(table),
         **{f"review-{name}": text for name, text in _describe_review(lists).items()},
         **{f"checks-{name}": text for name, text in _describe_checks(table).items()},
+        **_describe_replacement(writers, lists),
+        **_describe_offers(context, store_dir, writers, lists),
+        "changed": "",
+        "earlier": " ".join(table.earlier_inputs),
     }
-    later_table, path = find_later_tables(context).get(table.name, ("", ""))
-    replaced = ""
-    if later_table:
-        replaced = (
-            "This table was replaced: another table has since written its output, "
-            f"{sanitize_line(os.path.basename(path))}."
-        )
-    return {
-        **{f"table-{name}": text for name, text in own.items()},
-        "table-changed": "",
-        "table-earlier": " ".join(table.earlier_inputs),
-        "table-replaced": replaced,
-        "table-later": later_table,
-    }
+    return {f"table-{name}": text for name, text in own.items()}
 
 
 def collect_live_values(context: Context, name: str, input_id: str) -> dict[str, str]:
@@ -334,9 +383,10 @@ def collect_live_values(context: Context, name: str, input_id: str) -> dict[str,
     try:
         require_table(context, name)
         with closing(context.create_child(name)) as child:
-            lists = table_lists.read_row_lists(child.space, input_id)
+            lists = table_lists.read_row_lists(child, input_id)
+            store_dir = child.space.store_dir
     except WaggleError:  # it was deleted, which the next decision or reload reports
         return {}
     if input_id != lists.input_id:  # the page must not get the numbers of other rows
         return {"table-changed": "A later run has replaced the rows that this page shows."}
-    return _format_numbers(context, lists)
+    return _format_numbers(context, store_dir, lists)

@@ -566,6 +566,28 @@ def test_a_replaced_table_needs_nobody_until_it_is_run_again(space, top):
     assert list_waiting() == {old.name, new.name}
 
 
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_a_table_is_replaced_for_each_of_its_files(space, top):
+    agents = Panel(lambda name, _row: name).get_agents("ab")
+
+    def run(number, **options):
+        (top / f"{number}.csv").write_text(f"text\nticket {number}\n")
+        return decide(space, f"{number}.csv", agents, out=f"out-{number}.csv", **options)
+
+    def read_old():
+        [table] = [table for table in space.status().tables if table.name == old.name]
+        return table.replaced_by, len(table.earlier_inputs)
+
+    old = run(1)
+    run(2)
+    assert read_old() == ("", 1)
+    new = run(1, key="second-try")
+    assert read_old() == ("", 0)
+    assert run(2).earlier_inputs == ()
+    run(2, key="second-try")
+    assert read_old() == (new.name, 0)
+
+
 def test_an_earlier_file_with_rows_that_were_never_asked_is_named(space, top):
     agents = Panel(lambda *_: "sales").get_agents("ab")
     (top / "jan.csv").write_text("text\nticket 1\nticket 2\n")

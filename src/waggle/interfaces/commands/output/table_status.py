@@ -11,7 +11,7 @@ from waggle.agents.tables.table_result import AccuracyEstimate, AgentScore, Tabl
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.table_lookup import find_later_tables, list_tables
+from waggle.interfaces.commands.table_lookup import find_output_writers, list_tables
 
 TABLES_SHOWN_MAX = 5
 CLASSES_SHOWN_MAX = 12
@@ -27,14 +27,14 @@ def list_table_summaries(context: Context) -> tuple[TableSummary, ...]:
     names = list_tables(context)
     if not names:
         return ()
-    later_tables = find_later_tables(context)
+    writers = find_output_writers(context)
     summaries = []
     for name in names:
         from waggle.agents.tables.table_reader import read_table_summary  # few projects need it
 
         try:
             with closing(context.create_child(name)) as child:
-                summary = read_table_summary(child.space)
+                summary = read_table_summary(child.space, writers.list_replaced_outputs(name))
         except WaggleError as error:  # one damaged table must not hide everything else
             context.emit(
                 "warning",
@@ -43,7 +43,7 @@ def list_table_summaries(context: Context) -> tuple[TableSummary, ...]:
             )
             continue
         if summary:
-            later_table, _ = later_tables.get(name, ("", ""))
+            later_table, _ = writers.find_later_table(name)
             summaries.append(replace(summary, replaced_by=later_table))
     return tuple(sorted(summaries, key=_get_rank))
 

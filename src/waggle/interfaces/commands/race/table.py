@@ -47,6 +47,7 @@ from waggle.interfaces.commands.race.options import (
 )
 from waggle.interfaces.commands.race.table_labels import TableOutput, drop_agents_answers
 from waggle.interfaces.commands.race.table_output import format_labels_option
+from waggle.interfaces.commands.table_lookup import find_output_writers
 
 RACE_WARNINGS_MAX = 5
 """A failing judge or program would otherwise be reported for each row."""
@@ -217,6 +218,7 @@ class TableJob:
                 on_progress=self._report_progress,
                 uncounted=self._uncounted,
                 out=self._output.real_path,
+                replaced_outputs=find_output_writers(context).list_replaced_outputs(self.name),
             )
             run = TableRun(self.plan, hooks)
             try:

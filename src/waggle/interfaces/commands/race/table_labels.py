@@ -141,8 +141,9 @@ class TableOutput:
         self._handled = b""
         """What the output had when its labels were last taken or offered."""
         self._copies: list[str] = []
-        self._offered: list[str] = []
-        """The sources whose labels were offered, and are not taken."""
+        self._offered: dict[str, int] = {}
+        """How many labels of each source were offered, and are not taken."""
+        self._started_ms = context.runtime.now_ms()
         self._answers: dict[int, str] = {}
         """The first label that was asked for or offered for each row, as JSON."""
         self._read_tables: set[str] = set()
@@ -289,7 +290,7 @@ class TableOutput:
         if count and self._context.confirm(self._format_question(finding, source)):
             self._sources.append(source)
         elif count:
-            self._offered.append(source.name)
+            self._offered[source.name] = count
             self._warn(f"{finding} {self._describe_how_to_take(source)}")
         if not self._is_taken(source):  # otherwise they are reported when they are taken
             self._warn_about_refused(source.name, labels.refused)
@@ -315,7 +316,7 @@ class TableOutput:
     def _format_all_offered(self) -> str:
         if self._context.is_command_line:
             return " ".join(map(self._format_option, self._offered))
-        return f"labels_from={self._offered!r}"
+        return f"labels_from={list(self._offered)!r}"
 
     def _format_question(self, finding: str, source: LabelSource) -> str:
         if not source.other_question:
@@ -471,12 +472,12 @@ class TableOutput:
                 "yet. To use the labels of all of them, run the command again with "
                 f"`{self._format_all_offered()}`."
             )
-        offered = next(iter(self._offered), "")
-        output_history.record_offer(store_dir, offered)
+        offers = output_history.LabelOffers(self._started_ms, self._offered)
+        output_history.record_offers(store_dir, self._plan.listing.compute_input_id(), offers)
         return replace(
             table,
             kept_copies=tuple(self._copies),
-            labels_offered=offered,
+            labels_offered=next(iter(self._offered), ""),
             labels_taken=tuple(self._taken),
             labels_not_taken=tuple(dict.fromkeys(self._refused)),
         )
