@@ -205,6 +205,7 @@ def test_an_earlier_file_can_still_be_searched_answered_and_downloaded(
     page.locator("#unlock [autocomplete=current-password]").fill(PASSPHRASE)
     page.keyboard.press("Enter")
     expect(page.locator("#progress")).to_contain_text("1 of 2 reviewed")
+    expect(page.locator("#unlock")).to_be_hidden()  # the live progress can come before the reply
     page.keyboard.press("u")  # this loads the row again
     expect(page.get_by_role("button", name="support")).to_have_attribute("aria-pressed", "true")
     with page.expect_download() as download:
