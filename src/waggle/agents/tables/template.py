@@ -8,6 +8,7 @@ from collections.abc import Mapping
 
 from waggle.base.errors import WaggleError
 
+_LABEL_WORDS_MAX = 2
 _LABEL_CHARS_MAX = 30
 _PLACEHOLDER = re.compile(r"\{\{([^{}]+)\}\}")
 
@@ -44,7 +45,7 @@ class RowTemplate:
     @property
     def shared_text(self) -> str:
         """What `extract_row_text` leaves out, with an ellipsis where it has a gap."""
-        parts = (self._start.strip(), self._texts[-1].strip())
+        parts = (_drop_last_label(self._start.strip()), self._texts[-1].strip())
         return " … ".join(filter(None, parts))
 
     def fill(self, cells: Mapping[str, str]) -> str:
@@ -65,3 +66,12 @@ class RowTemplate:
         if len(self._slots) > 1 and len(label) <= _LABEL_CHARS_MAX:
             return start.removesuffix(label)  # the later cells keep theirs, too
         return start
+
+
+def _drop_last_label(text: str) -> str:
+    """Return `text` without a label such as `Text:` after its last sentence."""
+    cut = max(text.rfind(". "), text.rfind("? "), text.rfind("\n")) + 1
+    is_label = text.endswith(":") and len(text[cut:].split()) <= _LABEL_WORDS_MAX
+    if cut and is_label:
+        return text[:cut].rstrip()
+    return text

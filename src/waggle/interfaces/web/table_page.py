@@ -66,9 +66,9 @@ class RowCard(Struct, frozen=True, kw_only=True):
     choices: Sequence[table_rows.AnswerButton] = ()
     grid: Sequence[table_rows.GridLine] = ()
     suggestions: Sequence[str] = ()
-    """The allowed values that have no button."""
+    """All allowed values, if there are too few digits for them."""
     can_type: bool = False
-    """Whether the schema allows an answer that has no button."""
+    """Whether the schema allows an answer that has no digit."""
     form: table_fields.AnswerField | None = None
     """The fields in which to correct a record or a list."""
     draft: str = ""

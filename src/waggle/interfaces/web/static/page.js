@@ -266,7 +266,7 @@ function subscribe() {
     if ("public" in document.body.dataset) return reconnect();
     if (++failures < 5) return;
     source.close(); // Never send the secret URL to the next process on this port.
-    showState("server stopped: run `waggle web` again");
+    showState("public" in document.body.dataset ? "server stopped: run `waggle web` again" : "server stopped: run `waggle web` again, and open its new link");
     for (const element of queryAll("form button")) element.disabled = true;
   };
 }
