@@ -16,6 +16,7 @@ from tests.support.race.workspace import FIX, TEST
 from waggle.base.actions import UserAction, format_command_line
 from waggle.base.errors import WaggleError
 from waggle.workqueue.landing import target_mover
+from waggle.workqueue.scheduling import retries
 
 __all__ = ["workspace"]
 
@@ -217,7 +218,8 @@ def test_an_approved_winner_is_left_to_the_merge_queue(workspace):
     assert list_items(workspace) == []
 
 
-def test_a_review_on_top_of_a_rejected_change_still_counts_as_unfinished(workspace):
+def test_a_review_on_top_of_a_rejected_change_still_counts_as_unfinished(workspace, monkeypatch):
+    monkeypatch.setattr(retries, "RETRY_DELAYS_MS", (0, 0, 0))
     workspace.json("init")
     causes.leave_change_in_review(workspace)
     below = find_item(workspace)
