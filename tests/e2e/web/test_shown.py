@@ -185,10 +185,13 @@ def test_the_edit_form_writes_only_what_was_changed_in_it(web_project: WebProjec
     assert CHANGED in save(stale, title="Price", prompt="Charge 600, please.")
     assert read_task() == ("New price", "Charge 650.", 0)
 
-    save(open_form(), title="Old price", prompt="New price\n\nCharge 650.")
+    assert 'name="copy_title"' in client.get(f"/task/{task}").text
+    save(open_form(), title="Old price", prompt="New price\n\nCharge 650.", copy_title="true")
     assert read_task() == ("Old price", "Old price\n\nCharge 650.", 0)
-    save(open_form(), title="New price", prompt="Old price\n\nCharge 650.")
-    assert read_task() == ("New price", "New price\n\nCharge 650.", 0)
+    save(open_form(), title="Fee", prompt="Old price\n\nCharge 650.", copy_title="true")
+    assert read_task() == ("Fee", "Fee\n\nCharge 650.", 0)
+    save(open_form(), title="New price", prompt="Fee\n\nCharge 650.")
+    assert read_task() == ("New price", "Fee\n\nCharge 650.", 0)
 
     web_project.write({"prices.txt": "This file is not the prompt."})
     save(open_form(), title="New price", prompt="@prices.txt")

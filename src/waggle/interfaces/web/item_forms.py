@@ -34,8 +34,11 @@ FORM_COMMANDS = frozenset(
 ITEM_COMMANDS = frozenset({"files restore", "race", "sync", "task take"})
 """The commands that it runs only with the arguments that an item offers."""
 RESERVED_FIELDS = frozenset(
-    {"key", "passphrase", "back", "retry", "shown", "table", "change", "also_drop", ITEM_FIELD}
-)
+    {
+        "key", "passphrase", "back", "retry", "shown", "table", "change", "also_drop",
+        "copy_title", ITEM_FIELD,
+    }
+)  # fmt: skip
 """Form fields that are not command arguments."""
 _SIGNING_COMMANDS = frozenset(
     {

@@ -55,6 +55,9 @@ def keep_edited_fields(
             raise build_changed_error("task edit", f": its {name} was edited elsewhere")
         elif name == "prompt" and not typed:
             request = replace(request, prompt="")  # any other empty field means "not given"
+    # A new prompt has an agent revise finished work, at a cost, so the form has to ask for this.
+    if "copy_title" not in fields:
+        return request
     return _copy_title_into_prompt(space, task, cast("EditRequest", request))
 
 
