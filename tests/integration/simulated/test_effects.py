@@ -41,6 +41,27 @@ def test_an_attempt_that_only_a_log_knows_is_in_doubt(start_world, is_killed):
     assert space.once("pay", lambda: "paid") == "paid"
 
 
+def test_a_rollback_that_only_a_log_knows_keeps_its_saga_from_going_forward(start_world):
+    world = start_world()
+    calls = []
+
+    def book_trip(name, book_flight):
+        with world.get_space(name).saga("trip") as saga:
+            saga.step("hotel", lambda: calls.append("book"), undo=lambda _: calls.append("cancel"))
+            saga.step("flight", book_flight)
+
+    def decline():
+        raise waggle.NothingHappenedError
+
+    with pytest.raises(waggle.NothingHappenedError):
+        book_trip("a", decline)
+    faults.sync_everyone(world)
+    faults.restore_remote(world, "a", Random(0))
+    with pytest.raises(waggle.FailedError, match="were undone"):
+        book_trip("b", lambda: calls.append("fly"))
+    assert calls == ["book", "cancel"]
+
+
 def test_a_doubt_that_only_a_log_knows_is_listed_until_any_device_resolves_it(start_world):
     world = start_world()
 
