@@ -334,6 +334,9 @@ def test_setup_that_keeps_failing_stops_the_worker_and_uses_no_attempt(
         in project.work("--test", TEST, *setup, status=EXIT_FAILED).result["error"]["message"]
     )
     assert not project.entries("run.plan")
+    (item,) = project.waggle("status", "--json").result["attention"]
+    assert item["kind"] == "no worker"
+    assert "setup command" in item["cause"]
 
 
 def test_a_worker_stops_once_if_the_targets_tests_collapse(project: Project) -> None:

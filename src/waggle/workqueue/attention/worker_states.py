@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from waggle.base.actions import Reason, UserAction
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.ids import get_writer_name, get_writer_replica
-from waggle.base.utils.text import format_count
+from waggle.base.utils.text import end_sentence, format_count, sanitize_line
 from waggle.core.log.format.device_labels import format_device
 from waggle.workqueue.attention.facts import AttentionFacts
 from waggle.workqueue.attention.items import AttentionItem, build_item
@@ -20,6 +20,8 @@ from waggle.workqueue.attention.next_actors import list_idle_tasks
 if TYPE_CHECKING:
     from waggle.core.state.claims import Claim
     from waggle.workqueue.integration.worker_records import WorkerRecord
+
+FAILURE_CHARS_MAX = 600
 
 
 class WorkerState(Struct, frozen=True, kw_only=True):
@@ -78,13 +80,7 @@ def iter_lost_worker_items(
             waiting = format_count(len(routines), "routine")
         else:
             continue
-        if device == facts.replica:
-            cause = "This worker was killed or has crashed."
-        else:
-            cause = (
-                "This worker has stopped reporting on the task that it had taken, so it may have "
-                "crashed or gone offline."
-            )
+        cause = _explain_absence(worker, facts)
         label = format_device(device)
         restart = UserAction(label=f"Start the worker again on device {label}")
         reason = Reason(
@@ -95,13 +91,36 @@ def iter_lost_worker_items(
         yield replace(item, since_ms=worker.since_ms, blocks=len(tasks), device=device)
 
 
+def _explain_absence(worker: WorkerState, facts: AttentionFacts) -> str:
+    if worker.device != facts.replica:
+        return (
+            "This worker has stopped reporting on the task that it had taken, so it may have "
+            "crashed or gone offline."
+        )
+    if failure := _get_failure(worker, facts):
+        error = sanitize_line(failure, FAILURE_CHARS_MAX)
+        return end_sentence(
+            f"This worker has exited, because one task kept causing errors: {error}"
+        )
+    return "This worker was killed or has crashed."
+
+
+def _get_failure(worker: WorkerState, facts: AttentionFacts) -> str:
+    """Return the repeated error that made `worker` exit, or "" if there was none."""
+    if worker.state != "ended":  # only this clone's workers are known to have ended
+        return ""
+    return next(record.failure for record in facts.worker_records if record.name == worker.name)
+
+
 def _map_unreplaced_workers(facts: AttentionFacts) -> dict[str, WorkerState]:
-    """Return the last lost worker of each device, unless a worker here has run since."""
+    """Return the last lost or failed worker of each device, unless a worker here has run since."""
     ran_ms = max((record.seen_ms for record in facts.worker_records), default=0)
     lost = {}
     for worker in sorted(list_worker_states(facts), key=lambda worker: worker.since_ms):
+        is_lost = worker.state == "lost"
         # A later worker removes the record of a lost one in its own clone.
-        is_replaced = worker.device != facts.replica and worker.since_ms < ran_ms
-        if worker.state == "lost" and not is_replaced:
+        is_lost_here = is_lost and worker.device == facts.replica
+        is_replaced = not is_lost_here and worker.since_ms < ran_ms
+        if (is_lost or _get_failure(worker, facts)) and not is_replaced:
             lost[worker.device] = worker
     return lost

@@ -27,6 +27,8 @@ class WorkerRecord(Struct, frozen=True, kw_only=True):
     seen_ms: int
     """When it ended, or else when it was last known to run."""
     has_ended: bool = False
+    failure: str = ""
+    """The error that made it exit, if that kept one task's attempts from running."""
     is_running: bool = False
     """Whether it holds its name's lock. This is observed, not stored."""
 
@@ -37,10 +39,19 @@ class WorkerRecord(Struct, frozen=True, kw_only=True):
 
 
 @contextmanager
-def keep_worker_record(store_dir: str, name: str, now_ms: Callable[[], int]) -> Iterator[None]:
-    """Record that the worker `name` runs, and then that it has ended. Hold its lock meanwhile."""
+def keep_worker_record(
+    store_dir: str, name: str, now_ms: Callable[[], int]
+) -> Iterator[Callable[[str], None]]:
+    """Record that the worker `name` runs, and then that it has ended. Hold its lock meanwhile.
+
+    Yield a function that sets the record's `failure`.
+    """
     record = WorkerRecord(name=name, started_ms=now_ms(), seen_ms=now_ms())
     is_ending = threading.Event()
+
+    def record_failure(message: str) -> None:
+        nonlocal record
+        record = replace(record, failure=message)
 
     def record_heartbeats() -> None:
         while not is_ending.wait(HEARTBEAT_S):
@@ -51,7 +62,7 @@ def keep_worker_record(store_dir: str, name: str, now_ms: Callable[[], int]) -> 
     thread = threading.Thread(target=record_heartbeats, daemon=True)
     thread.start()
     try:
-        yield
+        yield record_failure
     finally:
         is_ending.set()
         thread.join()

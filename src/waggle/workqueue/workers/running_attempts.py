@@ -203,8 +203,10 @@ class RunningAttempts:
 
     def raise_fatal_error(self, *, is_exiting: bool = False) -> None:
         """Raise an error that the worker cannot continue with, or must not exit without."""
-        fatal = [*self._crashes]
-        fatal += [errors[-1] for errors in self._errors.values() if len(errors) >= ERRORS_MAX]
+        repeated = [errors[-1] for errors in self._errors.values() if len(errors) >= ERRORS_MAX]
+        if repeated:  # such attempts leave nothing in the log that would explain the exit
+            self._context.record_failure(join_sentences(repeated[0].message, repeated[0].next_step))
+        fatal = [*self._crashes, *repeated]
         fatal += self.unjudged.list_fatal_errors(self._context.now_ms(), is_exiting=is_exiting)
         if is_exiting:
             fatal += self.questions.abandoned.values()

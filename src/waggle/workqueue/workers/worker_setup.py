@@ -133,6 +133,8 @@ class WorkerContext(Struct, frozen=True, kw_only=True):
     """Has a person notified, in the background, of anything that has begun to wait for them."""
     finish_notifications: Callable[[], None] = lambda: None
     """Sends the last ones and waits, so that the worker's last push has their records."""
+    record_failure: Callable[[str], None] = lambda _message: None
+    """Keeps the repeated error that ends the worker, so that `waggle status` can show it."""
 
 
 class WorkerSummary(Struct, frozen=True, kw_only=True):

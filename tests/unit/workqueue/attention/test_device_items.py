@@ -53,6 +53,15 @@ def test_a_killed_worker_is_no_item_while_no_work_waits_for_it(change):
     assert list_kinds(replace(FACTS, worker_records=[KILLED], **change)) == []
 
 
+def test_a_worker_that_errors_have_ended_is_an_item_until_another_has_run():
+    failed = replace(KILLED, has_ended=True, failure="the setup failed. Fix it.")
+    (item,) = list_attention_items(replace(FACTS, worker_records=[failed]))
+    assert item.kind == "no worker"
+    assert "the setup failed. Fix it." in item.cause
+    later = replace(KILLED, name="worker-2", has_ended=True, seen_ms=8)
+    assert list_kinds(replace(FACTS, worker_records=[failed, later])) == []
+
+
 def test_a_worker_elsewhere_is_lost_once_a_sync_shows_that_its_claim_has_expired():
     facts = replace(FACTS, worker_claims=[EXPIRED], synced_ms=EXPIRED.ends_ms - 1)
     assert (list_worker_states(facts), list_kinds(facts)) == ([], [])

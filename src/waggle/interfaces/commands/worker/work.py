@@ -295,7 +295,7 @@ def _process_queue(
     context.emit_web_link()
     with (
         acquire_worker_name(repository.store_dir) as name,
-        keep_worker_record(repository.store_dir, name, context.runtime.now_ms),
+        keep_worker_record(repository.store_dir, name, context.runtime.now_ms) as record_failure,
     ):
         try:
             worker_factory = create_worker_factory(
@@ -309,7 +309,7 @@ def _process_queue(
             else:
                 build = partial(worker_factory.build_config, loaded_policy, effective_policy)
             worker_run = _run_worker(
-                context, worker_factory, build, onto, companion, monitor, departure
+                context, worker_factory, build, onto, companion, monitor, departure, record_failure
             )
             summary, branch, host_notices = context.run_async(worker_run)
         except (KeyboardInterrupt, asyncio.CancelledError) as error:
@@ -433,6 +433,7 @@ async def _run_worker(
     companion: ForgePoller | None,
     monitor: WorkerMonitor,
     departure: Departure,
+    record_failure: Callable[[str], None],
 ) -> tuple[WorkerSummary, BranchShape, tuple[HostNotice, ...]]:
     background_sync = build_background_sync(context, departure.remote_errors)
 
@@ -464,6 +465,7 @@ async def _run_worker(
         observe=monitor.observe,
         check_attention=monitor.check_attention,
         finish_notifications=monitor.finish_notifications,
+        record_failure=record_failure,
         **build_reservation_callbacks(context.space, context.open_space, worker_factory.by.name),
     )
     _announce_next_budget(context, config.options)
