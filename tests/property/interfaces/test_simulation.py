@@ -50,6 +50,13 @@ def test_a_kill_during_a_shared_write_keeps_every_promise():
 
 
 @pytest.mark.slow
+def test_a_kill_while_identical_calls_wait_keeps_every_promise():
+    log = replay_history("star c 92, chain a 31, chain b 84, kill b 38")
+
+    assert "chain b 84\n    b: killed" in log
+
+
+@pytest.mark.slow
 def test_an_approval_that_arrives_before_its_long_prompt_counts_once_that_has_come():
     log = replay_history("live a 54, ask a 83, answer a 79, approve a 55, once a 27, sync b 72")
 

@@ -97,6 +97,8 @@ class _SkippingSelector(selectors.DefaultSelector):
     def select(self, timeout=None):
         events = super().select(0)
         if not events:
+            if timeout is None and self._process.is_dead:
+                raise Killed  # asyncio has swallowed the kill in a callback that wakes the others
             assert timeout is not None, "the event loop waits for something that cannot happen"
             self._process.wait(timeout)
         return sorted(events, key=lambda event: event[0].fd)
