@@ -11,7 +11,7 @@ from bench.registry import BENCHMARKS
 
 def main() -> None:
     """Run the named benchmark with the remaining arguments."""
-    rows = (f"  {name:<14}{description}" for name, (_, description) in BENCHMARKS.items())
+    rows = (f"  {name:<16}{description}" for name, (_, description) in BENCHMARKS.items())
     parser = argparse.ArgumentParser(
         prog="python -m bench",
         usage="%(prog)s NAME [OPTION]...",
