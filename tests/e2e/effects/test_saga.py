@@ -123,6 +123,14 @@ def test_completed_saga_is_not_undone_by_a_later_error(space: Space) -> None:
     assert log == ["hotel", "car"]
 
 
+def test_completed_saga_stays_complete_if_a_step_is_undone_by_hand(space: Space) -> None:
+    log: list[str] = []
+    run_trip(space, log, partial(book, log, "car"))
+    space.once("trip/hotel/undo", partial(book, log, "no hotel"))
+    run_trip(space, log, partial(book, log, "car"))
+    assert log == ["hotel", "car", "no hotel"]
+
+
 @pytest.mark.parametrize("is_caught", [False, True])
 def test_saga_whose_first_step_did_nothing_can_be_run_again(space, is_caught):
     caught = [NothingHappenedError] if is_caught else []
