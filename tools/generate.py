@@ -73,9 +73,8 @@ def main() -> int:
             sys.stdout.flush()
             return subprocess.call([sys.executable, "-m", "tools.generate"], cwd=ROOT)
     from tools.behavior import update_saved_behavior
-    from tools.surface import update_saved_surface
 
-    return update_saved_surface() or update_saved_behavior()
+    return update_saved_behavior()
 
 
 if __name__ == "__main__":

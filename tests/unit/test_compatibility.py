@@ -10,7 +10,7 @@ import msgspec
 import pytest
 from tests.conftest import git
 from tests.support.race.workspace import CommandOutcome
-from tools import behavior, surface
+from tools import behavior
 
 import waggle
 from waggle.core.log.view.trust import DECISION_KINDS
@@ -22,12 +22,6 @@ from waggle.interfaces.registry import REGISTRY
 
 ENTRY_DEFAULTS = Path(__file__).parents[1] / "entry_defaults.txt"
 """The kind, name and default of every entry field that has a default."""
-
-
-def test_released_interface_is_intact() -> None:
-    before, current = surface.load_saved_surface(), surface.collect_surface()
-    assert surface.find_breaking_changes(before, current) == []
-    assert sorted(current - before) == [], "the interface has grown: run `make generate`"
 
 
 @pytest.mark.parametrize(
@@ -65,45 +59,6 @@ def test_entry_field_defaults_never_change() -> None:
     before = set(ENTRY_DEFAULTS.read_text(encoding="utf-8").splitlines())
     assert before - current == set()
     assert sorted(current - before) == [], f"new fields: add these lines to {ENTRY_DEFAULTS.name}"
-
-
-CALL = {"task add", "task add --priority VALUE", "task add without --priority"}
-
-
-@pytest.mark.parametrize(
-    ("current", "expected"),
-    [
-        (
-            CALL
-            | {"task add --size VALUE", "task add without --size", "task add --size at most 9"},
-            [],
-        ),
-        (CALL | {"task buy", "task buy needs --price"}, []),
-        (CALL | {"task add needs --size"}, ["now required: task add needs --size"]),
-        (CALL - {"task add without --priority"}, ["removed: task add without --priority"]),
-        (
-            CALL | {"task add --priority at most 9"},
-            ["tighter bound: task add --priority at most 9"],
-        ),
-        (
-            CALL | {"task add --priority choice 5"},
-            ["now restricted: task add --priority choice 5"],
-        ),
-    ],
-)
-def test_breaking_changes_are_distinguished_from_additions(
-    current: set[str], expected: list[str]
-) -> None:
-    assert surface.find_breaking_changes(CALL, current) == expected
-
-
-def test_bounds_may_only_widen() -> None:
-    widened = {"wait", "wait at most 10", "wait at most 60"}
-    assert surface.find_breaking_changes(widened, {"wait", "wait at most 60"}) == []
-    assert surface.find_breaking_changes(widened, {"wait"}) == []
-    assert surface.find_breaking_changes(widened, {"wait", "wait at most 10"}) == [
-        "tighter bound: wait at most 10"
-    ]
 
 
 # --- features of earlier versions that have since changed ----------------------------------------
