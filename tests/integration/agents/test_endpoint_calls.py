@@ -152,13 +152,13 @@ def test_cancelled_calls_free_their_places_and_waiting_is_not_timed(server):
 @pytest.mark.parametrize(
     ("agent", "expected"),
     [
-        ("anthropic:m", "Basic é:b"),
-        ("anthropic:m --api-key-env=", None),
+        ("anthropic:m --api-key-env ANTHROPIC_CUSTOM_HEADERS", "Basic é:b"),
+        ("anthropic:m", None),
         ("anthropic:m --api-key-env OTHER", "Bearer other"),
         ("openai:m", None),
     ],
 )
-def test_custom_headers_go_only_where_the_vendors_key_goes(server, agent, expected):
+def test_base_url_gets_only_the_key_and_headers_that_are_named(server, agent, expected):
     caller = Caller(server, agent)
     headers = "no header\n\n authorization : Basic é:b\r\n"
     caller.environ = {

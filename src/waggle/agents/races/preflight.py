@@ -88,7 +88,7 @@ def list_endpoint_warnings(specs: Iterable[str], environ: Mapping[str, str]) -> 
                 f"waggle cannot start {command.name}: {error.message}. {error.next_step}"
             )
         elif command.endpoint:
-            warnings += requests.list_warnings(command.endpoint, environ)
+            warnings += requests.list_warnings(command.endpoint)
     return list(dict.fromkeys(warnings))
 
 

@@ -48,7 +48,7 @@ class ModelTurn:
 
     def build_call(self, space: LocalSpace, prompt: str, request: StepRequest) -> EndpointCall:
         assert self._command.endpoint  # noqa: S101 - programs run in a race
-        for warning in list_warnings(self._command.endpoint, os.environ):
+        for warning in list_warnings(self._command.endpoint):
             request.warn(warning)
         return EndpointCall(
             endpoint=self._command.endpoint,

@@ -175,7 +175,15 @@ def describe_error(
         return problem, f"Run `{pull}`, or name a model from `ollama list`."
     if provider.headers_variable and _WORKSPACE_HEADER in error.message:
         next_step = f"Set {provider.headers_variable} to `{_WORKSPACE_HEADER}: ID`."
+        if not endpoint.headers_variable:
+            next_step += f" Then add --api-key-env {provider.headers_variable} to the agent."
         return "needs the ID of a workspace for this key", next_step
+    if kind == "login" and not endpoint.key_variable:
+        return "needs a key", (
+            "waggle sent none, because the agent names none. Put that server's key into an "
+            "environment variable, and add --api-key-env with the variable's name to the agent's "
+            "options, inside its quotes."
+        )
     if kind == "login" and not server.key:
         return "needs a key", next_step
     if kind == "too_long" and error.is_about_rate:

@@ -22,7 +22,6 @@ from waggle.isolation.clients.providers import ALL_HOSTS, HOSTS_BY_KEY_PREFIX
 from waggle.isolation.clients.strict_schemas import StrictMode
 
 _OLLAMA_PORT = 11434
-_DEFAULT_PORTS = {"http": 80, "https": 443}
 _COMPRESSION_PLUGIN = "context-compression"
 _SEEDS = 2**31
 _HEADER = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+:[^\x00-\x08\n-\x1f\x7f]*")
@@ -99,11 +98,17 @@ def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAd
     variable = _select_key_variable(endpoint, environ)
     key = environ.get(variable, "").strip() if variable else ""
     is_hosted = provider != OLLAMA and url == provider.default_url
+    if is_hosted and not variable:
+        raise WaggleError(
+            "environment",
+            f"{url} needs a key, but the agent names none, so nothing was sent",
+            f"Add --api-key-env {provider.key_variable} to the agent's options.",
+        )
     is_key_needed = is_hosted or variable not in {"", provider.key_variable}
     if is_key_needed and not key:
         raise WaggleError(
             "environment",
-            f"{variable or provider.key_variable} contains no key, so nothing was sent",
+            f"{variable} contains no key, so nothing was sent",
             "Set that variable to your API key. To use a server that needs no key, give its "
             f"address in {provider.url_variable} or with --base-url.",
         )
@@ -114,7 +119,24 @@ def find_server(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> ServerAd
             "Copy the key again.",
         )
     headers = _read_headers(endpoint, environ)
-    return ServerAddress(base_url=url, key=key, key_variable=variable, headers=headers)
+    server = ServerAddress(base_url=url, key=key, key_variable=variable, headers=headers)
+    _refuse_key_of_another_vendor(endpoint, server)
+    return server
+
+
+def _refuse_key_of_another_vendor(endpoint: ModelEndpoint, server: ServerAddress) -> None:
+    """Raise `environment` if `endpoint` names one vendor's key, but leaves out that server."""
+    if endpoint.base_url or server.key_variable in endpoint.provider.variables:
+        return
+    own_hosts = HOSTS_BY_KEY_PREFIX.get(server.key_variable.partition("_")[0])
+    # An unknown host may be the user's own gateway to the key's vendor.
+    if own_hosts and server.host in ALL_HOSTS and server.host not in own_hosts:
+        raise WaggleError(
+            "environment",
+            f"the key in {server.key_variable} would go to {server.host}, which belongs to another "
+            "vendor, so nothing was sent",
+            "Add --base-url to the agent's options, with the server that the key is meant for.",
+        )
 
 
 def _read_url_variable(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> str:
@@ -124,18 +146,14 @@ def _read_url_variable(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> s
 def _read_headers(
     endpoint: ModelEndpoint, environ: Mapping[str, str]
 ) -> tuple[tuple[str, str], ...]:
-    """Return the user's headers for `endpoint`, unless its options keep the vendor's key away."""
-    provider = endpoint.provider
-    is_other_account = endpoint.base_url and endpoint.key_variable not in provider.variables
-    if is_other_account or not (endpoint.key_variable and provider.headers_variable):
-        return ()
-    headers = parse_headers(environ.get(provider.headers_variable, ""))
+    """Return the user's headers for `endpoint`."""
+    variable = endpoint.headers_variable
+    headers = parse_headers(environ.get(variable, ""))
     # The HTTP library's own error would quote the header.
     if not all(_HEADER.fullmatch(f"{name}:{value}") for name, value in headers.items()):
         raise WaggleError(
             "environment",
-            f"a line of {provider.headers_variable} is not a valid HTTP header, so nothing was "
-            "sent",
+            f"a line of {variable} is not a valid HTTP header, so nothing was sent",
             "Write one `Name: value` on each line.",
         )
     return tuple(headers.items())
@@ -160,51 +178,12 @@ def _select_key_variable(endpoint: ModelEndpoint, environ: Mapping[str, str]) ->
     return endpoint.key_variable
 
 
-def list_warnings(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> list[str]:
+def list_warnings(endpoint: ModelEndpoint) -> list[str]:
     """Return what the user should know before the first request to `endpoint`."""
-    try:
-        server = find_server(endpoint, environ)
-    except WaggleError:  # nothing will be sent, and the call reports why
+    if endpoint.seed is None or endpoint.provider.takes_seed:
         return []
     agent = f"{endpoint.provider.name}:{endpoint.model}"
-    warnings = []
-    if _is_key_of_another_vendor(server):
-        warnings.append(
-            f"{agent} sends the API key in {server.key_variable} to {server.host}, but that "
-            "server belongs to another vendor, who would see your key. Use --api-key-env to name "
-            "the variable with that vendor's key, or correct the address."
-        )
-    provider = endpoint.provider
-    usual_url = _read_url_variable(endpoint, environ) or provider.default_url
-    if server.headers and not _is_same_server(server.base_url, usual_url):
-        # It names no model, so that several models at one server cause one warning.
-        warnings.append(
-            f"waggle sends the headers in {provider.headers_variable} to {server.label}, although "
-            f"{provider.url_variable} does not name that server. If the headers are meant for "
-            f"another server, unset {provider.headers_variable}. Otherwise nothing needs doing."
-        )
-    if endpoint.seed is not None and not endpoint.provider.takes_seed:
-        warnings.append(f"{agent} does not accept a seed, so its --seed option has no effect.")
-    return warnings
-
-
-def _is_same_server(first_url: str, second_url: str) -> bool:
-    """Return whether two URLs have the same scheme, host and port."""
-    origins = set()
-    for url in (first_url, second_url):
-        if not is_http_url(url):
-            return False
-        parts = urlsplit(url)
-        origins.add((parts.scheme, parts.hostname, parts.port or _DEFAULT_PORTS[parts.scheme]))
-    return len(origins) == 1
-
-
-def _is_key_of_another_vendor(server: ServerAddress) -> bool:
-    own_hosts = HOSTS_BY_KEY_PREFIX.get(server.key_variable.partition("_")[0])
-    if not (server.key and own_hosts):
-        return False
-    # An unknown host may be the user's own gateway to the key's vendor.
-    return server.host in ALL_HOSTS and server.host not in own_hosts
+    return [f"{agent} does not accept a seed, so its --seed option has no effect."]
 
 
 def _complete_ollama_url(address: str) -> str:

@@ -129,6 +129,8 @@ class ModelEndpoint(Struct, frozen=True, kw_only=True):
     """The variable that holds the key, or "" to send none."""
     fallback_key_variables: tuple[str, ...] = ()
     """The variables to try if that one is empty."""
+    headers_variable: str = ""
+    """The variable that holds further headers, or "" to send none."""
     system: str | None = None
     seed: int | None = None
     max_tokens: int | None = None
@@ -204,11 +206,14 @@ def parse_endpoint(provider: EndpointProvider, model: str, args: Sequence[str]) 
     texts: dict[str, str] = {}
     counts: dict[str, int] = {}
     fields: dict[str, object] = {}
+    secret_variables: list[str] = []
     price = None
     for option, text in _iter_options(args):
         value = _parse_value(option, text)
         if option == "--param":
             fields.update([_parse_field(text)])
+        elif option == "--api-key-env":
+            secret_variables.append(text)
         elif option in {"--temperature", "--top-p", "--reasoning-effort"}:
             fields[option.removeprefix("--").replace("-", "_")] = value
         elif isinstance(value, TokenPrice):
@@ -219,15 +224,16 @@ def parse_endpoint(provider: EndpointProvider, model: str, args: Sequence[str]) 
             texts[option] = text
     if "--base-url" in texts:
         _check_base_url(provider, texts["--base-url"])
-    key_variable = texts.get("--api-key-env", provider.key_variable)
-    if not re.fullmatch(r"([A-Z_][A-Z0-9_]*)?", key_variable):
-        raise ValueError("--api-key-env takes the name of a variable, such as GROQ_API_KEY")
+    key_variables, headers_variable = _select_secret_variables(
+        provider, secret_variables, has_base_url="--base-url" in texts
+    )
     return ModelEndpoint(
         provider=provider,
         model=model,
         base_url=texts.get("--base-url"),
-        key_variable=key_variable,
-        fallback_key_variables=() if "--api-key-env" in texts else provider.fallback_key_variables,
+        key_variable=key_variables[0],
+        fallback_key_variables=key_variables[1:],
+        headers_variable=headers_variable,
         system=texts.get("--system"),
         seed=counts.get("--seed"),
         max_tokens=counts.get("--max-tokens"),
@@ -236,6 +242,29 @@ def parse_endpoint(provider: EndpointProvider, model: str, args: Sequence[str]) 
         concurrency=counts.get("--concurrency"),
         price=price,
     )
+
+
+def _select_secret_variables(
+    provider: EndpointProvider, named: Sequence[str], *, has_base_url: bool
+) -> tuple[tuple[str, ...], str]:
+    """Return the variables to try for the key, and the one with the headers. "" sends nothing.
+
+    `named` are the values of `--api-key-env`. The provider's own variables are meant for the
+    provider's server, so a `--base-url` gets only what is named.
+    """
+    if not all(re.fullmatch(r"([A-Z_][A-Z0-9_]*)?", name) for name in named):
+        raise ValueError("--api-key-env takes the name of a variable, such as GROQ_API_KEY")
+    named_keys = [name for name in named if not name or name != provider.headers_variable]
+    if named_keys:
+        key_variables: tuple[str, ...] = (named_keys[-1],)
+    elif has_base_url:
+        key_variables = ("",)
+    else:
+        key_variables = (provider.key_variable, *provider.fallback_key_variables)
+    uses_usual_account = bool(key_variables[0]) and not has_base_url
+    if uses_usual_account or provider.headers_variable in named:
+        return key_variables, provider.headers_variable
+    return key_variables, ""
 
 
 def _iter_options(args: Sequence[str]) -> Iterator[tuple[str, str]]:

@@ -23,6 +23,7 @@ from waggle.isolation.clients.endpoints.requests import (
     find_server,
     list_warnings,
 )
+from waggle.isolation.clients.endpoints.spec import PROVIDERS
 from waggle.isolation.clients.output.client_errors import classify_error
 from waggle.isolation.clients.output.transcript_parser import TranscriptReader
 from waggle.isolation.sandbox.variables import filter_variables
@@ -114,26 +115,38 @@ def test_custom_headers_are_secret():
         find_server(parse("anthropic:m"), KEYS | {variable: "X-Gateway: a\rb"})
 
 
+@pytest.mark.parametrize("provider", PROVIDERS.values(), ids=PROVIDERS)
+def test_base_url_gets_no_secret_that_is_not_named(provider):
+    secrets = (provider.key_variable, *provider.fallback_key_variables, "ANTHROPIC_CUSTOM_HEADERS")
+    environ = dict.fromkeys(secrets, "X-Secret: 5f1c") | {provider.url_variable: "http://box"}
+    server = find_server(parse(f"{provider.name}:m --base-url http://box"), environ)
+    assert (server.key, server.headers) == ("", ())
+
+
 @pytest.mark.parametrize(
-    ("options", "named_url", "count"),
+    ("options", "key", "has_headers"),
     [
-        ("", "https://gateway.example", 0),
-        ("--base-url https://Gateway.example:443/team/v1", "https://gateway.example", 0),
-        ("--base-url https://api.anthropic.com", "", 0),
-        ("--base-url https://other.example --api-key-env=", "https://gateway.example", 0),
-        ("--base-url https://other.example", "", 1),
-        ("--base-url https://other.example", "https://[malformed", 1),
-        ("--base-url https://gateway.example:8443", "https://gateway.example", 1),
-        ("--base-url https://api.anthropic.com", "https://gateway.example", 1),
+        ("", "usual", True),
+        ("--api-key-env OTHER", "other", True),
+        ("--api-key-env=", "", False),
+        ("--base-url http://box --api-key-env ANTHROPIC_API_KEY", "usual", False),
+        ("--base-url http://box --api-key-env ANTHROPIC_CUSTOM_HEADERS", "", True),
+        (
+            "--base-url http://box --api-key-env OTHER --api-key-env ANTHROPIC_CUSTOM_HEADERS",
+            "other",
+            True,
+        ),
     ],
 )
-def test_custom_headers_for_an_unnamed_server_get_one_warning(options, named_url, count):
-    variables = {"ANTHROPIC_CUSTOM_HEADERS": "X-Gateway: gw-5f1c", "ANTHROPIC_BASE_URL": named_url}
-    warnings = set()
-    for model in ("first", "second"):
-        warnings.update(list_warnings(parse(f"anthropic:{model} {options}"), KEYS | variables))
-    assert len(warnings) == count
-    assert "gw-5f1c" not in str(warnings)
+def test_options_choose_the_key_and_the_headers(options, key, has_headers):
+    environ = {
+        "ANTHROPIC_BASE_URL": "https://gateway.example",
+        "ANTHROPIC_API_KEY": "usual",
+        "OTHER": "other",
+        "ANTHROPIC_CUSTOM_HEADERS": "X-Gateway: gw-5f1c",
+    }
+    server = find_server(parse(f"anthropic:m {options}"), environ)
+    assert (server.key, bool(server.headers)) == (key, has_headers)
 
 
 def test_second_key_variable_is_used_only_by_default():
@@ -144,30 +157,22 @@ def test_second_key_variable_is_used_only_by_default():
 
 
 @pytest.mark.parametrize(
-    ("spec", "expected"),
+    ("spec", "option"),
     [
-        ("openai:m --base-url https://API.groq.com/v1", "OPENAI_API_KEY to api.groq.com"),
-        ("openai:m --api-key-env GEMINI_API_KEY", "GEMINI_API_KEY to api.openai.com"),
-        ("google:m --seed 1", "--seed option has no effect"),
+        ("openai:m --api-key-env GEMINI_API_KEY", "--base-url"),
+        ("openai:m --base-url https://api.openai.com/v1", "--api-key-env OPENAI_API_KEY"),
     ],
 )
-def test_warning_names_what_the_user_may_not_intend(spec, expected):
-    (warning,) = list_warnings(parse(spec), KEYS)
-    assert expected in warning
-    assert "for-tests" not in warning
+def test_key_and_server_that_do_not_belong_together_are_refused(spec, option):
+    with pytest.raises(WaggleError) as caught:
+        find_server(parse(spec), KEYS)
+    assert caught.value.code == "environment"
+    assert option in caught.value.next_step
 
 
-@pytest.mark.parametrize(
-    "spec",
-    [
-        *AGENTS.values(),
-        "openai:m --base-url https://gateway.example/v1",
-        "openai:m --base-url https://openrouter.ai/api/v1 --api-key-env OPENROUTER_API_KEY",
-        "openai:m --api-key-env UNSET",
-    ],
-)
-def test_key_for_its_own_vendor_or_a_gateway_gets_no_warning(spec):
-    assert list_warnings(parse(spec), KEYS) == []
+def test_only_a_seed_without_effect_gets_a_warning():
+    assert len(list_warnings(parse("google:m --seed 1"))) == 1
+    assert list_warnings(parse("openai:m --seed 1")) == []
 
 
 def test_openrouter_may_not_shorten_a_prompt():
