@@ -36,6 +36,7 @@ from waggle.testrunner.suites.note_cache import NoteLease
 from waggle.workqueue.scheduling.status_cache import is_worker_running
 from waggle.workqueue.settings import draft_rules
 from waggle.workqueue.settings.allow_list import announce_allow_list
+from waggle.workqueue.settings.allowed_agents import require_allowed_agents
 from waggle.workqueue.settings.policy import POLICY_FILE, parse_policy
 from waggle.workqueue.settings.precedence import (
     build_environment,
@@ -64,6 +65,7 @@ class SettingsDrafter:
         rounds_max: int | None = None,
     ) -> None:
         refuse_endpoints([agent], "inspect the repository")
+        require_allowed_agents(context.checkout, [agent])
         self.context = context
         self.checkout = replace(context.checkout, on_event=self._announce)
         self.file = file

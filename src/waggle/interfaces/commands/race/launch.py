@@ -14,6 +14,7 @@ from functools import partial
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.agents.command_lines import expand_home, is_endpoint
 from waggle.agents.races import orchestration, race_status, run_planning, stop_requests
 from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.agents.races.preflight import list_endpoint_warnings, starts_programs
@@ -35,6 +36,7 @@ from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.goal_runs import list_expected_failures
 from waggle.workqueue.settings import allow_list
+from waggle.workqueue.settings.allowed_agents import require_allowed_agents
 from waggle.workqueue.settings.policy_sources import read_checkout_policy
 from waggle.workqueue.settings.precedence import (
     build_environment,
@@ -126,6 +128,9 @@ def run_race(
     )
     planned = [run.command for run in race_status.select_runs(space, task, ())]
     participants = list(filter(None, (*planned, *request.agent, request.judge)))
+    # A model that answers a question gets only its prompt. One that judges a change gets the diff.
+    readers = [spec for spec in participants if not (task.body.wants_answer and is_endpoint(spec))]
+    require_allowed_agents(context.checkout, [expand_home(spec) for spec in readers])
     for warning in list_endpoint_warnings(participants, test_env.environ):
         context.emit("warning", warning, task.id)
     has_programs = starts_programs(task, participants)

@@ -8,6 +8,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Struct
 
+from waggle.agents.command_lines import is_endpoint
 from waggle.agents.races import run_planning
 from waggle.agents.races.preflight import (
     ProgramSearch,
@@ -34,6 +35,7 @@ from waggle.interfaces.commands.sandbox_options import (
     WritableOpt,
 )
 from waggle.interfaces.commands.tasks import add, terms
+from waggle.workqueue.settings.allowed_agents import require_allowed_agents
 
 
 class RaceRequest(Struct, frozen=True, kw_only=True):
@@ -230,7 +232,11 @@ def anchor_agent_specs(context: Context, base: str | None, request: RaceRequest)
 
 
 def require_runnable_agent(context: Context, specs: Sequence[str], base: str | None = None) -> None:
-    """Raise `environment` if no agent's program exists on this machine or in commit `base`."""
+    """Raise `environment` if no agent's program exists on this machine or in commit `base`.
+
+    Raise `not_allowed` for a program that the project does not allow, since each gets a checkout.
+    """
+    require_allowed_agents(context.checkout, [spec for spec in specs if not is_endpoint(spec)])
     search = ProgramSearch(
         environ=context.environ, cwd=context.cwd, repository=context.repository, base=base
     )

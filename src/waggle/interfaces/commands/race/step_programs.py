@@ -20,6 +20,7 @@ from waggle.interfaces.commands.cancellable import CancellableThread, bind_stop_
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import load_command
 from waggle.interfaces.commands.race.options import RaceRequest
+from waggle.workqueue.settings.allowed_agents import require_allowed_agents
 
 if TYPE_CHECKING:
     from waggle.interfaces.commands.race.output import RaceResult
@@ -61,6 +62,7 @@ def _plan_runs(context: Context, task: Task, programs: Sequence[str]) -> None:
     specs = [
         run_planning.anchor_command_paths(spec, repository, base, context.cwd) for spec in programs
     ]
+    require_allowed_agents(context.checkout, specs)
     search = ProgramSearch(
         environ=context.environ, cwd=context.cwd, repository=repository, base=base
     )

@@ -43,6 +43,7 @@ from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation
 from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.workqueue.goals.briefing import describe_test
 from waggle.workqueue.settings import allow_list
+from waggle.workqueue.settings.allowed_agents import require_allowed_agents
 from waggle.workqueue.settings.policy import read_policy
 from waggle.workqueue.settings.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings.suite_config import TestOptions
@@ -220,6 +221,7 @@ def plan(  # noqa: PLR0913 - the command's options
     changes to the test's own files, so that agents cannot weaken it.
     """
     command_lines.refuse_endpoints([agent], "inspect the repository")
+    require_allowed_agents(context.checkout, [agent])
     tests = tuple(map(context.make_cwd_command_portable, test))
     text = context.expand_file_argument(goal)
     ensure_store(context)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 
+from waggle.agents.command_lines import expand_home
 from waggle.agents.races import feedback, race_status
 from waggle.agents.races.orchestration import get_race_dir
 from waggle.agents.races.single_attempt import (
@@ -66,6 +67,9 @@ def run_single_attempt(context: Context, task: Task, previous_candidate: str, sl
 def _prepare_and_execute(context: Context, task: Task, run: Run, previous_candidate: str) -> None:
     space = context.space
     settings, onto = load_queue_settings(context.checkout, context.space, task.id)
+    # The worker's target can have stricter settings than the branch that is checked out.
+    target_policy = policy.read_policy(context.repository, onto).policy
+    policy.require_allowed_agent(target_policy, expand_home(run.command))
     config = resolve_test_config(
         context.checkout,
         context.space,
