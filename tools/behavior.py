@@ -2,9 +2,9 @@
 
     python -m tools.behavior
 
-tests/behavior.txt holds the released behavior of the calls in tests/behavior_calls.txt, and only
-grows. A missing line is a breaking change, and `make generate` adds new lines. This module uses
-only waggle's entry point, so it records an earlier version if that comes first on PYTHONPATH.
+tests/behavior.txt holds the released behavior of the calls in tests/behavior_calls.txt. A missing
+line is a break, which needs an upgrade step in the changelog. `make generate` adds new lines. This
+module uses only waggle's entry point, so it records an earlier version if that is on PYTHONPATH.
 """
 
 from __future__ import annotations
