@@ -470,7 +470,7 @@ class AttemptRunner(AgentRun):
             flags.append(
                 "The agent saw other candidates while it worked, so it may have copied from them."
             )
-        if self.run_context.test_env.sandbox.fallback_reason:
+        if self.run_context.test_env.sandbox.is_disabled:
             flags.append(
                 "The agent ran without a sandbox, so it could read and possibly change files "
                 "outside its own copy of the project."

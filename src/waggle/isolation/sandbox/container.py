@@ -16,7 +16,7 @@ from msgspec import structs
 from waggle.base.git.locate import Repository
 from waggle.isolation.sandbox import host_tools, landlock, object_snapshot, ports
 from waggle.isolation.sandbox.base import BROKER_VARIABLE, Capabilities, ProgramStart, Sandbox
-from waggle.isolation.sandbox.fallback import CopyingSandbox
+from waggle.isolation.sandbox.copies import CopyingSandbox
 from waggle.isolation.sandbox.network import confinement, launcher
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.worktree.run_dirs import Worktree

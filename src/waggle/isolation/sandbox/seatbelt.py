@@ -26,7 +26,7 @@ from waggle.isolation.sandbox.base import (
     Sandbox,
     SandboxUnavailableError,
 )
-from waggle.isolation.sandbox.fallback import CopyingSandbox
+from waggle.isolation.sandbox.copies import CopyingSandbox
 from waggle.isolation.sandbox.host_settings import SettingsFile
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.sandbox.seatbelt_profile import (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from typing import cast, get_args
+from typing import Literal, cast, get_args
 
 from msgspec import Struct
 
@@ -14,8 +14,10 @@ from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.journal import invitation_secret, operator_key
 from waggle.core.log.space import Runtime
 from waggle.isolation.sandbox import backend
+from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.forge_tokens import list_token_paths
 from waggle.isolation.sandbox.policy import SandboxPolicy
+from waggle.isolation.sandbox.refusal import NoSandboxError, RefusingSandbox
 from waggle.isolation.sandbox.service_spec import Services
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.settings import allow_list, untrusted_tasks
@@ -26,6 +28,9 @@ from waggle.workqueue.settings.policy_sources import (
     is_forge_configured,
     read_checkout_file,
 )
+
+StartsPrograms = Literal["yes", "maybe", "no"]
+"""Whether a command starts programs. Calls to a model need no sandbox."""
 
 
 class SandboxOptions(Struct, frozen=True, kw_only=True):
@@ -50,15 +55,16 @@ class SandboxOptions(Struct, frozen=True, kw_only=True):
     """Whether the programs work on a task from a forge, which restricts them."""
     has_forge_changes: bool = False
     """Whether they run an integration branch that may contain changes for a forge's tasks."""
+    starts_programs: StartsPrograms = "yes"
 
 
 def build_test_environment(
     checkout: Checkout, runtime: Runtime, options: SandboxOptions
 ) -> TestEnvironment:
-    """Return the environment for running programs, sandboxed if a sandbox is available.
+    """Return the environment for running programs.
 
     Raises `not_found` if a path or variable in `options` does not exist, and `environment` if the
-    requested backend does not work here.
+    command starts programs and its sandbox does not work here.
     """
     writable = (*options.writable, *_read_paths_from_env_var(checkout, "WAGGLE_WRITABLE"))
     readable = (*options.readable, *_read_paths_from_env_var(checkout, "WAGGLE_READABLE"))
@@ -78,14 +84,7 @@ def build_test_environment(
         allowed_hosts=allowed_hosts,
         services=services,
     )
-    choice = _resolve_choice(checkout, options)
-    sandbox = backend.select_sandbox(
-        checkout.repository,
-        create_worktrees_dir(checkout.environ),
-        policy,
-        checkout.environ,
-        choice=choice,
-    )
+    sandbox = _select_sandbox(checkout, policy, options)
     test_env = TestEnvironment(
         repository=checkout.repository,
         sandbox=sandbox,
@@ -95,6 +94,20 @@ def build_test_environment(
         warn=checkout.warn,
     )
     return _apply_forge_restrictions(checkout, options, test_env)
+
+
+def _select_sandbox(checkout: Checkout, policy: SandboxPolicy, options: SandboxOptions) -> Sandbox:
+    """Return the command's sandbox. One that may start no program is refused only if it does."""
+    choice = _resolve_choice(checkout, options)
+    place = (checkout.repository, create_worktrees_dir(checkout.environ), policy, checkout.environ)
+    if options.starts_programs == "no":
+        return RefusingSandbox(*place)
+    try:
+        return backend.select_sandbox(*place, choice=choice, request_fields=checkout.request_fields)
+    except NoSandboxError as refusal:
+        if options.starts_programs == "yes":
+            raise
+        return RefusingSandbox(*place, refusal)
 
 
 def load_services(checkout: Checkout, policy_commit: str | None) -> Services | None:

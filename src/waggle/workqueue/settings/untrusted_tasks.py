@@ -10,6 +10,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.text import join_sentences
 from waggle.isolation.sandbox import canary, forge_tokens
 from waggle.isolation.sandbox.network import gateway
+from waggle.isolation.sandbox.refusal import RefusingSandbox
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache
 
@@ -32,9 +33,12 @@ def restrict_for_forge_tasks(test_env: TestEnvironment) -> TestEnvironment:
     restricted = withhold_forge_tokens(test_env).with_allowed_hosts(hosts or ())
     sandbox = restricted.sandbox
     problem = ""
-    if not sandbox.capabilities.restricts_network:
-        problem = sandbox.fallback_reason or "this sandbox cannot restrict the network"
-    elif hosts is None:  # the canary has so far run only with an open network
+    if sandbox.is_disabled:
+        problem = "you disabled the sandbox"
+    elif not sandbox.capabilities.restricts_network:
+        problem = "this sandbox cannot restrict the network"
+    elif hosts is None and not isinstance(sandbox, RefusingSandbox):
+        # The canary has so far run only with an open network.
         result = canary.run_canary(sandbox)
         failures = (f"waggle's test program in the sandbox {item}" for item in result.failed)
         problem = result.start_error or " and ".join(failures)

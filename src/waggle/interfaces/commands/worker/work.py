@@ -10,6 +10,7 @@ from functools import partial
 
 import msgspec
 
+from waggle.agents.command_lines import is_endpoint
 from waggle.agents.races.event_log import wrap_with_event_log
 from waggle.agents.records.charges import read_budget_day
 from waggle.base.actions import UserAction
@@ -91,6 +92,7 @@ from waggle.workqueue.settings.precedence import (
     build_idle_test_config,
     resolve_test_config,
 )
+from waggle.workqueue.settings.sandbox_access import StartsPrograms
 from waggle.workqueue.settings.suite_config import TestConfig
 from waggle.workqueue.workers.reservations import build_reservation_callbacks
 from waggle.workqueue.workers.shutdown import Shutdown
@@ -272,6 +274,12 @@ def _send_notifications(
     monitor.finish_notifications = outbox.finish
 
 
+def _predict_programs(config: TestConfig, specs: tuple[str | None, ...]) -> StartsPrograms:
+    if config.settings.commands or not all(map(is_endpoint, filter(None, specs))):
+        return "yes"
+    return "maybe"  # a question may have a check
+
+
 def _process_queue(
     context: Context,
     request: WorkRequest,
@@ -289,7 +297,8 @@ def _process_queue(
     effective_policy = resolve_policy(context, request, loaded_policy)
     settings = build_work_settings(context, request, onto.name)
     config = _resolve_first_tests(context, settings, loaded_policy, onto.commit)
-    test_env = build_environment(context.checkout, context.space, config)
+    need = _predict_programs(config, (*effective_policy.agents, request.reviewer))
+    test_env = build_environment(context.checkout, context.space, config, starts_programs=need)
     if needs_isolation_warning(test_env.sandbox):
         context.emit("warning", describe_isolation(test_env.sandbox))
     context.emit_web_link()

@@ -145,9 +145,8 @@ def require_enforceable_allow_list(sandbox: Sandbox) -> None:
     if not sandbox.capabilities.restricts_network:
         reason = "this system offers neither network namespaces nor Landlock's rules for TCP"
         next_step = "Allow user namespaces, or use Linux 6.7 or later."
-        if sandbox.fallback_reason:
-            reason = f"there is no sandbox: {sandbox.fallback_reason}"
-            next_step = sandbox.next_step or "Run with a sandbox."
+        if sandbox.is_disabled:
+            reason, next_step = "there is no sandbox: you disabled it", "Run with a sandbox."
         raise WaggleError(
             "environment",
             f"nothing was started: the network allow-list cannot be enforced, because {reason}",
