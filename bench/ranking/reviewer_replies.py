@@ -87,8 +87,6 @@ def _create_environment(scratch: Path) -> tuple[TestEnvironment, str]:
     base = subprocess.check_output([*git, "rev-parse", "HEAD"], text=True).strip()
     repository = find_repository(str(directory), os.environ)
     sandbox = backend.select_sandbox(repository, str(scratch), SandboxPolicy(), os.environ)
-    if sandbox.fallback_reason:
-        raise BenchmarkError(f"a reviewer can only run in a sandbox: {sandbox.fallback_reason}")
     return TestEnvironment(repository=repository, sandbox=sandbox, environ=os.environ), base
 
 

@@ -22,7 +22,6 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import find_repository
 from waggle.isolation.sandbox import backend
 from waggle.isolation.sandbox.base import Sandbox
-from waggle.isolation.sandbox.fallback import CopyingSandbox
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.worktree import run_dirs
 from waggle.testrunner.runs import runner
@@ -55,8 +54,8 @@ def open_sandboxes(repo_dir: Path) -> list[Sandbox]:
         except WaggleError as error:
             report_progress(f"skipping {choice}: {error.message}")
         else:
-            sandboxes += [sandbox] if sandbox.name == choice else []
-    return [*sandboxes, CopyingSandbox(repository, runs_dir, SandboxPolicy(), os.environ)]
+            sandboxes.append(sandbox)
+    return sandboxes
 
 
 def read_cpu_s() -> float:

@@ -54,7 +54,7 @@ def test_requested_backend_that_fails_starts_no_agent(
     docker.json("task", "add", "fix")
     options = ("--agent", agent, "--test", TEST, "--sandbox", "bubblewrap")
     _, error = docker.expect_error(*command, *options, env={"WAGGLE_SANDBOX": "container"})
-    assert "cannot use the bubblewrap sandbox" in error["message"]
+    assert error["code"] == "environment"
     assert docker.count_marks("started") == 0
 
 
@@ -68,14 +68,15 @@ def test_invalid_choices_are_usage_errors(workspace: Workspace) -> None:
         assert workspace.expect_error(*race, *options, env=env)[1]["code"] == "usage"
 
 
-def test_doctor_reports_the_backend_and_why_a_better_one_is_not_used(docker: Workspace) -> None:
+def test_doctor_reports_why_no_sandbox_works(docker: Workspace) -> None:
     docker.json("init")
-    report = docker.json("doctor", "--quick")["sandbox"]
-    assert report["backend"] == "copies"
-    assert [item["backend"] for item in report["rejected"]] == ["bubblewrap"]
-    assert "--sandbox container" in report["rejected"][0]["next_step"]
+    report = docker.json("doctor", "--quick")
+    assert report["sandbox"] is None
+    (finding,) = (item for item in report["diagnoses"] if item["code"] == "sandbox")
+    assert finding["severity"] == "warning"
+    assert "Creating new namespace failed" in finding["what"]
+    report = docker.json("doctor", "--quick", "--sandbox", "container")["sandbox"]
     assert report["capabilities"].keys() == structs.asdict(Capabilities()).keys()
-    assert not report["capabilities"]["hides_files"]
     text = docker.waggle("doctor", "--quick", "--sandbox", "container").out
     assert "run in the container sandbox" in text
     assert "sandbox passed: a program in it could write to its own tree; could run git" in text

@@ -12,5 +12,5 @@ from tests.support.benchmarks import run_bench
 def test_benchmark_measures_each_backend() -> None:
     process = run_bench("sandbox", "--quick")
     assert process.returncode == 0, process.stderr
-    for name in ("bubblewrap", "container", "copies", "none"):
+    for name in ("bubblewrap", "container", "none"):
         assert f"\n| {name} | " in process.stdout

@@ -69,6 +69,7 @@ class Mac:
             "USER": "ann",
             "TMPDIR": f"{root}/{temp_dir}/",
             "PATH": str(programs),
+            "WAGGLE_SANDBOX": "none",  # the tests of Seatbelt provide a stand-in for it
             "PYTHONPATH": str(Path(__file__).with_name("site")),
         }
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from tests.support.sandbox.host import Host
 
 from waggle.base.git.locate import find_repository
-from waggle.isolation.sandbox.fallback import CopyingSandbox, UnconfinedSandbox
+from waggle.isolation.sandbox.copies import CopyingSandbox, UnconfinedSandbox
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs import runner
 

@@ -33,6 +33,7 @@ _MODULE_FUNCTIONS = {"race": "await waggle.race"}
 """The commands that are module-level functions rather than methods of a space."""
 _PYTHON_NAMES = {"acting": "by"}
 _FLAG = re.compile(r"(--[a-z]+(?:-[a-z]+)*)(?: ([A-Z][A-Z_]*\b|\d[\d.]*\d|\d))?")
+_FLAG_AND_WORD = re.compile(r"(--[a-z]+(?:-[a-z]+)*) ([a-z]+)")
 
 
 def to_python_name(name: str) -> str:
@@ -93,8 +94,17 @@ def _rewrite_cli_syntax_as_python(text: str, parameters: list[Parameter]) -> str
             f"{to_python_name(parameter.name)}={value}" if value else to_python_name(parameter.name)
         )
 
+    def replace_choice(match: re.Match[str]) -> str:
+        parameter = flags.get(match[1])
+        if parameter is None or not isinstance(choices := parameter.value_type, tuple):
+            return match[0]
+        return f"{to_python_name(parameter.name)}={match[2]!r}" if match[2] in choices else match[0]
+
+    def replace_options(prose: str) -> str:
+        return _FLAG.sub(replace_option, _FLAG_AND_WORD.sub(replace_choice, prose))
+
     return "".join(
-        f"`{format_python_call(part)}`" if index % 2 else _FLAG.sub(replace_option, part)
+        f"`{format_python_call(part)}`" if index % 2 else replace_options(part)
         for index, part in enumerate(parts)
     )
 

@@ -160,6 +160,7 @@ class Context:
         self._session = session
         self._request_digest = ""
         """A digest of the request; see format/line.py."""
+        self._request_fields: tuple[str, ...] = ()
         self._space: LocalSpace | None = None
         self._space_is_borrowed = False
         self._holds: ExitStack | None = None
@@ -177,6 +178,7 @@ class Context:
         Raises the command's errors, and `invalid` if the idempotency key was used for another
         request.
         """
+        self._request_fields = request.__struct_fields__
         if operation.writes and self.key is not None:
             self._request_digest = digest_request(operation.name, request, self.environ)
             with suppress(NoRepositoryError):  # a command that needs one reports that itself
@@ -191,9 +193,8 @@ class Context:
                         return operation.run(self, request)
                 return operation.run(self, request)
         except WaggleError as error:
-            last_write = self.last_write
             if (
-                last_write is None
+                (last_write := self.last_write) is None
                 or last_write is previous_write
                 or operation.is_repeatable
                 # These commands write as they go, and running them again resumes them.
@@ -307,6 +308,7 @@ class Context:
             cwd=self.cwd,
             environ=self.environ,
             on_event=self._forward_event,
+            request_fields=self._request_fields,
         )
 
     def _forward_event(self, event: Event) -> None:

@@ -114,6 +114,8 @@ class Shop:
         agents = (*AUTHORS, REVIEWER)
         variables = install_agents(directory / "agents", "scripted/shop_agents.py", agents, environ)
         variables |= build_demo_environ(str(self.path), {})
+        if choice := environ.get("WAGGLE_SANDBOX"):  # the launcher's commands run tests too
+            variables["WAGGLE_SANDBOX"] = choice
         self.environ = {**environ, **variables}
         self.environ.pop("WAGGLE_REPO", None)  # it would send a child process to that repository
         self._write_launcher(variables)

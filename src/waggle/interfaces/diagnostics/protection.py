@@ -21,7 +21,7 @@ from waggle.interfaces.diagnostics.findings import (
 )
 from waggle.isolation.sandbox import tool_trials
 from waggle.isolation.sandbox.backend import MISSING_TOOL_HINT
-from waggle.isolation.sandbox.base import BackendName, RejectedBackend, Sandbox
+from waggle.isolation.sandbox.base import BackendName, Sandbox
 from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.policy_sources import read_committed_policy
 from waggle.workqueue.settings.sandbox_access import SandboxOptions, build_test_environment
@@ -92,33 +92,24 @@ class Protection(Model, frozen=True, kw_only=True):
     """Whether the sandbox provides each kind of protection."""
     canary: list[str]
     """What the canary could and could not do. Empty if the backend has nothing to prove."""
-    rejected: list[RejectedBackend]
-    """The better kinds of sandbox that cannot be used here."""
 
 
 def _build_report(sandbox: Sandbox) -> Protection:
-    """Return what `sandbox` does, and why it was selected."""
+    """Return what `sandbox` does."""
     return Protection(
         backend=sandbox.name,
         capabilities=structs.asdict(sandbox.capabilities),
         canary=list(sandbox.canary_observations),
-        rejected=list(sandbox.rejections),
     )
 
 
 def _check_protection(sandbox: Sandbox) -> Diagnoses:
-    """Yield the backend, the reasons against better ones, the canary's outcome and capabilities."""
-    if sandbox.fallback_reason:
-        message = f"agents and tests run without a sandbox because {sandbox.fallback_reason}"
-        yield make_note("sandbox", message, sandbox.next_step or _COMPARISON_HINT)
+    """Yield the backend, the canary's outcome and the capabilities."""
+    if sandbox.is_disabled:
+        message = "agents and tests run without a sandbox because you disabled it"
+        yield make_note("sandbox", message, _COMPARISON_HINT)
     else:
         yield make_ok("sandbox", f"agents and tests run in the {sandbox.name} sandbox")
-    for item in sandbox.rejections:
-        if item.reason != sandbox.fallback_reason:
-            message = (
-                f"waggle cannot make full use of the {item.backend} sandbox, because {item.reason}"
-            )
-            yield make_note("sandbox", message, item.next_step or _COMPARISON_HINT)
     if sandbox.canary_observations:
         observations = "; ".join(sandbox.canary_observations)
         yield make_ok(

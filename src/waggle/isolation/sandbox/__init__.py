@@ -2,7 +2,8 @@
 
 base                the interface that every backend implements
 policy              what the programs in a sandbox may access
-backend             selects the best backend that works on this machine
+backend             selects the backend, and proves that it works on this machine
+refusal             refuses to start programs if it does not
 forge_tokens        keeps a forge's tokens out of sandboxes
 canary              the program with which a backend proves itself
 tool_trials         the short programs with which `doctor` tries Python and Node.js in it
@@ -30,7 +31,7 @@ network/            the network allow-list and its proxy
 service_spec        the `[services]` and `[try]` tables, and the error that a service raises
 services/           the databases and other servers that every program gets for itself
 ports               forwards selected ports into a sandbox without network access
-fallback            runs programs in copies if no sandbox is available
+copies              runs programs in copies, for every backend but bubblewrap
 run_copies          gives such a run its copies of ignored files and environments
 cloning             copies files, as clones where the file system has them
 file_trees          lists and searches directory trees

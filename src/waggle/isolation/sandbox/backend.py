@@ -1,10 +1,10 @@
-"""Selecting a sandbox backend: the best one whose canary passes here, or the one requested."""
+"""Selecting a sandbox backend: the requested one or this system's, once its canary has passed."""
 
 from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from msgspec import Struct, structs
 
@@ -16,13 +16,12 @@ from waggle.isolation.sandbox import bubblewrap_support, canary, container, seat
 from waggle.isolation.sandbox.access_advice import Grant, advise_access
 from waggle.isolation.sandbox.base import (
     BackendName,
-    Capabilities,
-    RejectedBackend,
     Sandbox,
     SandboxUnavailableError,
 )
-from waggle.isolation.sandbox.fallback import CopyingSandbox, UnconfinedSandbox
+from waggle.isolation.sandbox.copies import UnconfinedSandbox
 from waggle.isolation.sandbox.policy import SandboxPolicy
+from waggle.isolation.sandbox.refusal import build_refusal
 
 GAPS_NAMED_MAX = 4
 """The most directories with working sockets that a warning names."""
@@ -60,7 +59,6 @@ BACKENDS: dict[BackendName, Backend] = {
         platform="darwin",
     ),
     "container": Backend(create=container.create_sandboxes),
-    "copies": Backend(create=lambda *arguments: [CopyingSandbox(*arguments)]),
     "none": Backend(create=lambda *arguments: [UnconfinedSandbox(*arguments)]),
 }
 
@@ -71,12 +69,14 @@ def select_sandbox(
     policy: SandboxPolicy,
     environ: Mapping[str, str],
     *,
-    choice: SandboxChoice | BackendName = "auto",
+    choice: SandboxChoice = "auto",
+    request_fields: Collection[str] = (),
 ) -> Sandbox:
-    """Return the backend `choice`, or for "auto" this system's sandbox or else the fallback.
+    """Return the backend `choice`, or for "auto" this system's sandbox.
 
     `runs_dir` is the parent of all run directories. Raises `not_found` if a path in `policy` does
-    not exist, and `environment` if a requested backend does not work here.
+    not exist. Raises NoSandboxError if the backend does not work here, with advice for a command
+    that has the options `request_fields`.
     """
     for path in (*policy.writable, *policy.readable):
         if not os.path.exists(path):
@@ -85,17 +85,19 @@ def select_sandbox(
                 f"cannot give agents access to {path}: it does not exist",
                 "Correct the path in --writable, --readable, WAGGLE_WRITABLE or WAGGLE_READABLE.",
             )
-    if choice == "auto":
-        return _select_best_sandbox(repository, runs_dir, policy, environ)
-    backend = BACKENDS[choice]
     try:
-        return _find_proven_variant(choice, backend.create(repository, runs_dir, policy, environ))
+        name = _get_system_backend() if choice == "auto" else choice
+        variants = BACKENDS[name].create(repository, runs_dir, policy, environ)
+        return _find_proven_variant(name, variants)
     except SandboxUnavailableError as error:
-        raise WaggleError(
-            "environment",
-            f"cannot use the {choice} sandbox because {error.reason}; nothing was started",
-            f"{error.next_step} To let waggle choose, use --sandbox auto.".lstrip(),
-        ) from error
+        raise build_refusal(error.reason, error.next_step, request_fields) from error
+
+
+def _get_system_backend() -> BackendName:
+    for name, backend in BACKENDS.items():
+        if backend.platform == sys.platform:
+            return name
+    raise SandboxUnavailableError(f"waggle has none for {sys.platform}")
 
 
 def needs_isolation_warning(sandbox: Sandbox) -> bool:
@@ -146,48 +148,14 @@ def _describe_file_access(sandbox: Sandbox) -> str:
             "access: agents act without asking and can read and change everything in this "
             "container, including waggle's keys."
         )
-    consequence = "agents have your full permissions"
-    if capabilities.confines_writes:
-        consequence = (
-            "agents can read everything you can, but can write only to their own directories"
-        )
-    return (
-        f"Running without a sandbox because {sandbox.fallback_reason}: {consequence}. "
-        f"{sandbox.next_step}"
-    ).rstrip()
-
-
-def _select_best_sandbox(
-    repository: Repository, runs_dir: str, policy: SandboxPolicy, environ: Mapping[str, str]
-) -> Sandbox:
-    """Return this system's sandbox if it proves itself, otherwise copies, with the reasons."""
-    names = [name for name, backend in BACKENDS.items() if backend.platform == sys.platform]
-    rejections = []
-    for name in (*names, "copies"):
-        try:
-            variants = BACKENDS[name].create(repository, runs_dir, policy, environ)
-            sandbox = _find_proven_variant(name, variants)
-            break
-        except SandboxUnavailableError as error:
-            rejections.append(
-                RejectedBackend(backend=name, reason=error.reason, next_step=error.next_step)
-            )
-    else:  # not even Landlock works, so the copies must not claim it
-        sandbox = CopyingSandbox(repository, runs_dir, policy, environ)
-        sandbox.capabilities = Capabilities(withholds_secrets=True)
-    sandbox.rejections = tuple(rejections)
-    if not names:
-        sandbox.fallback_reason = f"waggle has no sandbox for {sys.platform}"
-    elif sandbox.name not in names:
-        sandbox.fallback_reason, sandbox.next_step = rejections[0].reason, rejections[0].next_step
-    return sandbox
+    return "Running without a sandbox because you disabled it: agents have your full permissions."
 
 
 def _find_proven_variant(name: BackendName, variants: list[Sandbox]) -> Sandbox:
     """Return the first of `variants` whose canary passes, or raise SandboxUnavailableError."""
     results = []
     for sandbox in variants:
-        if not (sandbox.capabilities.confines_writes or sandbox.capabilities.runs_unattended):
+        if sandbox.is_disabled:
             return sandbox  # it starts programs as they are, so there is nothing to prove
         result = canary.run_canary(sandbox)
         if result.start_error is None and not result.failed:

@@ -14,14 +14,13 @@ from msgspec import Struct, structs
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
-from waggle.base.utils.model import Model
 from waggle.base.utils.user_dirs import get_home_dir
 from waggle.isolation.sandbox import host_tools
 from waggle.isolation.sandbox.host_settings import HostSettings
 from waggle.isolation.sandbox.policy import SandboxPolicy, deny_all_keys
 from waggle.isolation.worktree.run_dirs import Worktree, remove_run_dir
 
-BackendName = Literal["bubblewrap", "seatbelt", "container", "copies", "none"]
+BackendName = Literal["bubblewrap", "seatbelt", "container", "none"]
 BROKER_VARIABLE = "WAGGLE_DOOR"
 """The variable with the path of the socket through which agents reach waggle."""
 SCRIPT_PYTHON = (os.path.realpath(sys.executable), "-I", "-S")
@@ -68,17 +67,6 @@ class SandboxUnavailableError(Exception):
         self.next_step = next_step
 
 
-class RejectedBackend(Model, frozen=True, kw_only=True):
-    """A better sandbox backend, and why it is not used."""
-
-    backend: BackendName
-    """The kind of sandbox."""
-    reason: str
-    """Why it is not used."""
-    next_step: str
-    """What to do about it."""
-
-
 class ProgramStart(Struct, frozen=True, kw_only=True):
     """The arguments, working directory and environment with which to start a program."""
 
@@ -102,12 +90,8 @@ class Sandbox(abc.ABC):
     """Whether a client can start its own sandbox inside this one."""
     denial_hint = ""
     """A sentence that tells the user how to list what it has denied, if the system records that."""
-    fallback_reason = ""
-    """Why there is no real sandbox, for display and for every candidate. Empty if there is one."""
-    next_step = ""
-    """What the user can do to get a real sandbox."""
-    rejections: tuple[RejectedBackend, ...] = ()
-    """The backends that were tried before this one."""
+    is_disabled = False
+    """Whether the user has chosen to run programs with all of their own permissions."""
     canary_observations: tuple[str, ...] = ()
     """What the canary could and could not do in it. Empty if there was nothing to prove."""
     socket_gaps: tuple[str, ...] = ()

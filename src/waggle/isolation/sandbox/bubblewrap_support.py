@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import platform
 import re
 import shutil
 import sys
@@ -13,16 +14,21 @@ from waggle.isolation.sandbox.base import Sandbox, SandboxUnavailableError
 from waggle.isolation.sandbox.bubblewrap import BubblewrapSandbox
 from waggle.isolation.sandbox.policy import SandboxPolicy
 
-_INSTALL_HINT = (
-    "Install bubblewrap (Debian, Ubuntu: apt install bubblewrap; Fedora: dnf install bubblewrap)."
-)
+_INSTALL_COMMANDS = {
+    "debian": "apt install bubblewrap",
+    "ubuntu": "apt install bubblewrap",
+    "fedora": "dnf install bubblewrap",
+    "rhel": "dnf install bubblewrap",
+    "arch": "pacman -S bubblewrap",
+    "suse": "zypper install bubblewrap",
+    "alpine": "apk add bubblewrap",
+    "gentoo": "emerge sys-apps/bubblewrap",
+    "void": "xbps-install bubblewrap",
+}
+"""The command for each `ID` or `ID_LIKE` of os-release(5)."""
 _PRIVILEGES_HINT = (
     "To allow it in a container, start that with --privileged, or with --security-opt "
     "seccomp=unconfined --security-opt systempaths=unconfined."
-)
-_CONTAINER_MODE_HINT = (
-    "If waggle runs in a container or on a disposable CI runner, you can make that the boundary "
-    "with --sandbox container or WAGGLE_SANDBOX=container."
 )
 _APPARMOR_HINT = (
     "To allow it, run `apt install apparmor-profiles`, copy bwrap-userns-restrict from "
@@ -63,9 +69,8 @@ def create_sandboxes(
     if sys.platform != "linux":
         raise SandboxUnavailableError("bubblewrap requires Linux")
     if shutil.which("bwrap", path=environ.get("PATH")) is None:
-        raise SandboxUnavailableError(
-            "bubblewrap is not installed", f"{_INSTALL_HINT} {_CONTAINER_MODE_HINT}"
-        )
+        advice = advise_installation(_read_os_release(), is_root=os.getuid() == 0)
+        raise SandboxUnavailableError("bubblewrap is not installed", advice)
     return [
         BubblewrapSandbox(
             repository,
@@ -82,14 +87,30 @@ def create_sandboxes(
     ]
 
 
+def advise_installation(os_release: Mapping[str, str], *, is_root: bool) -> str:
+    """Return how to install bubblewrap on the distribution that `os_release` describes."""
+    for family in (os_release.get("ID", ""), *os_release.get("ID_LIKE", "").split()):
+        if command := _INSTALL_COMMANDS.get(family):
+            prefix = "" if is_root else "sudo "
+            return f"To install it, run `{prefix}{command}`."
+    return "Install the package bubblewrap with this system's package manager."
+
+
+def _read_os_release() -> Mapping[str, str]:
+    try:
+        return platform.freedesktop_os_release()
+    except OSError:
+        return {}
+
+
 def explain_failure(error_output: str) -> tuple[str, str]:
     """Return the cause of a failure, including bubblewrap's own message, and how to fix it."""
     lines = error_output.splitlines() or ["no output"]
     message = next((line for line in reversed(lines) if line.startswith("bwrap:")), lines[-1])
     for pattern, cause, next_step in _KNOWN_FAILURES:
         if re.search(pattern, message):
-            return f"{cause} ({message})", f"{next_step} {_CONTAINER_MODE_HINT}"
+            return f"{cause} ({message})", next_step
     return (
         f"bubblewrap failed to start ({message})",
-        f"Test it directly with `bwrap --ro-bind / / true`. {_CONTAINER_MODE_HINT}",
+        "Test it directly with `bwrap --ro-bind / / true`.",
     )

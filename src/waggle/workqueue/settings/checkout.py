@@ -26,6 +26,8 @@ class Checkout(Struct, frozen=True, kw_only=True):
     environ: Mapping[str, str]
     on_event: Callable[[Event], None]
     """Receives what the user must know about the settings that are read here."""
+    request_fields: tuple[str, ...] = ()
+    """The options that the running command has, so that advice names only those."""
 
     def warn(self, message: str) -> None:
         self.report("warning", message)

@@ -34,7 +34,11 @@ from waggle.workqueue.settings.detection import announce_test_command, detect_te
 from waggle.workqueue.settings.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_test_settings_change
 from waggle.workqueue.settings.policy_sources import find_head_commit, read_checkout_file
-from waggle.workqueue.settings.sandbox_access import SandboxOptions, build_test_environment
+from waggle.workqueue.settings.sandbox_access import (
+    SandboxOptions,
+    StartsPrograms,
+    build_test_environment,
+)
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 
 
@@ -219,6 +223,7 @@ def build_environment(
     task: str | None = None,
     hidden: tuple[str, ...] = (),
     runs_queue_branch: bool = False,
+    starts_programs: StartsPrograms = "yes",
 ) -> TestEnvironment:
     """Return the sandbox that `config` describes.
 
@@ -243,6 +248,7 @@ def build_environment(
             has_policy=config.has_policy,
             is_forge_task=task is not None and is_forge_task(space.refresh_view(), task),
             has_forge_changes=runs_queue_branch and has_forge_tasks(space.refresh_view()),
+            starts_programs=starts_programs,
         ),
     )
     test_env = replace(test_env, request_timeout_s=config.agent_timeout_s)

@@ -77,8 +77,17 @@ def build_task_suite(
         settings = replace(settings, commands=())
     hidden_dir = saved.exam_files if isinstance(saved, _RaceOptions) else None
     hidden = (os.path.realpath(hidden_dir),) if hidden_dir else ()
+    has_programs = settings.commands or settings.setup or body.check
+    test_env = build_environment(
+        checkout,
+        space,
+        config,
+        task=task.id,
+        hidden=hidden,
+        starts_programs="yes" if has_programs else "maybe",
+    )
     environments = EnvironmentCache(
-        build_environment(checkout, space, config, task=task.id, hidden=hidden),
+        test_env,
         settings.setup,
         directory,
         space.get_run_path(task.id),

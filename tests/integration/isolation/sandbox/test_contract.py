@@ -28,15 +28,15 @@ __all__ = ["subject"]
 PYTHON = shlex.quote(os.path.realpath(sys.executable))
 SECRET = "planted-secret"  # noqa: S105
 
-_WITH_LANDLOCK = {"container", "copies"} if landlock.get_abi_version() else set()
+_WITH_LANDLOCK = {"container"} if landlock.get_abi_version() else set()
 _WITH_NETWORK_RULES = {"container"} if confinement.find_working_method() else set()
 _WITH_SOCKET_RULES = (
     {"container"} if landlock.get_abi_version() >= landlock.SOCKETS_MIN_ABI else set()
 )
 BACKENDS_BY_CAPABILITY = {
-    "has_own_home": {"bubblewrap", "seatbelt", "container", *_WITH_LANDLOCK},
+    "has_own_home": {"bubblewrap", "seatbelt", "container"},
     "confines_writes": {"bubblewrap", "seatbelt", *_WITH_LANDLOCK},
-    "hides_waggle_files": {"bubblewrap", "seatbelt", *(_WITH_LANDLOCK - {"copies"})},
+    "hides_waggle_files": {"bubblewrap", "seatbelt", *_WITH_LANDLOCK},
     "blocks_sockets": {"bubblewrap", "seatbelt", *_WITH_SOCKET_RULES},
     "has_private_network": {"bubblewrap"},
     "restricts_network": {"bubblewrap", "seatbelt", *_WITH_NETWORK_RULES},

@@ -17,7 +17,7 @@ from tests.support.sandbox.scratch import wait_for_removers
 
 from waggle.base.errors import WaggleError
 from waggle.isolation.sandbox import landlock, relocation, run_copies
-from waggle.isolation.sandbox.fallback import CopyingSandbox
+from waggle.isolation.sandbox.container import ContainerSandbox
 from waggle.isolation.worktree import run_dirs
 
 PYTHON = Path(sys.executable).resolve()
@@ -176,7 +176,7 @@ def test_users_build_override_is_refused(
 def test_route_that_nothing_redirects_is_denied(host: Host) -> None:
     host.write({"tool": f"cat {host.repo_root}/word"}, host.home)
     script = f"cat word; git show HEAD:word; sh {host.home}/tool"
-    assert run_tests(host, script, open_environment(host, CopyingSandbox)).splitlines() == [
+    assert run_tests(host, script, open_environment(host, ContainerSandbox)).splitlines() == [
         "copy",
         "copy",
         f"cat: {host.repo_root}/word: Permission denied",

@@ -62,7 +62,7 @@ def test_mac_selects_seatbelt(host: Host, monkeypatch: pytest.MonkeyPatch) -> No
     if os.uname().sysname != "Darwin":
         pretend_macos(host, monkeypatch, "enforces")
     sandbox = select_sandbox(host)
-    assert sandbox.name == "seatbelt", sandbox.fallback_reason
+    assert sandbox.name == "seatbelt"
 
 
 @pytest.mark.parametrize(
@@ -77,12 +77,8 @@ def test_broken_seatbelt_is_not_used_and_the_user_learns_why(
     host: Host, monkeypatch: pytest.MonkeyPatch, behavior: Behavior, cause: str
 ) -> None:
     pretend_macos(host, monkeypatch, behavior)
-    sandbox = select_sandbox(host)
-    assert sandbox.name == "copies"
-    assert not sandbox.capabilities.runs_unattended
-    assert cause in backend.describe_isolation(sandbox)
     with pytest.raises(WaggleError, match=cause):
-        select_sandbox(host, "seatbelt")
+        select_sandbox(host)
 
 
 def test_run_reads_package_stores_and_writes_only_its_own_caches(host: Host) -> None:

@@ -1,4 +1,4 @@
-"""A backend is used only after its canary has passed; otherwise waggle falls back and says why."""
+"""A backend is used only after its canary has passed; otherwise waggle refuses and says why."""
 
 from __future__ import annotations
 
@@ -8,27 +8,29 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.support.sandbox.host import Host
+from tests.support.sandbox.host import AS_USER, Host
 
-from waggle.base.errors import WaggleError
 from waggle.base.git.locate import find_repository
 from waggle.base.shared_types import SandboxChoice
 from waggle.isolation.sandbox import backend, canary, landlock
-from waggle.isolation.sandbox.base import Capabilities, ProgramStart, Sandbox
-from waggle.isolation.sandbox.fallback import UnconfinedSandbox
+from waggle.isolation.sandbox.base import Capabilities, Sandbox
+from waggle.isolation.sandbox.copies import UnconfinedSandbox
 from waggle.isolation.sandbox.policy import SandboxPolicy
-from waggle.isolation.worktree.run_dirs import Worktree
+from waggle.isolation.sandbox.refusal import NoSandboxError, RefusingSandbox
 
 LINUX = pytest.mark.skipif(sys.platform != "linux", reason="bubblewrap requires Linux")
 NO_ENFORCEMENT = 'while [ "$1" != -- ]; do shift; done; shift; exec "$@"'
 """A launcher that enforces nothing."""
+NO_NAMESPACES = (
+    *(*AS_USER, "--keep-caps", "sh", "-c"),
+    'echo 0 > /proc/sys/user/max_user_namespaces; exec setpriv --ambient-caps=-all "$@"',
+    "sh",
+)
+"""Runs a program in a user namespace in which no further namespaces can be created."""
 
 
 class BoastfulSandbox(UnconfinedSandbox):
     """A backend that enforces nothing, whatever capabilities it is given."""
-
-    def confine_program(self, _tree: Worktree, start: ProgramStart, **_: object) -> ProgramStart:  # type: ignore[override]
-        return start
 
     def hides_path(self, path: str) -> bool:
         return os.path.exists(path)
@@ -80,23 +82,54 @@ def test_canary_exposes_a_false_claim_and_leaves_nothing_behind(
 @LINUX
 def test_sandbox_that_enforces_nothing_is_not_used(host: Host) -> None:
     put_on_path(host, "bwrap", NO_ENFORCEMENT)
-    sandbox = select(host)
-    assert sandbox.name == "copies"
-    assert "the bubblewrap canary could write outside its run" in backend.describe_isolation(
-        sandbox
-    )
-    assert [item.backend for item in sandbox.rejections] == ["bubblewrap"]
+    with pytest.raises(NoSandboxError, match="canary could write outside its run"):
+        select(host)
 
 
 @LINUX
-def test_requested_backend_that_fails_is_an_error_that_names_container_mode(host: Host) -> None:
-    put_on_path(host, "bwrap", "echo 'bwrap: Creating new namespace failed' >&2; exit 1")
-    with pytest.raises(
-        WaggleError, match=r"cannot use the bubblewrap sandbox .* nothing"
-    ) as caught:
-        select(host, "bubblewrap")
-    assert caught.value.code == "environment"
-    assert "--sandbox container" in caught.value.next_step
+@pytest.mark.parametrize(
+    ("bwrap_error", "cause", "hint"),
+    [
+        ("setting up uid map: Permission denied", "AppArmor", "apparmor-profiles"),
+        ("loopback: Failed RTM_NEWADDR: Operation not permitted", "AppArmor", "apparmor-profiles"),
+        (
+            "Creating new namespace failed: Operation not permitted",
+            "create namespaces",
+            "--privileged",
+        ),
+        ("No permissions to create new namespace, likely", "create namespaces", "userns_clone=1"),
+        ("Can't mount proc on /newroot/proc: Operation not permitted", "/proc", "systempaths"),
+        ("Unknown option --unshare-ipc", "Unknown option --unshare-ipc", "bwrap --ro-bind"),
+    ],
+)
+def test_refusal_names_why_bubblewrap_does_not_work(
+    host: Host, bwrap_error: str, cause: str, hint: str
+) -> None:
+    put_on_path(host, "bwrap", f'echo "bwrap: {bwrap_error}" >&2; exit 1')
+    with pytest.raises(NoSandboxError, match=cause) as caught:
+        select(host)
+    assert hint in caught.value.next_step
+    assert "install bubblewrap" not in caught.value.next_step
+
+
+@LINUX
+def test_exhausted_namespaces_are_reported(host: Host) -> None:
+    host.user_prefix = NO_NAMESPACES
+    with pytest.raises(AssertionError, match=r"NoSandboxError: .*max_user_namespaces"):
+        host.run("true")
+
+
+def test_stand_in_for_a_missing_sandbox_starts_nothing(host: Host) -> None:
+    repository = find_repository(str(host.repo_root), {})
+    sandbox = RefusingSandbox(repository, str(host.runs_dir), SandboxPolicy(), host.env)
+    with pytest.raises(NoSandboxError):
+        canary.run_canary(sandbox)
+
+
+def test_system_without_a_backend_is_refused(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "platform", "freebsd14")
+    with pytest.raises(NoSandboxError, match="freebsd14"):
+        select(host)
 
 
 @LINUX
@@ -111,9 +144,9 @@ def test_interpreter_counts_only_if_it_works_outside_the_sandbox(host: Host) -> 
     put_on_path(host, "node", f"exec {shutil.which('cat')} {host.home}/node-version")
     assert select(host).name == "bubblewrap"
     host.write({"node-version": "v1\n"}, host.home)
-    sandbox = select(host)
-    assert f"could not run {host.directory}/tools/node" in sandbox.fallback_reason
-    assert "--readable" in sandbox.next_step
+    with pytest.raises(NoSandboxError, match=f"not run {host.directory}/tools/node") as caught:
+        select(host)
+    assert "--readable" in caught.value.next_step
 
 
 def test_canary_runs_no_program_that_the_project_contains(host: Host) -> None:
@@ -125,15 +158,11 @@ def test_canary_runs_no_program_that_the_project_contains(host: Host) -> None:
 
 
 @LINUX
-def test_copies_claim_nothing_if_landlock_fails_its_canary(
+def test_container_mode_is_refused_if_landlock_fails_its_canary(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    put_on_path(host, "bwrap", "exit 1")
     host.write({"launcher.py": "raise SystemExit('blocked')"}, host.directory)
     monkeypatch.setattr(landlock, "__file__", str(host.directory / "launcher.py"))
     monkeypatch.setattr(landlock, "get_abi_version", lambda: 1)
-    sandbox = select(host)
-    assert sandbox.capabilities == Capabilities(withholds_secrets=True)
-    assert "(blocked)" in sandbox.rejections[1].reason
-    with pytest.raises(WaggleError, match="blocked"):
+    with pytest.raises(NoSandboxError, match="blocked"):
         select(host, "container")

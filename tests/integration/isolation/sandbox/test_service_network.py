@@ -101,7 +101,7 @@ def test_private_network_leads_only_to_granted_ports_and_outside_services(
     assert len(outside.requests) == 2 * len(authorities[3:])
 
 
-@pytest.mark.parametrize("subject", ["copies", "container", "seatbelt"], indirect=True)
+@pytest.mark.parametrize("subject", ["container", "seatbelt"], indirect=True)
 def test_shared_network_denies_the_usual_port(
     subject: Subject,
     servers: list[WebServer],

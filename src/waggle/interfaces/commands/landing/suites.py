@@ -129,7 +129,9 @@ def build_hook_sandbox(
         context.checkout, context.space, settings, requires_variables=False
     )
     config = resolve_test_config(context.checkout, context.space, options, target_commit)
-    return build_environment(context.checkout, context.space, config, runs_queue_branch=True)
+    return build_environment(  # most projects have no hooks
+        context.checkout, context.space, config, runs_queue_branch=True, starts_programs="maybe"
+    )
 
 
 def open_hook_environments(

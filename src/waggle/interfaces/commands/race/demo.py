@@ -38,6 +38,8 @@ from waggle.interfaces.demo.project import (
     find_examples_dir,
     is_repaired,
 )
+from waggle.isolation.sandbox.refusal import NoSandboxError
+from waggle.workqueue.settings.sandbox_access import SandboxOptions, build_test_environment
 
 PROMPT = "make the tests pass"
 
@@ -137,6 +139,13 @@ def create_demo_project_and_request(
         on_event=context.on_event,
     )
     context.emit("demo", f"Created a sample project with bugs in {project}")
+    if not _has_working_sandbox(demo_context):
+        demo_context.environ = {**demo_context.environ, "WAGGLE_SANDBOX": "none"}
+        context.emit(
+            "demo",
+            "No sandbox works here, so the demo runs without one: its agents are waggle's own "
+            "scripts. Other agents need one; to see how to get it, run `waggle doctor --quick`.",
+        )
     if search:
         agents = [build_agent_command(strategy, seed, seconds) for strategy in AGENTS]
         test, _ = build_test_commands(examples)
@@ -153,6 +162,14 @@ def create_demo_project_and_request(
         readable=(examples,),
     )
     return demo_context, request
+
+
+def _has_working_sandbox(demo_context: Context) -> bool:
+    try:
+        build_test_environment(demo_context.checkout, demo_context.runtime, SandboxOptions())
+    except NoSandboxError:  # the demo's own scripts need none
+        return False
+    return True
 
 
 def _run_race(demo_context: Context, request: RaceRequest) -> RaceResult:

@@ -43,6 +43,7 @@ from waggle.workqueue.settings.precedence import (
     collect_test_options,
     resolve_test_config,
 )
+from waggle.workqueue.settings.sandbox_access import StartsPrograms
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 
 
@@ -61,7 +62,7 @@ def resolve_race_config(context: Context, request: RaceRequest) -> TestConfig:
 
 
 def build_race_environment(
-    context: Context, config: TestConfig, request: RaceRequest, task: str | None
+    context: Context, config: TestConfig, request: RaceRequest, task: Task | None
 ) -> RaceEnvironment:
     """Return the sandboxes for `config` and the hidden tests in `request`.
 
@@ -70,25 +71,46 @@ def build_race_environment(
     directory = resolve_hidden_tests_dir(
         context.repository, context.cwd, request.exam, request.exam_files
     )
-    test_env = build_environment(context.checkout, context.space, config, task=task)
-    allow_list.announce_allow_list(context.checkout, test_env.sandbox)
+    need = _predict_programs(context, request, task)
+    build = partial(
+        build_environment,
+        context.checkout,
+        context.space,
+        config,
+        task=task.id if task else None,
+        starts_programs=need,
+    )
+    test_env = build()
+    if need != "no":
+        allow_list.announce_allow_list(context.checkout, test_env.sandbox)
     if directory is None:
         return RaceEnvironment(config=config, test_env=test_env)
     return RaceEnvironment(
         config=config,
-        test_env=build_environment(
-            context.checkout, context.space, config, task=task, hidden=(directory,)
-        ),
+        test_env=build(hidden=(directory,)),
         hidden_tests=HiddenTests(tests=request.exam, directory=directory, test_env=test_env),
     )
 
 
-def announce_runs(
-    context: Context, task: Task, test_env: TestEnvironment, *, has_programs: bool = True
-) -> None:
+def _predict_programs(context: Context, request: RaceRequest, task: Task | None) -> StartsPrograms:
+    participants = _list_participants(context, request, task)
+    if task is not None:
+        return "yes" if starts_programs(task, participants) else "no"
+    if request.check or not all(map(is_endpoint, participants)):
+        return "yes"
+    return "no" if request.answer else "maybe"
+
+
+def _list_participants(context: Context, request: RaceRequest, task: Task | None) -> list[str]:
+    """Return the agents of the planned runs, and the agents and the judge of `request`."""
+    runs = race_status.select_runs(context.space, task, ()) if task else []
+    return list(filter(None, (*(run.command for run in runs), *request.agent, request.judge)))
+
+
+def announce_runs(context: Context, task: Task, test_env: TestEnvironment) -> None:
     """Report weak isolation and the web UI's link, and log the events of `task` from now on."""
     os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
-    if has_programs and needs_isolation_warning(test_env.sandbox):
+    if needs_isolation_warning(test_env.sandbox):
         context.emit("warning", describe_isolation(test_env.sandbox), task.id)
     context.emit_web_link(task.id)
     listen = wrap_with_event_log(context.space, context.on_event)
@@ -126,15 +148,13 @@ def run_race(
         report_globs=task.body.results,
         excuses=replace(config.settings.excuses, expected=list_expected_failures(space)),
     )
-    planned = [run.command for run in race_status.select_runs(space, task, ())]
-    participants = list(filter(None, (*planned, *request.agent, request.judge)))
+    participants = _list_participants(context, request, task)
     # A model that answers a question gets only its prompt. One that judges a change gets the diff.
     readers = [spec for spec in participants if not (task.body.wants_answer and is_endpoint(spec))]
     require_allowed_agents(context.checkout, [expand_home(spec) for spec in readers])
     for warning in list_endpoint_warnings(participants, test_env.environ):
         context.emit("warning", warning, task.id)
-    has_programs = starts_programs(task, participants)
-    announce_runs(context, task, test_env, has_programs=has_programs)
+    announce_runs(context, task, test_env)
     with (
         contextlib.closing(BrokerLauncher(context, task.id)) as broker,
         build_background_sync(context).sync_while_running(context.space),
@@ -150,7 +170,7 @@ def run_race(
             environment.hidden_tests,
         )
         race.only_slots = only
-        race.has_programs = has_programs
+        race.has_programs = starts_programs(task, participants)
         race.requires_approval = partial(_requires_approval, context)
         if task.body.lead:
             specs = anchor_agent_specs(context, task.body.base, request)
@@ -168,7 +188,7 @@ def run_race_slots(context: Context, task: Task, slots: Collection[int]) -> None
     task = run_planning.apply_local_terms(context.space, task)
     request = merge_saved_request(context, task, RaceRequest())
     config = resolve_race_config(context, request)
-    environment = build_race_environment(context, config, request, task.id)
+    environment = build_race_environment(context, config, request, task)
     race, _ = run_race(context, task, request, environment, slots)
     race.remove_run_dirs()
 

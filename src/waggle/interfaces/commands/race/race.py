@@ -253,11 +253,10 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | Ta
     if resumed_task is not None:
         request = merge_saved_request(context, resumed_task, request)
     known_task = resumed_task or (context.resolve_task(request.task) if request.task else None)
-    known_id = known_task.id if known_task else None
-    if known_id and not request.resume:
-        request = _prepare_next_race(context, known_id, request)
+    if known_task and not request.resume:
+        request = _prepare_next_race(context, known_task.id, request)
     config = resolve_race_config(context, request)
-    environment = build_race_environment(context, config, request, known_id)
+    environment = build_race_environment(context, config, request, known_task)
     warn_about_unused_settings(context.checkout)
     task = resumed_task or create_race(context, request)
     save_request(context, task, request)

@@ -1,4 +1,4 @@
-"""Without a sandbox, a race explains why and how to get one, and its programs still work."""
+"""Programs work in a copy at another path, as in container mode or without a sandbox."""
 
 from __future__ import annotations
 
@@ -8,77 +8,20 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.support.sandbox.host import AS_USER, Host
+from tests.support.sandbox.host import Host
 
-LINUX = pytest.mark.skipif(
-    sys.platform != "linux", reason="these tests cover why a sandbox fails on Linux"
-)
-NO_NAMESPACES = (
-    *(*AS_USER, "--keep-caps", "sh", "-c"),
-    'echo 0 > /proc/sys/user/max_user_namespaces; exec setpriv --ambient-caps=-all "$@"',
-    "sh",
-)
-"""Runs a program in a user namespace in which no further namespaces can be created."""
+LINUX = pytest.mark.skipif(sys.platform != "linux", reason="these tests need Linux")
 
 
 @pytest.fixture
 def host(tmp_path: Path) -> Host:
-    return Host(tmp_path, as_root=True)
-
-
-def break_bwrap(host: Host, bwrap_error: str | None = None) -> None:
-    """Make bubblewrap fail with `bwrap_error`, or be missing if that is None."""
-    tools = host.directory / "tools"
-    tools.mkdir()
-    for name in ("git", "sh", "cat", "ls", "unshare", "mount", "true", "touch"):
-        (tools / name).symlink_to(shutil.which(name) or name)
-    host.env["PATH"] = str(tools)
-    if bwrap_error is not None:
-        fake = tools / "bwrap"
-        fake.write_text(f"#!/bin/sh\necho 'bwrap: {bwrap_error}' >&2\nexit 1\n")
-        fake.chmod(0o755)
-
-
-@LINUX
-@pytest.mark.parametrize(
-    ("bwrap_error", "cause", "hint"),
-    [
-        (None, "bubblewrap is not installed", "apt install bubblewrap"),
-        ("setting up uid map: Permission denied", "AppArmor", "apparmor-profiles"),
-        ("loopback: Failed RTM_NEWADDR: Operation not permitted", "AppArmor", "apparmor-profiles"),
-        (
-            "Creating new namespace failed: Operation not permitted",
-            "create namespaces",
-            "--privileged",
-        ),
-        ("No permissions to create new namespace, likely", "create namespaces", "userns_clone=1"),
-        ("Can't mount proc on /newroot/proc: Operation not permitted", "/proc", "systempaths"),
-        ("Unknown option --unshare-ipc", "Unknown option --unshare-ipc", "bwrap --ro-bind"),
-    ],
-)
-def test_race_explains_the_missing_sandbox_and_runs(
-    host: Host, bwrap_error: str | None, cause: str, hint: str
-) -> None:
-    break_bwrap(host, bwrap_error and bwrap_error.replace("'", ""))
-    outcome = host.run("echo two > a.txt; pwd")
-    assert outcome.backend == "copies"
-    assert cause.replace("'", "") in outcome.isolation_message
-    assert hint in outcome.isolation_message
-    assert outcome.out == f"{host.runs_dir}/one/tree\n"
-    assert host.git("diff", "--name-only", host.base, outcome.tree) == "a.txt"
-
-
-@LINUX
-def test_exhausted_namespaces_are_reported(host: Host) -> None:
-    host.user_prefix = NO_NAMESPACES
-    outcome = host.run("echo two > a.txt")
-    assert outcome.backend == "copies"
-    assert "max_user_namespaces" in outcome.isolation_message
+    host = Host(tmp_path, as_root=True)
+    host.choice = "container"
+    return host
 
 
 def test_copies_refer_to_the_candidate_and_leave_originals_unchanged(host: Host) -> None:
     """Environments in and outside the repository, symlinks and scripts all use the old path."""
-    break_bwrap(host)
     repo_root, elsewhere = host.repo_root, host.home / "envs" / "project"
     pth = "lib/python3.11/site-packages/x.pth"
     for venv in (repo_root / ".venv", elsewhere):
@@ -111,7 +54,6 @@ sys.meta_path.append(Finder)
 @pytest.mark.parametrize("mechanism", ["path", "finder"])
 def test_environment_that_is_not_on_path_imports_the_copy(host: Host, mechanism: str) -> None:
     """Poetry and Hatch keep such environments. Installers write a path or an import hook."""
-    break_bwrap(host)
     venv, source = host.home / "virtualenvs" / "calc", host.repo_root / "src"
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", venv], check=True)
     finder = EDITABLE_FINDER.format(origin=f"{source}/calc/__init__.py")
@@ -132,7 +74,6 @@ def test_environment_that_is_not_on_path_imports_the_copy(host: Host, mechanism:
 
 
 def test_setup_output_is_copied_but_not_part_of_the_candidate(host: Host) -> None:
-    break_bwrap(host)
     host.run("echo $PWD > made; : > .gitmodules", run="set-up")
     outcome = host.run("cat made; echo work > w", prepared="set-up")
     assert outcome.out == f"{host.runs_dir}/one/tree\n", outcome
@@ -141,7 +82,6 @@ def test_setup_output_is_copied_but_not_part_of_the_candidate(host: Host) -> Non
 
 @LINUX
 def test_landlock_confines_writes_to_the_run(host: Host) -> None:
-    break_bwrap(host)
     user_file, writable_dir = host.home / "mine", host.home / "opened"
     writable_dir.mkdir()
     script = (
@@ -169,7 +109,9 @@ def test_disabled_sandbox_gives_agents_the_users_permissions(host: Host) -> None
     assert (host.repo_root / "a.txt").read_text() == "one\n"
 
 
+@LINUX
 def test_run_resumes_only_in_its_original_mode(host: Host) -> None:
+    host.choice = "bubblewrap"
     host.run("true", sandboxed=False)
     with pytest.raises(
         AssertionError, match="started without a sandbox and cannot be resumed in one"

@@ -1,20 +1,18 @@
-"""The fallback without a sandbox: a run stays in its own directory, with copies of what it needs.
+"""Runs in copies: a run stays in its own directory, with copies of what it needs.
 
-Some copies contain the repository's original path, such as the scripts of virtual environments and
-editable installs. That path is rewritten so that they refer to the candidate. Nothing hides the
-user's files from an agent, but if Linux has Landlock, it can write only to its own directories, and
-tests cannot read the original.
+Seatbelt, container mode and a disabled sandbox cannot show a directory at another path. Some copies
+contain the repository's original path, such as the scripts of virtual environments and editable
+installs. That path is rewritten so that they refer to the candidate.
 """
 
 from __future__ import annotations
 
+import abc
 import os
 import re
 import shutil
-import sys
 import sysconfig
 from collections.abc import Callable, Mapping, Sequence
-from typing import ClassVar
 
 from msgspec import structs
 
@@ -32,7 +30,6 @@ from waggle.isolation.sandbox import (
 from waggle.isolation.sandbox.base import (
     BROKER_VARIABLE,
     SCRIPT_PYTHON,
-    BackendName,
     Capabilities,
     ProgramStart,
     Sandbox,
@@ -54,8 +51,6 @@ _KEEP_REDIRECT = "PYTHONPATH=${WAGGLE_REDIRECT:+$WAGGLE_REDIRECT:}"
 class CopyingSandbox(Sandbox):
     """Runs one race's programs in copies. A subclass adds a boundary in `confine_program`."""
 
-    name: ClassVar[BackendName] = "copies"
-
     def __init__(
         self,
         repository: Repository,
@@ -69,12 +64,9 @@ class CopyingSandbox(Sandbox):
         self._search_paths = search_paths.SearchPathRedirector()
         self.temp_dirs = ShortTempDirs(environ, policy.writable)
 
+    @abc.abstractmethod
     def detect_capabilities(self) -> Capabilities:
         """Return what this backend does on this machine."""
-        has_landlock = landlock.get_abi_version() > 0
-        return Capabilities(
-            withholds_secrets=True, has_own_home=has_landlock, confines_writes=has_landlock
-        )
 
     @property
     def private_paths(self) -> tuple[str, ...]:
@@ -180,21 +172,11 @@ class CopyingSandbox(Sandbox):
         start = ProgramStart(argv=(*self.build_supervisor_argv(), *command), cwd=cwd, env=env)
         return self.confine_program(tree, start, network=network, exposed_paths=exposed_paths)
 
+    @abc.abstractmethod
     def confine_program(
-        self,
-        tree: Worktree,
-        start: ProgramStart,
-        *,
-        network: bool,  # it is never blocked, because that would also block tests' own servers
-        exposed_paths: Sequence[str],
+        self, tree: Worktree, start: ProgramStart, *, network: bool, exposed_paths: Sequence[str]
     ) -> ProgramStart:
         """Return `start` with the launcher that enforces this backend's capabilities."""
-        if not self.capabilities.confines_writes:
-            return start
-        restrictor = (*self.build_port_denial_argv(), sys.executable, "-I", "-S", landlock.__file__)
-        rules = [] if network else self._build_rules_to_hide_original(tree, exposed_paths)
-        argv = (*restrictor, *rules, *self.list_writable_paths(tree), "--", *start.argv)
-        return structs.replace(start, argv=argv)
 
     def build_port_denial_argv(self) -> tuple[str, ...]:
         """Return the command that keeps a program from the denied ports, if Landlock can."""
@@ -202,27 +184,6 @@ class CopyingSandbox(Sandbox):
             return ()
         port_list = ",".join(map(str, self.policy.denied_ports))
         return (*SCRIPT_PYTHON, launcher.__file__, "deny", "", port_list)
-
-    def _build_rules_to_hide_original(self, tree: Worktree, exposed: Sequence[str]) -> list[str]:
-        """Return the Landlock rules that make tests fail if they still reach the original."""
-        roots, policy = self._copier.roots, self.policy
-        granted = map(os.path.realpath, (*policy.writable, *policy.readable))
-        if (
-            not roots
-            or host_tools.is_within(roots[-1], granted)
-            or host_tools.is_within(os.path.realpath(self.home), roots)  # it holds the tools
-        ):
-            return []
-        readable = (
-            *(os.sep, tree.run_dir, self.repository.common_dir, self.repository.git_dir),
-            *(*host_tools.get_waggle_install_paths(), *policy.readable, *exposed),
-        )
-        sockets = (*readable, *policy.writable)  # this is no boundary, so it closes no others
-        return [
-            f"--hide={roots[-1]}",
-            *(f"--read={path}" for path in readable),
-            *(f"--connect={path}" for path in sockets),
-        ]
 
     def _provide_settings(self, tree: Worktree) -> None:
         """Put the user's settings into a new run's home directory, without their credentials."""
@@ -278,10 +239,13 @@ class UnconfinedSandbox(CopyingSandbox):
     """Runs programs in copies with all of the user's permissions, at the user's request."""
 
     name = "none"
-    fallback_reason = "you disabled it"
+    is_disabled = True
 
     def detect_capabilities(self) -> Capabilities:
         return Capabilities()
+
+    def confine_program(self, tree: Worktree, start: ProgramStart, **_: object) -> ProgramStart:  # noqa: ARG002
+        return start
 
 
 def _build_temp_variables(temp_dir: str, env: Mapping[str, str]) -> dict[str, str]:
