@@ -244,7 +244,6 @@ from waggle.interfaces.diagnostics.findings import Diagnosis
 from waggle.interfaces.diagnostics.protection import Protection
 from waggle.interfaces.web.serve import PageClosed, WebUiStopped
 from waggle.isolation.clients.output.transcript_render import Passage
-from waggle.isolation.sandbox.base import RejectedBackend
 from waggle.testrunner.comparison.cross_tests import BroughtTest, DistinguishingTest
 from waggle.workqueue.attention.items import AttentionItem, PossibleAnswer
 from waggle.workqueue.attention.next_actors import NextActor
@@ -495,7 +494,6 @@ __all__ = [
     "Rebuilt",
     "RegisterShape",
     "Rejected",
-    "RejectedBackend",
     "Rejection",
     "Released",
     "ReleasedEntry",
