@@ -31,6 +31,8 @@ NOT_ADVICE = {
         "contradicts", "take only a variable's name", "Export the variable", "--env number",
     ),
     "workqueue/settings/policy.py": ("--network: ", "Pass one host for each option"),
+    # A user without any sandbox has to choose between that and not starting.
+    "isolation/sandbox/refusal.py": ("pass --no-sandbox", "pass --sandbox none"),
     # These are in the help, which shows how an option is written.
     "interfaces/cli/help_topics.py": ("--env PGHOST --port 5432",),
     "interfaces/commands/sandbox_options.py": ("`--network defaults` allows no further host",),
