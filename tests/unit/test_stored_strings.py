@@ -30,7 +30,8 @@ IN_LOGS = {
         "in it.\n\n{}"
     ),
     "agents.tables.labels._REASON_PREFIX": "a label from ",
-    "core.ledger.git_backend.LOCAL_ADDRESS": "this repository",
+    "core.ledger.base.DEVICE_ADDRESS_PREFIX": "the repository of device ",
+    "core.ledger.base.LOCAL_ADDRESS": "this repository",
     "core.log.storage.archive._SUBJECT": "waggle archive",
     "core.state.prompts.NOTES_SEPARATOR": "\n\nBelow it in the list stands:\n\n",
     "core.state.prompts._TRUNCATION_MARKER": (

@@ -120,7 +120,8 @@ def _count_effects_in_doubt(space: LocalSpace, events: Iterable[Entry]) -> tuple
         {item.effect for item in ended if item.state == "in doubt"},
     )
     try:
-        ledger_values = factory.open_ledger(space).get_cached_values(effects.PREFIX)
+        ledger = factory.open_ledger(space, may_search=False)
+        ledger_values = ledger.get_cached_values(effects.PREFIX)
     except WaggleError:  # There is no ledger.
         ledger_values = {}
     for key, value in ledger_values.items():

@@ -9,7 +9,14 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import Protocol
 
 from waggle.base.errors import WaggleError
+from waggle.base.utils.ids import DEFAULT_SPACE
 from waggle.core.state.effects import KEY_CHARS_MAX
+
+LOCAL_ADDRESS = "this repository"
+"""The stored address of a ledger in this clone. A person names it as git does, with a dot."""
+DEVICE_ADDRESS_PREFIX = "the repository of device "
+"""How a closed ledger names a successor that only one device can reach."""
+PURPOSE = "The ledger is the shared record of locks and of the effects that have run."
 
 ConflictResolver = Callable[[str, bytes, bytes], bytes]
 """Returns the value to keep for a key on which two copies of a ledger differ."""
@@ -55,13 +62,30 @@ def make_refusal(code: str, problem: str, consequence: str, next_step: str) -> W
     return error
 
 
+def format_ledger_command(space: str, subcommand: str, *operands: str) -> str:
+    """Return the command `waggle ledger SUBCOMMAND` for the ledger of `space`."""
+    options = () if space == DEFAULT_SPACE else ("--space", space)
+    return shlex.join(("waggle", "ledger", subcommand, *operands, *options))
+
+
+def describe_lone_ledger(space: str, subcommand: str = "init") -> str:
+    """Return the advice for a device that needs to share its ledger with no other."""
+    command = format_ledger_command(space, subcommand, ".")
+    return f"If no other clone will ever run effects, keep the ledger in this one with `{command}`."
+
+
 def make_moved_error(old: str, new: str) -> WaggleError:
     """Return the error for a ledger that was closed and moved to a new address."""
+    next_step = f"Switch to the new address with `waggle ledger move {shlex.quote(new)}`."
+    if new.startswith(DEVICE_ADDRESS_PREFIX):
+        next_step = (
+            "Only that device can run effects now. To share the ledger again, run `waggle ledger "
+            "move URL` there with the URL of a new repository, and then `waggle ledger init URL` "
+            "on the other devices. If that device was interrupted while it moved the ledger, run "
+            "`waggle ledger move .` there again."
+        )
     return make_refusal(
-        "environment",
-        f"the ledger moved from {old} to {new}",
-        "nothing was written",
-        f"Switch to the new address with `waggle ledger move {shlex.quote(new)}`.",
+        "environment", f"the ledger moved from {old} to {new}", "nothing was written", next_step
     )
 
 
@@ -82,9 +106,22 @@ def make_missing_error(address: str, recovery_hint: str) -> WaggleError:
         "not_initialised",
         f"there is no ledger at {address}",
         "nothing was done",
-        "The ledger is the shared record of locks and of the effects that have run. "
-        f"If there was one, {recovery_hint}. Otherwise run `waggle ledger init`, once for all "
-        "devices.",
+        f"{PURPOSE} If there was one, {recovery_hint}. Otherwise run `waggle ledger init`, once "
+        "for all devices.",
+    )
+
+
+def make_unnamed_error(space: str, address: str, url: str) -> WaggleError:
+    """Return the error for a clone that has stored no address, and has no ledger at `address`."""
+    place = f"{address} ({url})" if url else address
+    return make_refusal(
+        "not_initialised",
+        f"there is no ledger at {place}, and nobody has named another place for it",
+        "nothing was done",
+        f"{PURPOSE} To create it there for all devices, run "
+        f"`{format_ledger_command(space, 'init')}`. {describe_lone_ledger(space)} If your other "
+        "devices already keep a ledger elsewhere, give its URL to that command. If there was one "
+        "here, it was deleted, so restore it on a device that used it.",
     )
 
 

@@ -1,82 +1,117 @@
-"""Locate a space's ledger: at the configured address, on the sync remote, or in this repository."""
+"""Open, create, move and restore a space's ledger, and store its address."""
 
 from __future__ import annotations
 
 import os
 import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from functools import partial
 
+from waggle.base import errors
 from waggle.base.errors import WaggleError
-from waggle.base.git.remote import Remote, compute_project_id, get_remote_url, normalize_url
-from waggle.base.utils.text import format_count
-from waggle.core.ledger import effects
-from waggle.core.ledger.base import Ledger
-from waggle.core.ledger.git_backend import LOCAL_ADDRESS, GitLedger
+from waggle.base.git.remote import Remote, compute_project_id
+from waggle.base.utils.text import format_count, shorten_id
+from waggle.core.ledger import effects, placement
+from waggle.core.ledger.base import (
+    DEVICE_ADDRESS_PREFIX,
+    LOCAL_ADDRESS,
+    Ledger,
+    describe_lone_ledger,
+    format_ledger_command,
+    make_refusal,
+    to_not_run_error,
+)
+from waggle.core.ledger.git_backend import GitLedger
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.journal import config
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view import trust
-from waggle.core.sync.rate_limit import LOCAL_INTERVAL_S, compute_sync_interval_s
 
 ETCD_SCHEMES = ("etcd://", "etcds://")
 
 
-def open_ledger(space: LocalSpace, address: str = "") -> Ledger:
-    """Return the ledger at `address`, or the space's own ledger, without contacting it.
+def open_ledger(space: LocalSpace, address: str = "", *, may_search: bool = True) -> Ledger:
+    """Return the ledger at `address`, or the space's own ledger.
 
-    Naming an `address` accepts the location that it points to now.
+    Naming an `address` accepts the location that it points to now. No remote is contacted, unless
+    this device has yet to find out which of several has the ledger, and `may_search` allows that.
     """
-    settings = _load_ledger_settings(space)
-    requested_address = address or settings.get("at", "")
-    if requested_address.startswith(ETCD_SCHEMES):
-        from waggle.core.ledger.etcd_backend import EtcdLedger
-
-        return EtcdLedger(_add_project_to_address(space, requested_address), space.name, settings)
-    remote = _find_ledger_remote(space, requested_address)
-    if remote is None:
-        return _open_local_ledger(space)
-    url = get_remote_url(space.objects.git, remote)
-    repo_root = space.repository.work_tree or space.repository.common_dir
-    location = os.path.realpath(os.path.join(repo_root, url.removeprefix("file://")))
-    if not os.path.exists(location):
-        location = normalize_url(url)
-    if not address and "at" in settings and "accepted" not in settings:
-        # Versions up to 0.23.2 accepted any location of a saved address. This one is the last.
-        settings = {**settings, "accepted": location}
-        config.update_config(space.store_dir, ledger=settings)
-    accepted_location = location if address else settings.get("accepted", "")
-    ledger = GitLedger(
-        space,
-        remote,
-        location,
-        accepted_location=accepted_location,
-        poll_interval_s=compute_sync_interval_s(url, 1) / 2,
-    )
-    if (
-        not requested_address
-        and ledger.get_verified_tip() is None
-        and _open_local_ledger(space).exists_locally()
-    ):
-        raise WaggleError(
-            "environment",
-            "the ledger, which records locks and the effects that have run, is only in this "
-            f"clone, so the other devices that use {remote.name} cannot see it",
-            f"Move it with `waggle ledger move {remote.name}`, and then try again. You need to do "
-            "that only once.",
-        )
+    if address:
+        return _open_address(space, address, accepted_location=None)
+    ledger = _locate_ledger(space, may_search=may_search)
+    if _would_leave_local_ledger(space, ledger):
+        raise placement.make_left_behind_error(space, ledger.address)
     return ledger
 
 
-def _open_local_ledger(space: LocalSpace) -> GitLedger:
-    """Return the ledger in this repository, whether or not it exists yet."""
-    directory = space.repository.common_dir
-    remote = Remote(
-        name=LOCAL_ADDRESS, location=directory, cache_key="here", prefix=space.config.prefix
-    )
-    # This is the path that a clone would use.
-    location = os.path.realpath(directory.removesuffix(f"{os.sep}.git"))
-    return GitLedger(
-        space, remote, location, accepted_location=location, poll_interval_s=LOCAL_INTERVAL_S / 10
+def _open_address(space: LocalSpace, address: str, accepted_location: str | None) -> Ledger:
+    if address.startswith(ETCD_SCHEMES):
+        from waggle.core.ledger.etcd_backend import EtcdLedger
+
+        settings = _load_ledger_settings(space)
+        return EtcdLedger(_add_project_to_address(space, address), space.name, settings)
+    if address in {os.curdir, LOCAL_ADDRESS}:
+        return placement.open_local_ledger(space)
+    remote = placement.resolve_address(space, address)
+    return placement.open_remote_ledger(space, remote, accepted_location)
+
+
+def _locate_ledger(space: LocalSpace, *, may_search: bool = True) -> Ledger:
+    """Return the ledger at the stored address, or else find it."""
+    settings = _load_ledger_settings(space)
+    if not settings.get("at"):
+        on_found = partial(_save_found_address, space)
+        return placement.find_ledger(space, on_found, may_search=may_search)
+    try:
+        ledger = _open_address(space, settings["at"], settings.get("accepted"))
+    except errors.InvalidError as error:  # the remote was removed or renamed
+        location = settings.get("accepted", settings["at"])
+        raise placement.make_lost_remote_error(space, location) from error
+    if "accepted" not in settings and isinstance(ledger, GitLedger) and is_shared(ledger):
+        # Versions up to 0.23.2 accepted any location of a saved address. This one is the last.
+        _save_address(space, ledger)
+    return ledger
+
+
+def _would_leave_local_ledger(space: LocalSpace, ledger: Ledger) -> bool:
+    """Return whether `ledger` is new to this clone, which already has one of its own."""
+    if not isinstance(ledger, GitLedger) or not is_shared(ledger) or ledger.has_local_copy():
+        return False
+    return placement.open_local_ledger(space).exists_locally()
+
+
+def is_shared(ledger: Ledger) -> bool:
+    """Return whether `ledger` is outside this clone."""
+    return ledger.address != LOCAL_ADDRESS
+
+
+def require_shared_log(space: LocalSpace, log_remotes: Sequence[Remote]) -> None:
+    """Raise `not_run` if other devices share the ledger, but the log has no `log_remotes`.
+
+    The ledger only keeps a key from running twice. Answers, approvals, pauses and the tasks that
+    give an effect its key are in the log, so whatever starts on their strength needs both.
+    """
+    if log_remotes:
+        return
+    try:
+        ledger = open_ledger(space)
+        if not is_shared(ledger):
+            return
+        if isinstance(ledger, GitLedger) and not ledger.has_local_copy():
+            ledger.fetch_value("")  # if there is no ledger, that is the problem to report
+    except WaggleError as error:
+        raise to_not_run_error(error) from error
+    remote = ledger.address
+    if not isinstance(ledger, GitLedger):
+        remote = "origin" if "origin" in space.objects.git.list_remotes() else "URL"
+    raise make_refusal(
+        "not_run",
+        f"this device shares the ledger at {ledger.address} but not its log, so it would not learn "
+        "of a correction, a refusal or a pause on another device",
+        "nothing was run",
+        "To share the log, which includes your prompts and the agents' answers and changes, run "
+        f"`waggle sync {shlex.quote(remote)}`, or give that command the URL of a private "
+        f"repository. {describe_lone_ledger(space.name, 'move')}",
     )
 
 
@@ -88,23 +123,17 @@ def _add_project_to_address(space: LocalSpace, address: str) -> str:
     return f"{address.rstrip('/')}/{project}"
 
 
-def _find_ledger_remote(space: LocalSpace, requested_address: str) -> Remote | None:
-    """Return the remote that hosts the ledger, which is the first one that logs are pushed to."""
-    if requested_address == LOCAL_ADDRESS:
-        return None
-    names = [requested_address] if requested_address else []
-    try:
-        remotes = space.resolve_remotes(names, os.getcwd())
-    except WaggleError as error:
-        if error.code == "environment" and not requested_address:
-            return None  # there is no remote
-        raise
-    return next((remote for remote in remotes if remote.can_push), remotes[0])
-
-
 def init_ledger(space: LocalSpace, address: str = "") -> Ledger:
-    """Create the ledger if it does not exist, and save its address if one was given."""
+    """Create the ledger if it does not exist, and store its address."""
     ledger = open_ledger(space, address)
+    if address and is_shared(ledger) and _has_local_effects(space):
+        raise make_refusal(
+            "environment",
+            f"a ledger at {address} would lack the effects that this clone's ledger records, so "
+            "they could run again",
+            "nothing was changed",
+            f"To take them along, run `{format_ledger_command(space.name, 'move', address)}`.",
+        )
     try:
         ledger.initialize({})
     except WaggleError as error:
@@ -116,8 +145,18 @@ def init_ledger(space: LocalSpace, address: str = "") -> Ledger:
         raise WaggleError(error.code, message, error.next_step) from error
     if address:
         _switch_to_ledger(space, ledger)
+    elif isinstance(ledger, GitLedger) and is_shared(ledger):
+        # A ledger in this clone stays unnamed, so that adding a remote raises the question.
+        _save_found_address(space, ledger)
     _warn_of_unfetched_logs(space, ledger)
     return ledger
+
+
+def _has_local_effects(space: LocalSpace) -> bool:
+    """Return whether the ledger in use so far is in this clone, and has effects."""
+    if _load_ledger_settings(space).get("at", LOCAL_ADDRESS) != LOCAL_ADDRESS:
+        return False
+    return bool(placement.open_local_ledger(space).get_cached_values(effects.PREFIX))
 
 
 def _warn_of_unfetched_logs(space: LocalSpace, ledger: Ledger) -> None:
@@ -151,6 +190,8 @@ def _describe_effects_left_behind(space: LocalSpace, new_ledger: Ledger) -> str:
         if not old_effects:
             return ""
         count = len(old_effects.keys() - _fetch_effects(new_ledger).keys())
+    except errors.NotInitialisedError:  # there was no previous ledger
+        return ""
     except WaggleError as error:
         return (
             "waggle could not check whether the previous ledger has effects that this one lacks, "
@@ -178,10 +219,13 @@ def _fetch_effects(ledger: Ledger) -> Mapping[str, bytes]:
 
 def _open_current_ledger(space: LocalSpace) -> Ledger:
     """Return the space's ledger, even if it is still in this repository despite a remote."""
-    local = _open_local_ledger(space)
+    local = placement.open_local_ledger(space)
     if "at" not in _load_ledger_settings(space) and local.exists_locally():
         return local
-    return open_ledger(space)
+    ledger = _locate_ledger(space)
+    if _would_leave_local_ledger(space, ledger):  # the address is that of another space's ledger
+        return local
+    return ledger
 
 
 def move_ledger(space: LocalSpace, new_address: str) -> int:
@@ -199,7 +243,10 @@ def move_ledger(space: LocalSpace, new_address: str) -> int:
             "Run `waggle effects` to see its contents.",
         )
     new_ledger.check_move_target()
-    values = old_ledger.close_and_redirect(new_ledger.address)
+    successor = new_ledger.address
+    if not is_shared(new_ledger):  # every device would take "this repository" for its own
+        successor = DEVICE_ADDRESS_PREFIX + shorten_id(space.replica)
+    values = old_ledger.close_and_redirect(successor)
     try:
         new_ledger.initialize(values)
     except WaggleError as error:
@@ -231,6 +278,13 @@ def _merge_diverged_values(key: str, first: bytes, second: bytes) -> bytes:
         return effects.encode_effect(merged)
     # For locks and decisions either value will do, if all devices pick the same.
     return max(first, second)
+
+
+def _save_found_address(space: LocalSpace, ledger: GitLedger) -> None:
+    """Store the address of `ledger`, unless there is one or it is only for this process."""
+    is_temporary = ledger.address == os.environ.get("WAGGLE_REMOTE")
+    if not (is_temporary or _load_ledger_settings(space).get("at")):
+        _save_address(space, ledger)
 
 
 def _save_address(space: LocalSpace, ledger: Ledger) -> None:

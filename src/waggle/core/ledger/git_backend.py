@@ -1,4 +1,4 @@
-"""A ledger on a git remote, or in this repository if there is no remote. It needs no server.
+"""A ledger on a git remote, or in this repository. It needs no server.
 
 The ledger is one ref, and each write is a signed commit on its tip. The commit is pushed on the
 condition that the ref still points to that tip (`--force-with-lease`), which the host checks under
@@ -16,9 +16,8 @@ from __future__ import annotations
 
 import os
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from hashlib import blake2b
 from typing import NoReturn
 from weakref import WeakKeyDictionary
 
@@ -30,13 +29,18 @@ from waggle.base.git import transport
 from waggle.base.git.commit_objects import encode_commit
 from waggle.base.git.private_refs import format_private_ref
 from waggle.base.git.remote import Remote
-from waggle.base.git.remote_errors import FailureKind, RemoteProblem, classify_remote_failure
+from waggle.base.git.remote_errors import (
+    FailureKind,
+    RemoteProblem,
+    classify_remote_failure,
+    redact_credentials,
+)
 from waggle.base.git.repo import BLOB_MODE, TREE_MODE, TreeEntries, encode_tree, parse_tree
 from waggle.base.git.subprocess_git import SEGMENT_OBJECT_BYTES_MAX, Git, MissingObjectError
-from waggle.base.utils.parsing import decode_json
 from waggle.base.utils.process import ProcessResult
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.ledger.base import (
+    LOCAL_ADDRESS,
     ConflictResolver,
     Ledger,
     WriteConflictError,
@@ -44,6 +48,13 @@ from waggle.core.ledger.base import (
     make_missing_error,
     make_moved_error,
     make_no_response_error,
+    make_unnamed_error,
+)
+from waggle.core.ledger.git_layout import (
+    METADATA_FILE,
+    LedgerMetadata,
+    hash_key_to_path,
+    read_metadata,
 )
 from waggle.core.log.format.segment import add_commit_signature, format_commit_identity
 from waggle.core.log.format.sshsig import sign_message
@@ -51,9 +62,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.log.storage.segments import get_commit_signer
 from waggle.core.log.view import trust
 
-LOCAL_ADDRESS = "this repository"
 REFS = "refs/waggle-ledger"
-METADATA_FILE = b"ledger.json"
 VALUE_BYTES_MAX = 256 * 1024
 TIMEOUT_S = 60.0
 SHORT_TIMEOUT_S = 10.0
@@ -62,15 +71,6 @@ REFUSALS: frozenset[FailureKind] = frozenset({"denied", "readonly", "layout", "f
 """The kinds of failure that mean that nothing was written and that retrying will not help."""
 BACKOFF_S_MAX = 2.0
 """The longest delay between two tries of a write."""
-
-
-class LedgerMetadata(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The contents of a ledger's `ledger.json`."""
-
-    at: str
-    """Where the ledger was created. A mirror has a different address and must not be written to."""
-    closed: str = ""
-    """The address of the successor ledger."""
 
 
 class _Shard(Struct, frozen=True):
@@ -94,11 +94,13 @@ class GitLedger(Ledger):
         accepted_location: str,
         poll_interval_s: float,
         name: str = "",
+        on_found: Callable[[GitLedger], None] | None = None,
     ) -> None:
         """Open the ledger on `remote`, which currently points to `location`.
 
         That must be `accepted_location` or, if that is empty, where the ledger was created. `name`
-        selects a separate ledger that waggle keeps for a purpose of its own.
+        selects a separate ledger that waggle keeps for a purpose of its own. If nobody has named
+        `remote`, `on_found` is called once the ledger there has passed verification.
         """
         self.address = remote.name
         if remote.cache_key.startswith("url-"):
@@ -108,6 +110,7 @@ class GitLedger(Ledger):
         self._remote = remote
         self.location = location
         self._accepted_location = accepted_location
+        self._on_found = on_found
         self._now_ms = space.runtime.now_ms
         self._timeout_s = TIMEOUT_S
         ref_prefix = REFS
@@ -169,6 +172,24 @@ class GitLedger(Ledger):
             return None
         return tip
 
+    def has_local_copy(self) -> bool:
+        """Return whether this device has ever verified the ledger, which may be closed by now."""
+        return self._space.objects.refs.get(self._verified_ref) is not None
+
+    def fetch_metadata(self) -> LedgerMetadata | None:
+        """Return what the ledger says about itself, unverified, or None if there is no ledger."""
+        with self._lock_locally():
+            tip = self._fetch_tip()
+        try:
+            return None if tip is None else self._read_metadata(tip)
+        except (ValueError, MissingObjectError) as error:
+            self._raise_damaged(f"contains a commit that is not a ledger write ({error})")
+
+    def find_url(self) -> str:
+        """Return the URL without credentials if the address is a remote's name, or else ""."""
+        url = self._space.objects.git.find_remote_url(self.address) or ""
+        return redact_credentials(url)
+
     def exists_locally(self) -> bool:
         """Return whether the ledger's ref exists in this repository."""
         return self._space.objects.refs.get(self._ref) is not None
@@ -176,7 +197,7 @@ class GitLedger(Ledger):
     def _read_value(self, tip: str | None, key: str) -> bytes | None:
         if tip is None:
             return None
-        directory, name = _hash_key_to_path(key)
+        directory, name = hash_key_to_path(key)
         objects = self._space.objects
         root = self._read_root_tree(tip)
         if directory not in root:
@@ -214,9 +235,7 @@ class GitLedger(Ledger):
         return parse_tree(objects.read_bytes(tree))
 
     def _read_metadata(self, tip: str) -> LedgerMetadata:
-        return decode_json(
-            self._space.objects.read_file(tip, METADATA_FILE.decode()), LedgerMetadata
-        )
+        return read_metadata(self._space, tip)
 
     # --- writing ----------------------------------------------------------------------------------
 
@@ -227,7 +246,7 @@ class GitLedger(Ledger):
             if tip is None:
                 tip = self._fetch_verified_tip()
             else:  # the remote's address may have changed since
-                self._raise_if_address_changed(self._read_metadata(tip))
+                self._confirm_address(self._read_metadata(tip))
             deadline_ms = self._compute_deadline_ms()
             backoff_s = 0.0
             while True:
@@ -314,7 +333,7 @@ class GitLedger(Ledger):
             metadata = msgspec.json.encode(LedgerMetadata(at=created_at, closed=closed))
             root[METADATA_FILE] = (BLOB_MODE, objects.write_blob(metadata))
         for key, value in values.items():
-            directory, name = _hash_key_to_path(key)
+            directory, name = hash_key_to_path(key)
             subtree: TreeEntries = {}
             if directory in root:
                 subtree = parse_tree(objects.read_bytes(root[directory][1]))
@@ -387,10 +406,10 @@ class GitLedger(Ledger):
             self._raise_untrusted(signer, metadata)
         if metadata.closed:
             raise make_moved_error(self.address, metadata.closed)
-        self._raise_if_address_changed(metadata)
+        self._confirm_address(metadata)
         return tip
 
-    def _raise_if_address_changed(self, metadata: LedgerMetadata) -> None:
+    def _confirm_address(self, metadata: LedgerMetadata) -> None:
         """Raise unless the remote points to the accepted location, or else to the original one."""
         expected_location = self._accepted_location or metadata.at
         if self.location != expected_location:
@@ -403,6 +422,9 @@ class GitLedger(Ledger):
                 f"run `waggle ledger init {shlex.quote(self.address)}`, first on the device that "
                 "used the ledger last. Otherwise point it at the expected location again.",
             )
+        on_found, self._on_found = self._on_found, None
+        if on_found is not None:
+            on_found(self)
 
     def _is_replica_trusted(self, replica: str) -> bool:
         policy = self._space.view.policy
@@ -421,6 +443,8 @@ class GitLedger(Ledger):
     def _raise_missing(self) -> NoReturn:
         if self.get_verified_tip() is not None:
             self._raise_damaged("was deleted (`git push --mirror` does that)")
+        if self._on_found is not None:
+            raise make_unnamed_error(self._space.name, self.address, self.find_url())
         recovery_hint = "it was deleted, so run `waggle ledger restore` on a device that used it"
         raise make_missing_error(self.address, recovery_hint)
 
@@ -570,9 +594,3 @@ class GitLedger(Ledger):
 def _list_parents(*tips: str | None) -> list[str]:
     """Return the parents of a commit on `tips`. A ledger that does not exist has no tip."""
     return [tip for tip in tips if tip]
-
-
-def _hash_key_to_path(key: str) -> tuple[bytes, bytes]:
-    """Return the directory and file name of `key`. Sharding keeps each write small."""
-    name = blake2b(key.encode(), digest_size=16).hexdigest().encode()
-    return name[:2], name[2:]

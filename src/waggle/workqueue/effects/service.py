@@ -219,7 +219,8 @@ class EffectService:
     def _fetch_records(self, name: str) -> tuple[dict[str, Effect], str]:
         """Return the ledger's records of the effect `name`, or why they cannot be read."""
         try:
-            self._ledger_interval_ms = int(factory.open_ledger(self._space).poll_interval_s * 1000)
+            ledger = factory.open_ledger(self._space, may_search=False)
+            self._ledger_interval_ms = int(ledger.poll_interval_s * 1000)
             return self._launcher.fetch_records(name), ""
         except WaggleError as error:
             return {}, _describe_error(error)

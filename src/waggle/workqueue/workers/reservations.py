@@ -10,7 +10,7 @@ from typing import TypedDict
 
 from waggle.base.errors import WaggleError
 from waggle.core.ledger import factory, task_locks
-from waggle.core.ledger.git_backend import LOCAL_ADDRESS, GitLedger
+from waggle.core.ledger.git_backend import GitLedger
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import read_write_ids
 from waggle.workqueue.integration.model import LEASE_S
@@ -97,7 +97,7 @@ def build_reservation_callbacks(
     """
     writer = f"{space.replica}/{name}"
     try:
-        factory.open_ledger(space).get("task")
+        factory.open_ledger(space, may_search=False).get("task")
     except WaggleError:
         return {}
 
@@ -129,10 +129,10 @@ def build_reservation_callbacks(
 def _knows_ledger(space: LocalSpace) -> bool:
     """Return whether there is a ledger, as far as this device has seen."""
     try:
-        ledger = factory.open_ledger(space)
+        ledger = factory.open_ledger(space, may_search=False)
     except WaggleError:  # its address is unclear, so nothing can be reserved there
         return False
     # A ledger in this repository is created by its first write, which clones of it may rely on.
-    if not isinstance(ledger, GitLedger) or ledger.address == LOCAL_ADDRESS:
+    if not isinstance(ledger, GitLedger) or not factory.is_shared(ledger):
         return True
     return ledger.get_verified_tip() is not None

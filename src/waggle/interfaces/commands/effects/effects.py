@@ -244,9 +244,12 @@ def effects(
     unknown.
     """
     space = context.space
-    ledger, open_requests = factory.open_ledger(space), [*requests.iter_open_requests(space)]
+    open_requests = list(requests.iter_open_requests(space))
     tasks = list_effect_tasks(space)
+    address = ""
     try:
+        ledger = factory.open_ledger(space)
+        address = ledger.address
         stored = fetch_effects(space, ledger)
     except WaggleError as error:
         if error.code != "not_initialised" or not (open_requests or tasks):
@@ -273,7 +276,7 @@ def effects(
     has_asked = any(not row.offer.startswith(TASK_PREFIX) for row in pending)
     block = find_start_block(space) if has_asked else None
     return Effects(
-        at=ledger.address,
+        at=address,
         effects=rows,
         requests=pending,
         done=done_count,

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from typing import Annotated
 
+from waggle.base.git.remote_errors import redact_credentials
 from waggle.base.utils.text import (
     format_count,
     sanitize_line,
 )
 from waggle.core.ledger import factory
+from waggle.core.ledger.base import LOCAL_ADDRESS
+from waggle.core.ledger.git_backend import GitLedger
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.effects.effects import LedgerLocation
 from waggle.interfaces.commands.operation import arg, operation
@@ -18,7 +22,7 @@ from waggle.interfaces.commands.operation import arg, operation
 def _format_ledger_address(result: LedgerLocation) -> Iterator[str]:
     yield (
         "The ledger, which records the effects that have run and the locks, is at "
-        f"{sanitize_line(result.at)}{result.note}."
+        f"{sanitize_line(redact_credentials(result.at))}{result.note}."
     )
 
 
@@ -29,16 +33,27 @@ def ledger_init(
     context: Context,
     at: Annotated[
         str,
-        arg("[WHERE]", "a git remote or etcd://HOST:2379 (default: the remote that has the logs)"),
+        arg(
+            "[WHERE]",
+            "a git remote, etcd://HOST:2379, or . for this clone alone (default: where a ledger "
+            "exists, or else the log's remote, or else origin)",
+        ),
     ] = "",
 ) -> LedgerLocation:
-    """Create the project's ledger.
+    """Create the project's ledger, and store its address.
 
-    Run this once for all devices; it is safe to repeat. Only effects, locks, `task take
-    --exclusive` and `choose --final` need a ledger. Without a remote, it is created automatically
-    in this repository.
+    Only effects, locks, `task take --exclusive` and `choose --final` need a ledger. They are
+    refused in a clone that has a git remote, until this command has named a place. Other clones
+    find a ledger on origin or on the log's remote by themselves. It is safe to repeat this command.
+
+    The ledger holds the keys and the output of effects. Creating it does not share the log. In a
+    repository without any remote, the ledger is created automatically.
     """
-    return LedgerLocation(at=factory.init_ledger(context.space, at).address, note="")
+    ledger = factory.init_ledger(context.space, at)
+    note = ""
+    if isinstance(ledger, GitLedger) and (url := ledger.find_url()):
+        note = f" ({url})"
+    return LedgerLocation(at=ledger.address, note=note)
 
 
 @operation(
@@ -48,7 +63,8 @@ def ledger_init(
     consistency="strong",
 )
 def ledger_move(
-    context: Context, to: Annotated[str, arg("WHERE", "a git remote or etcd://HOST:2379")]
+    context: Context,
+    to: Annotated[str, arg("WHERE", "a git remote, etcd://HOST:2379, or . for this clone alone")],
 ) -> LedgerLocation:
     """Move the ledger to another location.
 
@@ -59,7 +75,7 @@ def ledger_move(
         f". It has {format_count(count, 'entry')}. Other devices learn of the move when they next "
         "use it"
     )
-    return LedgerLocation(at=to, note=note)
+    return LedgerLocation(at=LOCAL_ADDRESS if to == os.curdir else to, note=note)
 
 
 @operation(
