@@ -314,7 +314,7 @@ class _Ledger:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> LedgerLocation:
-        """Create the project's ledger. Run this once for all devices; it is safe to repeat. Only effects, locks, `task take --exclusive` and `choose --final` need a ledger. Without a remote, it is created automatically in this repository."""
+        """Create the project's ledger, and store its address. Only effects, locks, `task take --exclusive` and `choose --final` need a ledger. They are refused in a clone that has a git remote, until this command has named a place. Other clones find a ledger on origin or on the log's remote by themselves. It is safe to repeat this command. The ledger holds the keys and the output of effects. Creating it does not share the log. In a repository without any remote, the ledger is created automatically."""
     def move(
         self,
         to: str,

@@ -139,7 +139,7 @@ SUMMARIES = {
     "effects": "List effects that need attention or are running",
     "effects resolve": "Record whether an effect in doubt happened",
     "effects approve": "Approve a requested effect",
-    "ledger init": "Create the project's ledger",
+    "ledger init": "Create the project's ledger, and store its address",
     "ledger move": "Move the ledger to another location",
     "ledger restore": "Restore a deleted or rolled-back ledger",
     "log": "Show log entries from all devices, newest first",
