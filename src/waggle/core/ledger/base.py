@@ -119,9 +119,9 @@ def make_unnamed_error(space: str, address: str, url: str) -> WaggleError:
         f"there is no ledger at {place}, and nobody has named another place for it",
         "nothing was done",
         f"{PURPOSE} To create it there for all devices, run "
-        f"`{format_ledger_command(space, 'init')}`. {describe_lone_ledger(space)} If your other "
-        "devices already keep a ledger elsewhere, give its URL to that command. If there was one "
-        "here, it was deleted, so restore it on a device that used it.",
+        f"`{format_ledger_command(space, 'init')}`. If your other devices already keep a ledger "
+        f"elsewhere, give that command its URL. {describe_lone_ledger(space)} If the ledger was "
+        "deleted, do not create a new one, but restore it on a device that used it.",
     )
 
 
