@@ -18,7 +18,7 @@ from waggle.core.state.pauses import PAUSE_SUBJECT
 from waggle.core.state.start_gate import build_block_error, find_start_block
 from waggle.core.state.task_lists import add_all_dependencies, has_former_steps
 from waggle.core.state.tasks import Task, find_task, list_tasks_by_id
-from waggle.core.sync.catch_up import fetch_logs, resolve_log_remotes
+from waggle.core.sync.catch_up import fetch_logs
 from waggle.core.votes import candidates
 from waggle.core.votes.candidate_entries import split_candidates
 from waggle.core.winners.chosen_answers import AnswerReader
@@ -71,7 +71,6 @@ def require_open_gate(space: LocalSpace, key: str, answers: Iterable[tuple[Task,
 
 def fetch_and_pass_gate(space: LocalSpace, key: str, names: Sequence[str]) -> GatePassage:
     """Fetch the logs, and raise `not_run` unless the effect `key` may use the answers `names`."""
-    require_shared_log(space, resolve_log_remotes(space))
     if reason := fetch_logs(space, FETCH_LIMIT_S):
         message = (
             f"{key} was not run, because waggle could not check whether someone has corrected its "
@@ -80,6 +79,7 @@ def fetch_and_pass_gate(space: LocalSpace, key: str, names: Sequence[str]) -> Ga
         raise WaggleError(
             "not_run", message, "Run `waggle sync` to see the problem, fix it, and then try again."
         )
+    require_shared_log(space, space.list_log_remotes())
     answers = [_find_answer(space, key, name) for name in names]
     require_open_gate(space, key, answers)
     return build_passage(space, key, names)

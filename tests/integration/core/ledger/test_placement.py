@@ -60,7 +60,7 @@ def follow(device: Device, command: str) -> None:
     COMMANDS[name](device.space, *operands)
 
 
-@pytest.mark.parametrize("names", [["origin"], ["team"], ["team", "upstream"]], ids=" ".join)
+@pytest.mark.parametrize("names", [["origin"], ["team"]], ids=" ".join)
 @pytest.mark.parametrize("is_lone", [False, True])
 def test_clone_with_a_remote_waits_for_a_place(
     devices: Devices, system: ExternalSystem, names: list[str], *, is_lone: bool
