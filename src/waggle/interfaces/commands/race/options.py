@@ -35,7 +35,6 @@ from waggle.interfaces.commands.sandbox_options import (
     WritableOpt,
 )
 from waggle.interfaces.commands.tasks import add, terms
-from waggle.workqueue.settings.allowed_agents import require_allowed_agents
 
 
 class RaceRequest(Struct, frozen=True, kw_only=True):
@@ -236,7 +235,11 @@ def require_runnable_agent(context: Context, specs: Sequence[str], base: str | N
 
     Raise `not_allowed` for a program that the project does not allow, since each gets a checkout.
     """
-    require_allowed_agents(context.checkout, [spec for spec in specs if not is_endpoint(spec)])
+    if programs := [spec for spec in specs if not is_endpoint(spec)]:
+        # Tables and steps that ask only models work without the queue's package.
+        from waggle.workqueue.settings.allowed_agents import require_allowed_agents
+
+        require_allowed_agents(context.checkout, programs)
     search = ProgramSearch(
         environ=context.environ, cwd=context.cwd, repository=context.repository, base=base
     )
