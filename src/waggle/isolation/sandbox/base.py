@@ -148,12 +148,14 @@ class Sandbox(abc.ABC):
     @property
     def has_own_ports(self) -> bool:
         """Whether a test run has a loopback interface of its own."""
-        return self.capabilities.has_private_network or self.has_service_network
+        has_namespace = self.is_proxied and self.has_network_namespace
+        return self.capabilities.has_private_network or has_namespace
 
     @property
     def is_proxied(self) -> bool:
         """Whether agents and the setup command reach other hosts only through the proxy."""
-        return self.policy.allowed_hosts is not None or self.has_service_network
+        has_list = self.policy.allowed_hosts is not None and self.capabilities.restricts_network
+        return has_list or self.has_service_network
 
     @property
     def can_deny_ports(self) -> bool:
@@ -161,7 +163,7 @@ class Sandbox(abc.ABC):
         return False
 
     def describe_network_gaps(self) -> str:
-        """Return what programs can reach despite a network allow-list, or "" if nothing."""
+        """Return sentences on what programs can reach despite the allow-list, or "" if nothing."""
         return ""
 
     def list_socket_gaps(self, tree: Worktree) -> list[str]:  # noqa: ARG002  # for subclasses

@@ -26,6 +26,7 @@ from waggle.core.state.tasks import WorkPaths
 from waggle.isolation.sandbox import ignored_files, mounts, process
 from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
+from waggle.isolation.sandbox.network.hosts import AllowList
 from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.isolation.sandbox.project_variables import add_variables
 from waggle.isolation.sandbox.services.run import ServiceRun
@@ -149,6 +150,10 @@ class TestEnvironment(Struct, frozen=True, kw_only=True):
     """Tells the user about a problem that does not end a run."""
     request_timeout_s: float | None = None
     """How long an endpoint that judges or reviews here may take for one reply."""
+    own_commit: str = ""
+    """The unchanged commit, which is the user's own code. Programs may reach its mirrors."""
+    on_denied: Callable[[Sequence[str]], None] = lambda _hosts: None
+    """Gets the hosts that an agent or a setup was denied, in the thread of the event loop."""
 
     @property
     def home(self) -> str:
@@ -397,6 +402,7 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
     *,
     hidden_mounts: Sequence[str] = (),
     gateway: NetworkGateway | None = None,
+    hosts: AllowList | None = None,
     extra_env: Mapping[str, str] | None = None,
     wrapper: Sequence[str] = (),
     services: ServiceRun | None = None,
@@ -405,8 +411,9 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
 ) -> ProcessEnd:
     """Run `command` in a checkout until it exits or times out, with `extra_env` added.
 
-    It has network access only if it is given a `gateway`. `wrapper` precedes its shell. Without
-    `services`, it gets those of a test or of the setup. Raise `ServiceError` if they fail.
+    It has network access only if it is given a `gateway`, which also allows `hosts`. `wrapper`
+    precedes its shell. Without `services`, it gets those of a test or of the setup. Raise
+    `ServiceError` if they fail.
     """
     remove_if_present(log)  # left by an earlier, unfinished run
     # The code under test is an agent's, so it must not act as the operator either
@@ -421,7 +428,7 @@ async def run_in_sandbox(  # noqa: PLR0913 - most of them are independent option
             services = ServiceRun("setup" if gateway else "test", env.warn)
             stack.push_async_exit(services)
         sandbox = await asyncio.to_thread(services.open, env.sandbox, tree, env.entropy)
-        sandbox = gateway.open(sandbox, tree, variables) if gateway else sandbox
+        sandbox = gateway.open(sandbox, tree, variables, hosts) if gateway else sandbox
         launch = sandbox.wrap_command(
             tree, (*wrapper, *argv), variables, network=bool(gateway), exposed_paths=hidden_mounts
         )

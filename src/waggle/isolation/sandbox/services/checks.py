@@ -58,8 +58,9 @@ def list_service_warnings(sandbox: Sandbox) -> list[str]:
     warnings = []
     if declared and not sandbox.has_service_network:
         ports = ", ".join(str(service.usual_port) for service in declared.values())
+        programs = "Tests" if sandbox.is_proxied else "Agents and tests"
         warnings.append(
-            "Agents and tests can reach the servers on this machine, because they share its "
+            f"{programs} can reach the servers on this machine, because they share its "
             f"network. Only the ports of the declared services are blocked ({ports})."
             if sandbox.can_deny_ports
             else (
