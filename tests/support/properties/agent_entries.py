@@ -9,6 +9,7 @@ from tests.support.properties.sample_ids import TREES, UNKNOWN_ID
 
 from waggle.agents.records.agent_questions import RunAnswer, RunQuestion
 from waggle.agents.records.budget_windows import BudgetWindow
+from waggle.agents.records.denials import HostsDenied
 from waggle.agents.records.file_drafts import FileCheckpoint, FileDraft
 from waggle.agents.records.query_costs import AskEnd, ReviewFailure
 from waggle.agents.records.remarks import Remark
@@ -112,6 +113,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     RunUsage: _run_usage,
     AskEnd: _answer_end,
     ReviewFailure: _review_failure,
+    HostsDenied: lambda world: HostsDenied(hosts=(world.random.choice(("a.test", "b.test")),)),
     Remark: _remark,
     FileDraft: _file_draft,
     FileCheckpoint: lambda world: FileCheckpoint(

@@ -7,6 +7,7 @@ file_drafts      the edits that a run has made to shared files so far
 remarks          review comments that sent candidates back
 steering         messages to running agents, and requests that they stop
 agent_questions  agents' questions to the operator, and the answers
+denials          the hosts that a worker's programs could not reach
 costs            what agents cost
 query_costs      the costs and failures of planning and judging queries
 budget_windows   the rule by which all devices agree on the window of the daily budget

@@ -47,6 +47,15 @@ class WaitingTask(Model, frozen=True, kw_only=True):
     """The files in which merging `result` kept both its lines and those of another change."""
 
 
+class DeniedAccess(Model, frozen=True, kw_only=True):
+    """What the network allow-list has denied to the agents, reviewers and setups of workers."""
+
+    hosts: tuple[str, ...]
+    """The hosts that were denied, and that `.waggle.toml` does not allow yet."""
+    settings: tuple[str, ...]
+    """The lines of `.waggle.toml` that allow them, together with what it allows already."""
+
+
 class QueueSummary(Model, frozen=True, kw_only=True):
     """A summary of the task queue."""
 
@@ -112,6 +121,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """The tests that were skipped when the branch passed."""
     revert_failure: str = ""
     """Why nothing can land, if the tests fail after the revert of a rejected change."""
+    denied: DeniedAccess | None = None
+    """The hosts that were denied in the last 24 hours, if any."""
 
 
 Morning = QueueSummary  # the released name

@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents.races.run_planning import anchor_command_paths
+from waggle.agents.records.denials import HostsDenied
 from waggle.agents.runs.client_sandbox import create_login_manager
 from waggle.agents.runs.run_context import RunOptions
 from waggle.agents.runs.time_limits import choose_request_timeout_s
 from waggle.core.events import Event
 from waggle.core.log.format.entry import Agent
-from waggle.core.log.space import LocalSpace
+from waggle.core.log.space import Draft, LocalSpace
 from waggle.isolation.merge.tree_merge import MergeCache
 from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.network.gateway import (
     describe_partial_enforcement,
-    require_enforceable_allow_list,
+    require_usable_proxy,
 )
 from waggle.isolation.sandbox.services.checks import list_service_warnings, require_usable_services
 from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES, RunCache
@@ -157,15 +158,17 @@ class WorkerFactory:
             readable=(*self._own_readable, *goal_needs.readable),
             ports=config.ports,
             env=effective_policy.env,
-            allowed_hosts=effective_policy.network,
+            allowed_hosts=policy.get_allowed_hosts(effective_policy.network),
             services=policy.load_services(self._repository, effective_policy, target_commit),
         )
         test_env = replace(
             self.test_env,
             sandbox=sandbox.with_policy(access),
             request_timeout_s=choose_request_timeout_s(config.agent_timeout_s, arguments.silence_s),
+            own_commit=target_commit,
+            on_denied=self._record_denied_hosts,
         )
-        require_enforceable_allow_list(test_env.sandbox)
+        require_usable_proxy(test_env.sandbox)
         require_usable_services(test_env.sandbox)
         saved_settings.save_resolved_settings(self._repository, requested, config.settings)
         worker_config = self._assemble_config(test_env, config, effective_policy, target_commit)
@@ -235,6 +238,9 @@ class WorkerFactory:
         )
         attempts = self._build_attempt_context(options.jobs, delivery, config)
         return WorkerConfig(options=options, attempts=attempts, tests=tests)
+
+    def _record_denied_hosts(self, hosts: Sequence[str]) -> None:
+        self._space.append(Draft(body=HostsDenied(hosts=tuple(hosts))), self.by)
 
     def _anchor_paths(self, agent: str, target_commit: str) -> str:
         return anchor_command_paths(agent, self._repository, target_commit, self._arguments.cwd)

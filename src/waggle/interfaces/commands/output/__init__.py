@@ -6,6 +6,7 @@ change_rows           the list of changes, the riskiest first
 answer_text           the answers to a task
 offered_answers       what agents answered to a task that asks for a change
 queue_summary         the queue's part of `status`
+denied_access         the hosts that a queue's agents were denied
 notice_text           tasks on hold, and other targets
 untrusted_candidates  candidates that do not land because their device is not trusted
 goal_text             how each goal stands

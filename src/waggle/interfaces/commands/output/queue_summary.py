@@ -51,6 +51,10 @@ from waggle.interfaces.commands.output.change_rows import (
     format_readiness,
     format_verdict_totals,
 )
+from waggle.interfaces.commands.output.denied_access import (
+    format_denied_access,
+    summarize_denied_access,
+)
 from waggle.interfaces.commands.states.forge_links import read_forge_links
 from waggle.interfaces.commands.states.stage_reader import read_queue_stages
 from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
@@ -135,6 +139,7 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
             task.task in linked or task.result not in landing_results for task in results
         ),
         landing_results=cached.landing_results,
+        denied=summarize_denied_access(context.space, cached.base, now_ms - DAY_MS),
     )
 
 
@@ -228,6 +233,7 @@ def format_queue_summary(summary: QueueSummary) -> Iterator[str]:
         until = f"until {agent.until}" if agent.until else "for now"
         pause = f"The agent {label_agent(agent.name)} gets no new work {until}."
         yield f"paused   {pause} Reason: {sanitize_line(agent.why, len(agent.why))}"
+    yield from format_denied_access(summary.denied)
 
 
 def _describe_totals(summary: QueueSummary) -> str:

@@ -55,6 +55,10 @@ from waggle.interfaces.commands.members.enroll import (
 )
 from waggle.interfaces.commands.operation import operation
 from waggle.interfaces.commands.output.answer_text import BRIEF, SUMMARY, format_answered_task
+from waggle.interfaces.commands.output.denied_access import (
+    format_denied_access,
+    summarize_denied_access,
+)
 from waggle.interfaces.commands.output.goal_text import format_goals
 from waggle.interfaces.commands.output.routine_text import format_routines
 from waggle.interfaces.commands.shared_files.candidate_edits import keep_accepted_edits_in_thread
@@ -72,6 +76,7 @@ from waggle.interfaces.commands.worker.config import (
 )
 from waggle.interfaces.commands.worker.departure import Departure
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
+from waggle.workqueue.attention.summary_shapes import DeniedAccess
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.goals.goal_status import list_goal_statuses
 from waggle.workqueue.integration import target
@@ -147,6 +152,8 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
     """The state of each routine."""
     not_achieved: tuple[str, ...] = ()
     """The goals that it could not advance, and the schedules that cannot run."""
+    denied: DeniedAccess | None = None
+    """The hosts that were denied during the run, if any."""
 
 
 Worked = QueueRunResult  # the released name
@@ -162,6 +169,7 @@ def _format_queue_run_result(result: QueueRunResult) -> Iterator[str | UserActio
     yield from format_effect_tasks(result.effects)
     yield from format_goals(result.goals)
     yield from format_routines(result.routines)
+    yield from format_denied_access(result.denied)
     yield from format_linked_tasks(result.forge)
     yield from (f"not synced: {format_problem(problem)}" for problem in result.forge_problems)
     if result.forge_problems:
@@ -243,7 +251,8 @@ def work(context: Context, request: WorkRequest) -> QueueRunResult:
     on_listening = partial(context.emit, "listening")
     with monitor_worker(metrics, notifier, request.listen, on_listening) as monitor:
         context.on_event = monitor.wrap_listener(context.on_event)
-        until_ms = _parse_until(request.until, context.runtime.now_ms())
+        started_ms = context.runtime.now_ms()
+        until_ms = _parse_until(request.until, started_ms)
         enroll_or_ensure_store(context)
         departure = Departure(context)
         decisions = read_decisions(context.space)
@@ -253,7 +262,8 @@ def work(context: Context, request: WorkRequest) -> QueueRunResult:
             result, snapshot = _process_queue(context, request, until_ms, monitor, departure)
         monitor.report_end(_get_exit_status(result))
     answers = list_answers_since(context.space, decisions, snapshot.waiting_questions)
-    return msgspec.structs.replace(result, answers=answers)
+    denied = summarize_denied_access(context.space, snapshot.target.commit, started_ms)
+    return msgspec.structs.replace(result, answers=answers, denied=denied)
 
 
 def _find_project_name(context: Context) -> str:
