@@ -49,12 +49,7 @@ _SEATBELT_MODE = Mode("Seatbelt", ("--sandbox", "seatbelt"))
 _LINUX_MODES = (
     Mode("Container mode", ("--sandbox", "container"), _AS_USER),
     Mode("Container mode, as root", ("--sandbox", "container"), _AS_ROOT),
-    Mode("Network allow-list", ("--network", "defaults")),
-    Mode(
-        "Container mode with the allow-list",
-        ("--sandbox", "container", "--network", "defaults"),
-        _AS_USER,
-    ),
+    Mode("Without the allow-list", ("--network", "any")),
     structs.replace(_SEATBELT_MODE, title="The stand-in for Seatbelt"),
 )
 MODES = (_SEATBELT_MODE,) if sys.platform == "darwin" else _LINUX_MODES

@@ -144,15 +144,18 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
     ),
     "Network allow-list": (
         (
-            "These limits apply when you restrict the hosts that agents can reach\n"
-            "(`--network`). If a run is denied more hosts than the limit, waggle still blocks\n"
-            "them, but does not record their names. A connection beyond the limit waits until\n"
+            "If a run is denied more hosts than the limit, waggle still blocks them, but does\n"
+            "not record their names. A connection beyond the limit waits until\n"
             "another one closes. An agent gets fewer connections if waggle may open fewer than\n"
             "4,096 files."
         ),
         {
             "Hosts in `.waggle.toml`": "workqueue.settings.policy:HOSTS_MAX",
             "Denied hosts of one run": "isolation.sandbox.network.gateway:DENIED_HOSTS_MAX",
+            "Hosts of one setup that candidates get too": (
+                "isolation.sandbox.network.gateway:UNLISTED_HOSTS_MAX"
+            ),
+            "Files that are searched for mirrors": "testrunner.setup.project_mirrors:FILES_MAX",
             "Connections of one agent": "isolation.sandbox.network.server:CONNECTIONS_MAX",
             "The header of a request or response": (
                 "isolation.sandbox.network.proxy:HEADER_BYTES_MAX"

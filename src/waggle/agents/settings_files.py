@@ -4,6 +4,5 @@ They are stored beside the race's transcripts, but `waggle clean` keeps them.
 """
 
 RACE_REQUEST_FILE = "asked.json"
-RACE_HOSTS_FILE = "network.json"
 HIDDEN_TESTS_FILE = "hidden-tests.json"
-SETTINGS_FILES = frozenset({RACE_REQUEST_FILE, RACE_HOSTS_FILE, HIDDEN_TESTS_FILE})
+SETTINGS_FILES = frozenset({RACE_REQUEST_FILE, HIDDEN_TESTS_FILE})

@@ -304,7 +304,7 @@ def test_forge_task_gets_neither_the_network_nor_the_token(
         code = f"import socket; write('NAME', str(({reaches}, {has_token})))"
         task = project.add_issue(1, code.replace("NAME", "forge"))
         project.task("local", "--prompt", "DO " + code.replace("NAME", "local"))
-        project.work("--env", "GITEA_TOKEN")
+        project.work("--env", "GITEA_TOKEN", "--network", "any")
         assert project.content("waggle/next", "forge") == "(False, False)"
         assert project.content("waggle/next", "local") == "(True, False)"
         comment = "DO " + code.replace("NAME", "remark")

@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import shutil
+import socket
+import sys
 from collections.abc import Iterator
+from pathlib import Path
+from typing import NoReturn
 
 import pytest
 from tests.support.race.workspace import FIX, TEST, Workspace
 from tests.support.sandbox.web_server import WebServer, run_web_server
 
+from waggle.agents.settings_files import RACE_REQUEST_FILE
 from waggle.base.errors import EXIT_FAILED
+from waggle.base.utils.local_files import SETUP_HOSTS
 from waggle.isolation.sandbox import landlock
 from waggle.isolation.sandbox.network import confinement, launcher
 
@@ -30,8 +38,13 @@ _FIX = f"open('calc.py', 'w').write({FIX!r})\n"
 
 
 @pytest.fixture
-def upstream(workspace: Workspace) -> Iterator[WebServer]:
+def upstream(workspace: Workspace, monkeypatch: pytest.MonkeyPatch) -> Iterator[WebServer]:
     """The user's own proxy. It answers every request itself, so none leaves this machine."""
+
+    async def resolve_nothing(*_arguments: object, **_options: object) -> NoReturn:
+        raise socket.gaierror("only the user's proxy knows this name")
+
+    monkeypatch.setattr(asyncio.BaseEventLoop, "getaddrinfo", resolve_nothing)
     with run_web_server() as server:
         url = f"http://me:hunter2@127.0.0.1:{server.port}"
         workspace.env |= {"http_proxy": url, "https_proxy": url, "no_proxy": "localhost"}
@@ -113,14 +126,13 @@ def test_two_agents_listen_on_the_same_port(workspace: Workspace) -> None:
         script = "server = socket.create_server(('127.0.0.1', 3000))\nassert connect(3000)\n"
         script += workspace.mark_script(name) + workspace.wait_script(other)
         agents += ["--agent", workspace.write_agent(name, _FETCH + script + _FIX)]
-    race = workspace.race(*agents, "--test", TEST, "--network", "defaults")
+    race = workspace.race(*agents, "--test", TEST)
     assert [run["status"] for run in race.result["runs"]] == ["done", "done"]
 
 
 @pytest.mark.usefixtures("upstream")
 def test_denied_hosts_are_bounded_and_shown(workspace: Workspace) -> None:
-    workspace.commit({".waggle.toml": "network = []\n"})
-    workspace.write({".waggle.toml": 'network = ["h0.test"]\n'})
+    workspace.write({".waggle.toml": 'network = "any"\n'})
     agent = write_fetcher(workspace, *(f"h{n}.test" for n in range(30)))
     race = workspace.waggle("race", "fix", "--agent", agent, "--test", TEST)
     assert "`network` in .waggle.toml is not committed" in race.out + race.err
@@ -128,30 +140,101 @@ def test_denied_hosts_are_bounded_and_shown(workspace: Workspace) -> None:
     assert winner["denied_hosts"] == [f"h{n}.test" for n in range(20)]
     for outcome in (race, workspace.waggle("show", winner["id"]), workspace.waggle("choose")):
         assert "the network allow-list denied h0.test, h1.test" in outcome.out
-        assert "pass --network HOST" in outcome.out
+        assert '`network = ["h0.test", "h1.test", ' in outcome.out
+        assert "--network h0.test --network h1.test" in outcome.out
 
 
 @pytest.mark.usefixtures("upstream")
 def test_a_run_without_a_candidate_names_its_denied_hosts(workspace: Workspace) -> None:
-    workspace.write({".waggle.toml": "network = []\n"})
     race = workspace.race(
         "--agent", write_fetcher(workspace, "a.test", then=""), status=EXIT_FAILED
     )
     assert "denied a.test" in race.get_run()["note"]
 
 
-def test_setup_reaches_mirrors_and_names_denied_hosts(
+@pytest.mark.parametrize(
+    "options",
+    [("--network", "any"), ("--no-sandbox",), ("--sandbox", "container")],
+    ids=["any", "no sandbox", "a container that cannot enforce it"],
+)
+def test_an_agent_without_the_list_reaches_this_machine(
+    workspace: Workspace, options: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(confinement, "find_working_method", lambda: None)
+    monkeypatch.setattr(launcher, "LANDLOCK_TCP_MIN_ABI", 1000)
+    with run_web_server() as server:
+        agent = write_fetcher(workspace, f"127.0.0.1:{server.port}")
+        race = workspace.race("--agent", agent, "--test", TEST, *options)
+    assert server.lines == ["GET /"]
+    assert ("allow-list is not enforced" in race.out) == ("container" in options)
+
+
+def test_an_agent_reaches_the_users_mcp_server_and_the_committed_mirror(
     workspace: Workspace, upstream: WebServer
 ) -> None:
-    workspace.env["PIP_INDEX_URL"] = "http://mirror.test/simple"
-    setup = write_fetcher(workspace, "mirror.test", "a.test", then="raise SystemExit(1)")
-    _, error = workspace.expect_error(
-        *("race", "fix", "--agent", workspace.write_fixer(), "--test", TEST),
-        *("--setup", setup, "--network", "defaults"),
-    )
-    assert error["message"].endswith("the network allow-list denied a.test")
-    assert "--network HOST" in error["next"]
-    assert set(upstream.lines) == {"GET http://mirror.test/"}
+    home, program = workspace.directory / "home", workspace.agents / "claude"
+    workspace.commit({".npmrc": "registry=http://mirror.test/\n"})
+    workspace.write({".npmrc": "registry=http://uncommitted.test/\n"})
+    with run_web_server() as local:
+        names = ("mcp.test", f"localhost:{local.port}", "mirror.test", "uncommitted.test")
+        program.write_text(f"#!/bin/sh\nexec {write_fetcher(workspace, *names)}\n")
+        program.chmod(0o755)
+        servers = {name: {"type": "http", "url": f"http://{name}/"} for name in names[:2]}
+        home.mkdir(exist_ok=True)
+        (home / ".claude.json").write_text(json.dumps({"mcpServers": servers}))
+        workspace.env |= {"HOME": str(home), "PATH": f"{workspace.agents}:{workspace.env['PATH']}"}
+        race = workspace.race("--agent", "claude", "--no-reviewer", "--test", TEST)
+    assert local.lines == ["GET /"]
+    assert upstream.lines == ["GET http://mcp.test/", "GET http://mirror.test/"]
+    assert race.result["winner"]["denied_hosts"] == ["uncommitted.test"]
+
+
+def commit_downloading_setup(workspace: Workspace, *urls: str) -> None:
+    """Commit a setup that downloads the URLs in the file `urls`, and fails if one is denied."""
+    script = _FETCH + "os.environ['no_proxy'] = ''\n"  # localhost goes to the proxy too
+    script += "assert all([fetch(url) == 'hello' for url in open('urls').read().split()])\n"
+    settings = f"tests = [{json.dumps(TEST)}]\nsetup = {json.dumps(f'{sys.executable} get.py')}\n"
+    workspace.commit({"get.py": script, "urls": "\n".join(urls), ".waggle.toml": settings})
+
+
+def test_a_candidates_setup_reaches_only_what_the_users_own_setup_used(
+    workspace: Workspace, upstream: WebServer
+) -> None:
+    commit_downloading_setup(workspace, "http://binary.test/")
+    add = "open('urls', 'a').write(' http://{}/new')\n"
+    same = write_fetcher(workspace, "binary.test/agent", then=add.format("binary.test") + _FIX)
+    other = workspace.write_agent("other", add.format("other.test") + _FIX)
+    race = workspace.race("--agent", same, "--agent", other, "--no-reviewer")
+    winner = race.result["winner"]
+    assert "binary.test/new" in workspace.content(winner["commit"], "urls")
+    assert winner["denied_hosts"] == ["binary.test"]  # the agent itself gets only the list
+    assert set(upstream.lines) == {"GET http://binary.test/", "GET http://binary.test/new"}
+    assert "--network other.test" in race.out
+
+    # A later command finds the hosts again, even without the note and the environments.
+    with workspace.space() as space:
+        shutil.rmtree(SETUP_HOSTS.get_dir(space.store_dir))
+    upstream.lines.clear()
+    assert workspace.waggle("check", winner["id"]).status == 0
+    assert "GET http://binary.test/new" in upstream.lines
+
+
+def test_the_users_own_setup_reaches_no_server_on_this_machine(workspace: Workspace) -> None:
+    with run_web_server() as database:
+        commit_downloading_setup(workspace, f"http://localhost:{database.port}/")
+        _, error = workspace.expect_error("race", "fix", "--agent", workspace.write_fixer())
+    assert not database.lines
+    assert f"`ports = [{database.port}]`" in error["next"]
+
+
+def test_the_saved_options_of_an_earlier_version_keep_the_list_on(workspace: Workspace) -> None:
+    workspace.commit({".waggle.toml": 'network = ["defaults"]\n'})
+    race = workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
+    with workspace.space() as space:
+        path = Path(space.get_run_path(race.result["task"], RACE_REQUEST_FILE))
+    path.write_text(json.dumps(json.loads(path.read_text()) | {"network": ["defaults"]}))
+    assert workspace.waggle("check", race.result["winner"]["id"]).status == 0
+    assert workspace.waggle("race", "--resume", "--task", race.result["task"]).status == 0
 
 
 @pytest.mark.usefixtures("upstream")
@@ -176,6 +259,10 @@ def test_work_and_plan_use_the_allow_list(workspace: Workspace, upstream: WebSer
     assert worked.status == 0, worked
     assert workspace.json("choose")["winner"]["denied_hosts"] == ["c.test"]
     assert upstream.lines == ["GET http://a.test/", "GET http://b.test/"] * 2
+    line = 'network = ["a.test", "c.test"]'
+    assert line in worked.out
+    assert line in workspace.waggle("status").out
+    assert workspace.json("status")["work"]["denied"] == {"hosts": ["c.test"], "settings": [line]}
 
 
 @pytest.mark.parametrize("command", [("race", "fix"), ("work",), ("plan", "fix")])
@@ -187,7 +274,7 @@ def test_nothing_starts_with_an_unusable_allow_list(
     def get_error(*options: str) -> str:
         return str(workspace.expect_error(*command, "--agent", agent, *options)[1]["message"])
 
-    assert "cannot be enforced" in get_error("--network", "defaults", "--sandbox", "none")
+    assert "--network: 'defaults' is not a valid host" in get_error("--network", "defaults")
     assert "--network: 'a/b' is not a valid host" in get_error("--network", "a/b")
     workspace.commit({".waggle.toml": 'network = [\n  "a.test",\n  "https://b.test",\n]\n'})
     assert get_error().startswith(".waggle.toml, line 3: network: 'https://b.test'")
@@ -202,6 +289,7 @@ def test_one_worker_runs_attempts_with_and_without_the_list(workspace: Workspace
         "open(os.environ['WAGGLE_TASK'] + '.py', 'w').write('x = 1')\n"
     )
     agent = workspace.write_agent("agent", _FETCH + script)
+    workspace.commit({".waggle.toml": 'network = "any"\n'})
     workspace.json("init")
     for title in ("first", "second"):
         workspace.json("task", "add", title)

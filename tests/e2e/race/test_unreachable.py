@@ -34,7 +34,7 @@ def test_a_function_in_the_home_directory_runs_and_its_refused_port_is_recorded(
         monkeypatch.syspath_prepend(home)
         (agent,) = build_agent_commands(importlib.import_module("script_at_home").fix)
         del sys.modules["script_at_home"]
-        race = workspace.race("--agent", agent, "--test", TEST, "--network", "defaults")
+        race = workspace.race("--agent", agent, "--test", TEST)
     assert race.result["winner"]["denied_hosts"] == [f"localhost:{server.port}"]
     assert f"names {home}, but the sandbox hides that directory" in race.out
 

@@ -111,7 +111,7 @@ def test_denied_hosts_are_shown(web_project: WebProject) -> None:
         f"open('calc.py', 'w').write({FIX!r})\n"
     )
     agent = web_project.write_agent("asker", request)
-    ran = web_project.race("--agent", agent, "--test", "true", "--network", "defaults")
+    ran = web_project.race("--agent", agent, "--test", "true")
     web_project.start_web_ui()
     html = web_project.get(f"task/{ran.result['task']}").text
     assert "asker: the network allow-list denied denied.test" in html

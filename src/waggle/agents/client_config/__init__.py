@@ -6,6 +6,6 @@ client_variables  the variables that a project cannot set for a client
 cloud       the credentials of AWS, Google Cloud and Azure
 project_files  a client's settings files in the user's checkout
 discovery   collects what one client needs, and what it does not get
-model_hosts the hosts that a client needs under the network allow-list
+model_hosts the hosts of a client's model and MCP servers, for the network allow-list
 installer   puts that into a run
 """

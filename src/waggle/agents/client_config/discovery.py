@@ -36,6 +36,10 @@ _FILE_KEY = re.compile(
 )
 """Matches the settings that name a file or directory that the client loads."""
 _BASE_URL_KEY = re.compile(r"(?:\w+_)?base_?url|endpoint", re.IGNORECASE)
+_MCP_TABLES = frozenset({"mcpServers", "mcp_servers", "mcp"})
+_MCP_URL_KEYS = frozenset({"url", "httpUrl", "serverUrl"})
+_MCP_ENDPOINT = re.compile(r"https?://(?:mcp\.\S+|\S+/(?:mcp|sse)/?(?:\?\S*)?)")
+"""Matches the argument with which a local bridge, such as `mcp-remote`, is told its server."""
 _DIRECTORY_KEYS = frozenset({"additionalDirectories", "includeDirectories", "writable_roots"})
 _SETTINGS_SUFFIXES = (".json", ".jsonc", ".toml")
 _DATA_SUFFIXES = (*_SETTINGS_SUFFIXES, ".yaml", ".yml", ".txt", ".md", ".conf", ".rego")
@@ -103,6 +107,8 @@ class _Collector:
             self._follow_setting(source, keys, value, is_trusted=is_trusted)
             if is_trusted and "env" not in keys and _BASE_URL_KEY.fullmatch(keys[-1]):
                 config.base_urls.append(references.expand_variables(value, config.environ))
+            if is_trusted and _is_mcp_url(source, keys, value):
+                config.mcp_urls.append(references.expand_variables(value, config.environ))
             names = references.find_setting_variables(keys, value)
             if is_trusted or (approves_servers and source.endswith("/.mcp.json")):
                 config.variables |= names
@@ -421,6 +427,16 @@ class _Collector:
         return host_tools.is_too_broad_to_expose(
             directory, os.path.realpath(self.home)
         ) or f"{client_dir}/".startswith(f"{os.path.realpath(directory)}/")
+
+
+def _is_mcp_url(source: str, keys: tuple[str, ...], value: str) -> bool:
+    """Return whether a setting in the file `source` is the address of an MCP server."""
+    is_bare_table = source.endswith("/.mcp.json")  # a plugin may leave out `mcpServers`
+    if _MCP_TABLES.isdisjoint(keys) and not is_bare_table:
+        return False
+    if keys[-1] in {"args", "command"}:
+        return _MCP_ENDPOINT.fullmatch(value) is not None
+    return keys[-1] in _MCP_URL_KEYS
 
 
 def _list_parents(path: str) -> list[str]:

@@ -1,4 +1,4 @@
-"""The hosts that a client needs under the network allow-list: its model and its login service."""
+"""The hosts that a client needs under the network allow-list: its model, login and MCP servers."""
 
 from __future__ import annotations
 
@@ -16,9 +16,11 @@ _DEFAULT_PLACES = ("us-east-1", "us-east5")
 _URL_VARIABLE = re.compile(r"\w+_(?:URL|API_BASE|ENDPOINT)|OLLAMA_HOST")
 _URL_OPTION = re.compile(r"(?:base[-_]?url|api[-_]base)[= ]\S+", re.IGNORECASE)
 _OLLAMA_PORT = 11434
+_LOCAL_MODEL_PORTS = {r"ollama(?:_chat)?(?:/|$)|--oss$": _OLLAMA_PORT, r"lm_?studio(?:/|$)": 1234}
+"""How a model or provider is named that a client looks for on localhost without being told."""
 
 
-def find_model_hosts(
+def find_client_hosts(
     client: str | None,
     config: ClientConfig,
     argv: Sequence[str],
@@ -27,10 +29,10 @@ def find_model_hosts(
 ) -> AllowList:
     """Return the hosts of `client`, or of every known provider for a plain command line.
 
-    Base URLs come from the user's variables, own settings and `argv`, never from tracked files.
+    URLs come from the user's variables, own settings and `argv`, never from tracked files.
     """
     environ = {**environ, **config.environ}
-    urls = [*config.base_urls, *_URL_OPTION.findall(" ".join(argv))]
+    urls = [*config.base_urls, *config.mcp_urls, *_URL_OPTION.findall(" ".join(argv))]
     for name, value in environ.items():
         if _URL_VARIABLE.fullmatch(name) and (
             is_provider_variable(name) or name in config.variables
@@ -39,6 +41,10 @@ def find_model_hosts(
             urls.append(
                 f"http://{value}{port}" if name == "OLLAMA_HOST" and "/" not in value else value
             )
+    for pattern, usual_port in _LOCAL_MODEL_PORTS.items():
+        is_in_argv = any(re.match(f"(?:\\S+=)?(?:{pattern})", arg) for arg in argv)
+        if is_in_argv or config.has_setting(f"(?i:\\w*(?:model|provider))=(?:{pattern})"):
+            urls.append(f"http://localhost:{usual_port}")
     defaults = hosts.parse_rules(get_client(client).hosts)
     return AllowList(
         listed=(*defaults, *_iter_cloud_rules(client, config, environ)),

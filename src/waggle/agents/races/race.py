@@ -151,6 +151,8 @@ class Race:
         )
         self._environments.on_setup_start = lambda command: self._emit("set_up", command=command)
         self._environments.target = task.body.base
+        if task.body.base and task.is_from(space.replica):
+            self._environments.trust_commit(task.body.base)
         self._suite = SuiteRunner(space, self._environments, settings, options.directory)
         self._suite.race_task = task.id
 

@@ -308,7 +308,7 @@ class AgentRun:
         async with ServiceRun(
             "agent", lambda text: self._emit("warning", message=text)
         ) as services:
-            with self._denied.create_gateway() as gateway:
+            with self._denied.create_gateway(self.run_context.test_env.on_denied) as gateway:
                 process_end = await self._run_client(tree, gateway, services, restart=restart)
             await asyncio.to_thread(gateway.record_refused_ports, self.log_path)
             return process_end

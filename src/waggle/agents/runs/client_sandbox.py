@@ -20,7 +20,7 @@ from waggle.agents.client_config.discovery import (
 )
 from waggle.agents.client_config.homes import redirect_config_dir_env_vars
 from waggle.agents.client_config.installer import HomeInstaller
-from waggle.agents.client_config.model_hosts import find_model_hosts
+from waggle.agents.client_config.model_hosts import find_client_hosts
 from waggle.agents.client_config.project_files import list_project_files
 from waggle.agents.logins.credentials import LoginManager
 from waggle.base.utils.parsing import get_table
@@ -31,12 +31,14 @@ from waggle.isolation.sandbox import forge_tokens, host_tools, mounts, scrubbing
 from waggle.isolation.sandbox.access_advice import Grant, advise_access
 from waggle.isolation.sandbox.base import ProgramStart, Sandbox
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
+from waggle.isolation.sandbox.network.hosts import AllowList
 from waggle.isolation.sandbox.network.proxy_env import is_proxy_variable
 from waggle.isolation.sandbox.project_variables import add_variables
 from waggle.isolation.sandbox.services.run import ServiceRun
 from waggle.isolation.worktree import agent_home, run_dirs
 from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.project_mirrors import find_project_mirrors
 
 WARNING_CHARS_MAX = 2000
 _GH_LOGINS = ".config/gh/hosts.yml"
@@ -90,9 +92,9 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     try:
         sandbox = services.open(sandbox, tree, test_env.entropy) if services else sandbox
         if sandbox.is_proxied:
-            model_hosts = find_model_hosts(client, config, argv, environ, is_provider_key)
+            needed = find_client_hosts(client, config, argv, environ, is_provider_key)
             configured_env = {**environ, **config.environ, **variables}
-            sandbox = gateway.open(sandbox, tree, configured_env, model_hosts)
+            sandbox = gateway.open(sandbox, tree, configured_env, _add_mirrors(needed, test_env))
             _remove_proxy_from_settings(tree.home, spec.files.main_settings)
             argv = spec.adapt_to_allow_list(config, argv) if command.preset else argv
         start = sandbox.wrap_command(
@@ -116,6 +118,11 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
     if services:
         start = services.attach(start, keys, _list_home_files(client, visible_home))
     return add_variables(start, argv, _select_project_variables(sandbox, logins, config, variables))
+
+
+def _add_mirrors(allow_list: AllowList, test_env: TestEnvironment) -> AllowList:
+    mirrors = find_project_mirrors(test_env.repository, test_env.own_commit)
+    return replace(allow_list, listed=(*allow_list.listed, *mirrors))
 
 
 def _allow_preferences(sandbox: Sandbox, client: str | None) -> Sandbox:

@@ -38,8 +38,8 @@ from waggle.isolation.clients.output.reply import FindMark, ModelReply, find_no_
 from waggle.isolation.clients.output.transcript_parser import TranscriptReader, TranscriptSummary
 from waggle.isolation.sandbox import capped_log, process, split_output
 from waggle.isolation.sandbox.base import ProgramStart
+from waggle.isolation.sandbox.network.denials import describe_denied_hosts
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
-from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
 from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.isolation.sandbox.services.run import Role, ServiceRun
 from waggle.isolation.worktree import agent_home, run_dirs
@@ -163,7 +163,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
         logins.sync_and_untrack_home(tree.home)
         await asyncio.to_thread(run_dirs.remove_run_dir, directory)
         await login_task
-    answer = replace(answer, denied_hosts=await _report_refusals(gateway, log_path, on_warning))
+    answer = await _report_refusals(test_env, answer, gateway, log_path, on_warning)
     _explain_failure(test_env, tree, answer, log_path, find_mark)
     return answer
 
@@ -201,13 +201,18 @@ def _explain_failure(
 
 
 async def _report_refusals(
-    gateway: NetworkGateway, log_path: str, on_warning: Callable[[str], object]
-) -> tuple[str, ...]:
-    """Report the ports and hosts that the agent could not reach, and return the hosts."""
+    test_env: TestEnvironment,
+    answer: ClientAnswer,
+    gateway: NetworkGateway,
+    log_path: str,
+    on_warning: Callable[[str], object],
+) -> ClientAnswer:
+    """Report the ports and hosts that the agent could not reach, and add them to `answer`."""
     await asyncio.to_thread(gateway.record_refused_ports, log_path)
     if gateway.denied_hosts:
         on_warning(describe_denied_hosts(gateway.denied_hosts))
-    return tuple(gateway.denied_hosts)
+        test_env.on_denied(gateway.denied_hosts)
+    return replace(answer, denied_hosts=tuple(gateway.denied_hosts))
 
 
 def _remove_unused_directory(directory: str) -> None:

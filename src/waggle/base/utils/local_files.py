@@ -221,6 +221,9 @@ SHOWN_LEADERS = LocalFile(
 SERVICE_CONSENT = LocalFile(
     "allowed-services/{}", "Your consent to services that run outside the sandbox", Loss.DECISIONS
 )
+SETUP_HOSTS = LocalFile(
+    "setup-hosts/{}.json", "The hosts that the setup of the unchanged code has used", Loss.PACING
+)
 DRAFTS = LocalFile("draft-{}/", "The drafts of `waggle init --draft`", Loss.WORK)
 CASE_OUTCOMES = LocalFile(
     "tests/{}.json", "The outcome of each single test for a candidate", Loss.EVIDENCE

@@ -173,8 +173,6 @@ def _convert_argument(command: str, parameter: Parameter, value: object) -> obje
     if parameter.multiple:
         items = value if isinstance(value, Iterable) and not isinstance(value, str) else [value]
         raw: object = [_convert_path_or_result_to_str(item, parameter) for item in items]
-        if parameter.name == "network" and not raw:
-            raw = ["defaults"]  # as in .waggle.toml, an empty allow-list is not an open network
     else:
         raw = _convert_path_or_result_to_str(value, parameter)
     try:

@@ -42,13 +42,18 @@ ReadableOpt = Annotated[
 EnvOpt = Annotated[tuple[str, ...], opt("pass an environment variable to agents and tests", "NAME")]
 PortOpt = Annotated[
     tuple[int, ...],
-    opt("let tests connect to a local port, such as a database's", "N", minimum=1, maximum=65535),
+    opt(
+        "let agents and tests connect to a local port, such as a database's",
+        "N",
+        minimum=1,
+        maximum=65535,
+    ),
 ]
 NetworkOpt = Annotated[
     tuple[str, ...],
     opt(
-        "block the agents' network access, except to their model, package registries and this "
-        "host; `--network defaults` allows no further host",
+        "let agents and the setup command reach this host, besides their model, your MCP servers "
+        "and package registries; `any` allows every host",
         "HOST",
     ),
 ]
@@ -60,5 +65,6 @@ SandboxOpt = Annotated[
     ),
 ]
 NoSandboxOpt = Annotated[
-    bool, opt("disable the sandbox (agents and tests get your full permissions)")
+    bool,
+    opt("disable the sandbox (agents and tests get your full permissions and network)"),
 ]

@@ -52,7 +52,7 @@ from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.detection import find_packages
 from waggle.workqueue.settings.hook_commands import PRE_COMMIT, compare_pre_commit_hook
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
-from waggle.workqueue.settings.policy_sources import find_head_commit
+from waggle.workqueue.settings.policy_sources import find_head_commit, read_checkout_policy
 from waggle.workqueue.settings.precedence import build_environment, resolve_test_config
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 
@@ -225,9 +225,9 @@ def _check_tests(
     """Run the baseline of `commit`, and report each command and what a worker would do."""
     space = trial.get_space()
     test_env = build_environment(checkout, space, config)
+    # An uncommitted file cannot change the allow-list.
     committed_hosts = allow_list.resolve_allowed_hosts(checkout, config.options.network, None)
-    if committed_hosts is not None:  # an uncommitted file cannot widen the allow-list
-        test_env = test_env.with_allowed_hosts(committed_hosts)
+    test_env = test_env.with_allowed_hosts(committed_hosts)
     require_usable_services(test_env.sandbox)
     history, log_dir = trial.history, space.get_run_path(LOGS)
     kept_dir = history.get_directory(test_env, config.settings) if history else None
@@ -235,6 +235,7 @@ def _check_tests(
         tests = _build_tests(checkout, space, test_env, config, parent)
         if history:
             tests.runner.environments.provisional = history.setups
+            tests.runner.environments.is_setup_own = _has_users_setup(checkout, commit)
         reused = history.offer_results(tests, commit, log_dir) if history else []
         checkout.report("testing", _describe_start(len(tests.branch_commands), len(reused)))
         problem = None
@@ -251,6 +252,13 @@ def _check_tests(
         yield from baseline.report_baseline(tests, problem)
         if problem is None:
             yield from baseline.check_any_test_ran(tests, commit)
+
+
+def _has_users_setup(checkout: Checkout, commit: str) -> bool:
+    """Return whether the draft in `commit` leaves everything that runs during the setup alone."""
+    own = read_checkout_policy(checkout)
+    draft = policy.read_policy(checkout.repository, commit).policy
+    return (draft.setup, draft.env, draft.services) == (own.setup, own.env, own.services)
 
 
 def _describe_start(command_count: int, reused_count: int) -> str:

@@ -62,7 +62,7 @@ from waggle.interfaces.web.forms import (
 from waggle.interfaces.web.header_state import read_header_state
 from waggle.interfaces.web.inbox import describe_skips
 from waggle.interfaces.web.race_headline import fails_other_tests
-from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
+from waggle.isolation.sandbox.network.denials import describe_denied_hosts
 from waggle.workqueue.attention.inbox_rule import is_settled_denial
 from waggle.workqueue.scheduling import status_cache
 

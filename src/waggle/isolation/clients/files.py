@@ -90,6 +90,8 @@ class ClientConfig(Struct, kw_only=True):
     """The commands in the user's own settings that print a credential, by setting."""
     base_urls: list[str] = []
     """The addresses of model services in the user's own settings."""
+    mcp_urls: list[str] = []
+    """The addresses of the MCP servers in the user's own settings."""
     withheld_paths: dict[str, str] = {}
     """Paths that are not passed, each with the file that mentions it."""
     withheld_variables: dict[str, str] = {}

@@ -70,7 +70,7 @@ def advise_access(
     offered = []
     refused = []
     for need in needs:
-        if _is_refused(need, environ):
+        if is_refused(need, environ):
             refused.append(_format_target(need, environ))
         elif need.kind in {"read", "write"} and not _holds_only_files(need.target, environ):
             offered.append(Grant(need.kind))  # the user has to look, and choose a path
@@ -117,7 +117,7 @@ def _format_options(needs: list[Grant], environ: Mapping[str, str]) -> str:
 # --- what is never offered ---------------------------------------------------------------------
 
 
-def _is_refused(need: Grant, environ: Mapping[str, str]) -> bool:
+def is_refused(need: Grant, environ: Mapping[str, str] = MappingProxyType({})) -> bool:
     """Return whether `need` may lead to a program that runs commands outside the sandbox."""
     if need.kind == "socket":
         return True

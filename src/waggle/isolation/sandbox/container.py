@@ -59,11 +59,19 @@ class ContainerSandbox(CopyingSandbox):
     def describe_network_gaps(self) -> str:
         if self.has_network_namespace:
             return ""
+        if not self.capabilities.restricts_network:
+            return (
+                "The network allow-list is not enforced, so agents, the setup command and tests "
+                "can reach every host that this container can. waggle needs network namespaces or "
+                "Landlock's rules for TCP (Linux 6.7), and has neither here. Limit the hosts with "
+                "the container's firewall."
+            )
         return (
-            "this container allows no network namespaces, so waggle can limit only the TCP ports "
-            "that agents and the setup command connect to. They can still use UDP, including DNS, "
-            "and reach any host on the port numbers of waggle's proxy and of their own servers. "
-            "Tests are not restricted. Close these gaps with the container's firewall"
+            "The network allow-list is only partly enforced: this container allows no network "
+            "namespaces, so waggle can limit only the TCP ports that agents and the setup command "
+            "connect to. They can still use UDP, including DNS, and reach any host on the port "
+            "numbers of waggle's proxy and of their own servers. Tests are not restricted. Close "
+            "these gaps with the container's firewall."
         )
 
     def confine_program(

@@ -64,7 +64,7 @@ class SandboxPolicy(Struct, frozen=True, kw_only=True):
     withholds_forge_tokens: bool = False
     """Whether tokens for a forge stay outside, even if a client or the user would pass them."""
     allowed_hosts: tuple[str, ...] | None = None
-    """The hosts that agents and setup can reach besides the defaults. None is an open network."""
+    """The hosts that agents and setup can reach besides the defaults. None lifts the list."""
     proxy: ProxyEndpoint | None = None
     """The running proxy of a sandbox that needs one. Without it, a program reaches no host."""
     services: Services | None = None

@@ -33,8 +33,8 @@ from waggle.base.utils.process import read_last_lines
 from waggle.isolation.sandbox import mounts, process, withheld
 from waggle.isolation.sandbox.access_advice import Grant, advise_access
 from waggle.isolation.sandbox.base import Sandbox
-from waggle.isolation.sandbox.network.gateway import NetworkGateway
-from waggle.isolation.sandbox.network.hosts import explain_denied_hosts
+from waggle.isolation.sandbox.network.denials import explain_denied_hosts
+from waggle.isolation.sandbox.network.gateway import LIFT_ADVICE, NetworkGateway
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
 from waggle.isolation.sandbox.symlinks import is_package_environment
 from waggle.isolation.worktree import run_dirs
@@ -45,6 +45,7 @@ from waggle.testrunner.runs.build_cache import BuildCache
 from waggle.testrunner.runs.command_results import OUTPUT_LINES_MAX
 from waggle.testrunner.runs.run_cache import RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.setup.setup_hosts import SetupHosts
 from waggle.testrunner.setup.setup_plans import SetupPlan, SetupPlanner
 from waggle.testrunner.setup.setup_reads import run_setup_command
 from waggle.testrunner.setup.shared_checkout import SharedCheckout
@@ -118,13 +119,25 @@ class SetupError(FailedError):
         if self.blocker is not None:
             outcome = f"{outcome}, and {self.blocker.message}"
             next_step = f"Its output is in {log}. {self.blocker.next_step}"
+        if self.blocker == _UNREACHABLE and sandbox.is_proxied:
+            next_step += f" A program that ignores HTTPS_PROXY reaches no host here. {LIFT_ADVICE}"
         summary = f"the setup command {command!r} {outcome}"
         super().__init__("failed", f"{summary}:\n{output}" if output else summary, next_step)
         self.summary = summary
         """The message without the command's output."""
         self.command = command
         self.log = log
+        self.denied_hosts = denied_hosts
         self.is_machine_fault = False
+
+
+class _SetupRun(Struct, frozen=True):
+    """A run of the setup command that has succeeded."""
+
+    tree: Worktree
+    read: frozenset[str] | None
+    """The tracked files that it has read, or None if they were not observed."""
+    denied_hosts: Sequence[str]
 
 
 class _FinishedSetup(Struct, frozen=True, kw_only=True):
@@ -219,6 +232,11 @@ class EnvironmentCache:
         """The commits on which the services have been seen to start."""
         self.provisional: ProvisionalSetups | None = None
         """Where the setups run instead of `directory`, which then has only their records."""
+        self.is_setup_own = True
+        """False if an agent has written the command, which then counts as a candidate's code."""
+        self._probed: set[tuple[str, str | None]] = set()
+        """The commits and commands whose hosts `_learn_hosts` has looked for."""
+        self._probe_lock = asyncio.Lock()
         self._directory = directory
         self._scratch = ScratchDir(base_env.sandbox.runs_dir)
         self.shared_checkout = SharedCheckout(self._scratch)
@@ -240,6 +258,13 @@ class EnvironmentCache:
     def target(self, commit: str | None) -> None:
         target = msgspec.structs.replace(self.base_env.target, commit=commit)
         self.base_env = msgspec.structs.replace(self.base_env, target=target)
+
+    def trust_commit(self, commit: str) -> None:
+        """Treat `commit` as the user's own code, whose setup may reach any public host.
+
+        Unlike `target`, it must not contain a candidate that has yet to land.
+        """
+        self.base_env = msgspec.structs.replace(self.base_env, own_commit=commit)
 
     def without_ignored_code(self) -> EnvironmentCache:
         """Return a view of this cache whose setups start without the user's ignored code."""
@@ -427,6 +452,7 @@ class EnvironmentCache:
         try:
             return await self._run_and_record_setup(plan, commit)
         except SetupError as error:
+            self._report_denied(error.denied_hosts)
             error.is_machine_fault = await self._does_target_fail_alike(plan, commit, error)
             raise
 
@@ -442,19 +468,64 @@ class EnvironmentCache:
         try:
             # With what the user has downloaded, the target would not need the network.
             is_cold = error.blocker == _UNREACHABLE
-            tree, _ = await self._run_setup(plan, self.target, is_cold=is_cold)
+            run = await self._run_setup(plan, self.target, is_cold=is_cold)
         except SetupError as target_error:
             return target_error.blocker == error.blocker
-        await asyncio.to_thread(_remove_environment, os.path.dirname(tree.run_dir))
+        await _discard(run)
         return False
 
-    async def _run_setup(
-        self, plan: SetupPlan, commit: str, *, is_cold: bool = False
-    ) -> tuple[Worktree, frozenset[str] | None]:
-        """Run the setup on `commit`, and return its checkout and the files that it has read.
+    def _report_denied(self, denied_hosts: Sequence[str]) -> None:
+        if denied_hosts:
+            self.base_env.on_denied(denied_hosts)
 
-        If `is_cold`, it gets none of the user's packages.
+    def _open_setup_hosts(self, own_commit: str) -> SetupHosts:
+        plan = self._planner.plan_setup(own_commit) if own_commit else None
+        # Without a setup of its own, a commit's key does not depend on its dependencies.
+        key = plan.key if plan and plan.command else own_commit
+        return SetupHosts(self.base_env.repository, own_commit, key)
+
+    async def _run_setup_with_own_hosts(self, plan: SetupPlan, commit: str) -> _SetupRun:
+        """Run the setup, and repeat it if it was denied a host that the user's own code uses."""
+        try:
+            run = await self._run_setup(plan, commit)
+        except SetupError as error:
+            if not await self._learn_hosts(plan, commit, error.denied_hosts):
+                raise
+        else:
+            # An installer carries on when the download of an optional package fails.
+            if not await self._learn_hosts(plan, commit, run.denied_hosts):
+                return run
+            await _discard(run)
+        return await self._run_setup(plan, commit)
+
+    async def _learn_hosts(self, plan: SetupPlan, commit: str, denied: Sequence[str]) -> bool:
+        """Return whether the user's own commit uses one of the hosts `denied` to `commit`.
+
+        Its setup may never have run in this clone, or may have found everything in the user's
+        caches. So the command of `plan` runs there once without them.
         """
+        own = self.base_env.own_commit
+        if not (denied and own and self.is_setup_own) or commit == own:
+            return False
+        own_hosts = await asyncio.to_thread(self._open_setup_hosts, own)
+        async with self._probe_lock:
+            if not own_hosts.has_used_any(denied) and (own, plan.command) not in self._probed:
+                with contextlib.suppress(SetupError):  # the hosts up to the failure still count
+                    await _discard(await self._run_setup(plan, own, is_cold=True, own=own))
+                self._probed.add((own, plan.command))
+        return own_hosts.has_used_any(denied)
+
+    async def _run_setup(
+        self, plan: SetupPlan, commit: str, *, is_cold: bool = False, own: str = ""
+    ) -> _SetupRun:
+        """Run the setup on `commit`. If `is_cold`, it gets none of the user's packages.
+
+        `own` is the user's own commit, for a caller that must not see the target move.
+        """
+        own = own or self.base_env.own_commit
+        is_own_code = self.is_setup_own and commit == own
+        own_hosts = await asyncio.to_thread(self._open_setup_hosts, own)
+        allowed = await asyncio.to_thread(own_hosts.build_allow_list, is_own_code=is_own_code)
         command, hidden = plan.command or "", plan.withheld
         for dir_path in (self._directory, self._setups_dir, self._log_dir):
             os.makedirs(dir_path, exist_ok=True)
@@ -477,8 +548,10 @@ class EnvironmentCache:
         )
         with NetworkGateway() as gateway:
             process_end, read = await run_setup_command(
-                env, tree, command, log, SETUP_TIMEOUT_S, gateway
+                env, tree, command, log, SETUP_TIMEOUT_S, gateway, allowed
             )
+        if is_own_code:
+            own_hosts.add_used(gateway.unlisted_hosts)
         if process_end.exit:
             await asyncio.to_thread(gateway.record_refused_ports, log)
             await asyncio.to_thread(_remove_environment, directory)
@@ -490,11 +563,13 @@ class EnvironmentCache:
                 timed_out=process_end.timed_out,
                 denied_hosts=gateway.denied_hosts,
             )
-        return tree, read
+        return _SetupRun(tree, read, gateway.denied_hosts)
 
     async def _run_and_record_setup(self, plan: SetupPlan, commit: str) -> Worktree:
         """Run the setup on `commit`, make it the environment of that commit, and return it."""
-        tree, read = await self._run_setup(plan, commit)
+        run = await self._run_setup_with_own_hosts(plan, commit)
+        self._report_denied(run.denied_hosts)
+        tree, read = run.tree, run.read
         earlier = self._read_record(plan.base_key) if plan.base_key else None
         schemas = None
         if read is not None:
@@ -513,6 +588,10 @@ class EnvironmentCache:
         if plan.base_key and not earlier and (reason := self.explain_repeated_setups(commit)):
             self._notify(reason)
         return tree
+
+
+async def _discard(run: _SetupRun) -> None:
+    await asyncio.to_thread(_remove_environment, os.path.dirname(run.tree.run_dir))
 
 
 def _remove_environment(directory: str) -> None:

@@ -40,7 +40,7 @@ PLANS_CACHED_MAX = 1024
 NAMES_MAX = 3
 _DIRECTORY = "/"
 """The kind of a directory that a setup has listed."""
-_SAMPLE_PROJECT = re.compile(
+SAMPLE_PROJECT = re.compile(
     r"(?:^|/)_*(?:tests?|testdata|fixtures?|examples?|templates?|vendor|node_modules)_*/"
 )
 """Manifests in such directories are usually data, and often cannot be installed."""
@@ -234,7 +234,7 @@ class SetupPlanner:
             is_in_use = install.output and os.path.isdir(
                 os.path.join(root, directory, install.output)
             )
-            if _SAMPLE_PROJECT.search(f"{directory}/") and not is_in_use:
+            if SAMPLE_PROJECT.search(f"{directory}/") and not is_in_use:
                 return
             yield directory, install
 

@@ -13,6 +13,7 @@ import os
 from waggle.base.git.locate import Repository
 from waggle.isolation.sandbox import scrubbing
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
+from waggle.isolation.sandbox.network.hosts import AllowList
 from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.changes.checkout import read_tree_entries
@@ -29,6 +30,7 @@ async def run_setup_command(
     log: str,
     limit_s: float,
     gateway: NetworkGateway,
+    hosts: AllowList,
 ) -> tuple[ProcessEnd, frozenset[str] | None]:
     """Run a setup command with network access, and remove credentials from what it leaves.
 
@@ -40,7 +42,7 @@ async def run_setup_command(
     defaults = {name: env.environ.get(name, value) for name, value in INSTALL_VARIABLES.items()}
     try:
         process_end = await run_in_sandbox(
-            env, tree, command, log, limit_s, gateway=gateway, extra_env=defaults
+            env, tree, command, log, limit_s, gateway=gateway, hosts=hosts, extra_env=defaults
         )
     finally:
         scrubbing.scrub_secrets([log], secrets)

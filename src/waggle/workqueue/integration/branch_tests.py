@@ -112,6 +112,7 @@ class QueueTests:
     def follow_target(self, commit: str) -> None:
         """Note that the target is at `commit`, whose baseline the caller is going to establish."""
         self._latest_target = self.runner.environments.target = commit
+        self.runner.environments.trust_commit(commit)
 
     def has_baseline_for(self, base: str) -> bool:
         """Return whether the baseline covers every commit of the target that `base` contains."""

@@ -4,13 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-import msgspec
-
-from waggle.agents.settings_files import RACE_HOSTS_FILE
 from waggle.base.errors import WaggleError
-from waggle.base.utils.files import write_private_file
-from waggle.core.log.space import LocalSpace
-from waggle.core.state.tasks import Task
 from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.network import gateway
 from waggle.isolation.sandbox.services import checks, host
@@ -23,32 +17,29 @@ from waggle.workqueue.settings.policy_sources import find_head_commit, read_chec
 def resolve_allowed_hosts(
     checkout: Checkout, added: Sequence[str], policy_commit: str | None
 ) -> tuple[str, ...] | None:
-    """Return the allow-list of `policy_commit` with the hosts `added`, or None if there is none.
+    """Return the hosts of `policy_commit` and those `added`, or None if either lifts the list.
 
     Without `policy_commit`, the user's last commit counts. Raise `invalid` or `usage`.
     """
     if policy_commit is None:
-        listed = _read_checkout_hosts(checkout)
+        network = _read_checkout_network(checkout)
     else:
-        listed = policy.read_allowed_hosts(checkout.repository, policy_commit)
-    return policy.add_allowed_hosts(listed, added)
+        network = policy.read_network(checkout.repository, policy_commit)
+    return policy.get_allowed_hosts(policy.add_allowed_hosts(network, added))
 
 
-def _read_checkout_hosts(checkout: Checkout) -> tuple[str, ...] | None:
-    """Return the allow-list of the user's checkout.
+def _read_checkout_network(checkout: Checkout) -> policy.Network:
+    """Return the `network` setting of the user's last commit.
 
-    An uncommitted file can turn the list on but cannot widen it, because `waggle apply` puts an
-    agent's change there before anyone has reviewed it.
+    An uncommitted file does not count, because `waggle apply` puts an agent's change there before
+    anyone has reviewed it.
     """
     head, data = find_head_commit(checkout), read_checkout_file(checkout)
-    committed = policy.read_allowed_hosts(checkout.cwd_repository, head) if head else None
-    uncommitted = policy.parse_allowed_hosts(data)
-    if committed is None:
-        return uncommitted
-    if data and uncommitted != committed:
+    committed = policy.read_network(checkout.cwd_repository, head) if head else ()
+    if data and policy.parse_network(data) != committed:
         checkout.warn(
-            f"Your change to `network` in {policy.POLICY_FILE} is not committed, so agents still "
-            "get the committed list of allowed hosts. To apply the change, commit it.",
+            f"Your change to `network` in {policy.POLICY_FILE} is not committed, so it does not "
+            "apply to agents yet. To apply the change, commit it.",
         )
     return committed
 
@@ -56,9 +47,9 @@ def _read_checkout_hosts(checkout: Checkout) -> tuple[str, ...] | None:
 def announce_allow_list(checkout: Checkout, sandbox: Sandbox) -> None:
     """Warn about what agents can reach in spite of the allow-list and their own services.
 
-    Raise if the list cannot be enforced or the services cannot work.
+    Raise if the proxy or the services cannot work.
     """
-    gateway.require_enforceable_allow_list(sandbox)
+    gateway.require_usable_proxy(sandbox)
     if not sandbox.policy.services and policy.parse_service_policy(read_checkout_file(checkout)):
         raise WaggleError(
             "invalid",
@@ -77,10 +68,3 @@ def announce_allow_list(checkout: Checkout, sandbox: Sandbox) -> None:
     for warning in filter(None, warnings):
         checkout.warn(warning)
     warn_about_local_servers(sandbox, checkout.warn)
-
-
-def save_race_hosts(space: LocalSpace, task: Task, added: Sequence[str]) -> None:
-    """Keep a race's `--network` values in the file in which earlier versions look for them."""
-    if added:
-        path = space.get_run_path(task.id, RACE_HOSTS_FILE)
-        write_private_file(path, msgspec.json.encode(added).decode())

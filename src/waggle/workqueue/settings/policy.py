@@ -12,7 +12,7 @@ import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from functools import partial
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 import msgspec
 from msgspec import Meta, Struct
@@ -57,6 +57,7 @@ COMMANDS_MAX = 16
 HOSTS_MAX = 256
 PORTS_MAX = 64
 Dollars = Annotated[float, Meta(ge=0)]
+Network = Annotated[tuple[str, ...], Meta(max_length=HOSTS_MAX)] | Literal["any"]
 Port = Annotated[int, Meta(ge=1, le=65535)]
 Seconds = Annotated[float, Meta(gt=0, le=SECONDS_MAX)]
 
@@ -110,8 +111,8 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
     """Whether landed commits get a `Signed-off-by` trailer for the user who lands them."""
     skip_hooks: tuple[str, ...] | None = None
     """The tracked commit hooks that do not run. If it is unset, `init` may propose some."""
-    network: Annotated[tuple[str, ...], Meta(max_length=HOSTS_MAX)] | None = None
-    """The hosts that agents can reach besides the defaults. If unset, their network is open."""
+    network: Network = ()
+    """The hosts that agents can reach besides the defaults, or "any" to lift the allow-list."""
     forge: ForgeSettings | None = None
     """The forge whose labelled issues become tasks, and which gets their pull requests."""
     services: Annotated[dict[str, Service], Meta(max_length=SERVICES_MAX)] = {}
@@ -233,6 +234,8 @@ def _convert_policy(document: Mapping[str, Any]) -> WorkPolicy:
     settings = {**document, **read_test_entries(document)}
     if env := get_table(document, "env"):
         settings["env"] = env_table.format_values(env)
+    if isinstance(settings.get("network"), list):
+        settings["network"] = hosts.read_stored_entries(settings["network"])
     return msgspec.convert(settings, prepare_type(WorkPolicy))
 
 
@@ -264,18 +267,23 @@ def load_services(repository: Repository, policy: WorkPolicy, commit: str) -> Se
     )
 
 
-def read_allowed_hosts(repository: Repository, commit: str) -> tuple[str, ...] | None:
-    """Return the `network` setting in `commit`, or None if it has none. Raise `invalid`."""
-    return parse_allowed_hosts(_read_regular_file(repository, commit, POLICY_FILE) or b"", commit)
+def read_network(repository: Repository, commit: str) -> Network:
+    """Return the `network` setting in `commit`. Raise `invalid`."""
+    return parse_network(_read_regular_file(repository, commit, POLICY_FILE) or b"", commit)
 
 
-def parse_allowed_hosts(data: bytes, commit: str = "") -> tuple[str, ...] | None:
+def parse_network(data: bytes, commit: str = "") -> Network:
     """Return the `network` setting of a policy file, whose other settings need not be valid."""
     if b"network" not in data.replace(b"\0", b""):  # UTF-16 has a NUL next to each letter
-        return None
+        return ()
     text, document = _parse_policy_file(data, commit)
     _require_valid_network(text, document, commit)
-    return tuple(document["network"]) if "network" in document else None
+    return _convert_policy({"network": document.get("network", [])}).network
+
+
+def get_allowed_hosts(network: Network) -> tuple[str, ...] | None:
+    """Return the hosts that the setting `network` adds, or None if it lifts the allow-list."""
+    return None if isinstance(network, str) else network
 
 
 def read_schedule_tables(repository: Repository, commit: str) -> dict[str, Any]:
@@ -312,19 +320,17 @@ def _require_valid_network(text: str, document: Mapping[str, Any], commit: str) 
         return find_first_matching_line(text, _has_network_setting)
 
     if "network" not in document:
-        if _has_network_setting(document):  # as an unknown setting, it would leave the network open
+        if _has_network_setting(document):  # as an unknown setting, it would have no effect
             raise _make_policy_error(commit, find_line(), "network must come before any [table]")
         return
     try:
-        entries = (
-            msgspec.convert({"network": document["network"]}, prepare_type(WorkPolicy)).network
-            or ()
-        )
+        network = msgspec.convert(document["network"], Network)
     except msgspec.ValidationError as error:
-        raise _make_policy_error(commit, find_line(), describe_validation_error(error)) from error
-    for index, entry in enumerate(entries):
+        problem = f'network must be a list of at most {HOSTS_MAX} hosts, or "{hosts.ANY_HOST}"'
+        raise _make_policy_error(commit, find_line(), problem) from error
+    for index, entry in enumerate(get_allowed_hosts(network) or ()):
         try:
-            hosts.parse_rules([entry])
+            hosts.parse_rules(hosts.read_stored_entries([entry]))
         except ValueError as error:
             rows = text.split("\n")
             # Closing the list after each line shows how many entries it has up to there.
@@ -542,19 +548,20 @@ def join_setup_commands(required: str | None, added: str | None) -> str | None:
     return " && ".join(dict.fromkeys(filter(None, [required, added]))) or None
 
 
-def add_allowed_hosts(
-    allowed_hosts: tuple[str, ...] | None, added: Sequence[str]
-) -> tuple[str, ...] | None:
-    """Return an allow-list with the values of `--network`, which turn it on if it is None."""
+def add_allowed_hosts(network: Network, added: Sequence[str]) -> Network:
+    """Return the setting `network` with the values of `--network`. Raise `usage`."""
     try:
-        hosts.parse_rules(added)
+        hosts.parse_rules(entry for entry in added if entry != hosts.ANY_HOST)
     except ValueError as error:
         raise WaggleError(
             "usage",
             f"--network: {error}",
-            "Nothing was started. Pass one host for each option, as in --network example.com.",
+            "Nothing was started. Pass one host for each option, as in --network example.com, or "
+            "leave the option out.",
         ) from error
-    return tuple(dict.fromkeys([*(allowed_hosts or ()), *added])) if added else allowed_hosts
+    if isinstance(network, str) or hosts.ANY_HOST in added:
+        return hosts.ANY_HOST
+    return tuple(dict.fromkeys([*network, *added]))
 
 
 def require_allowed_agent(policy: WorkPolicy, agent: str) -> None:

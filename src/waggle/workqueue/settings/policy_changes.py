@@ -18,8 +18,7 @@ def describe_policy_changes(before: WorkPolicy, after: WorkPolicy) -> str:
     """Describe the settings that differ between two policies."""
     old, new = _flatten_settings(before), _flatten_settings(after)
     return "; ".join(
-        f"{name} = {_format_setting(name, new.get(name))}, "
-        f"was {_format_setting(name, old.get(name))}"
+        f"{name} = {_format_setting(new.get(name))}, was {_format_setting(old.get(name))}"
         for name in new | old
         if new.get(name) != old.get(name)
     )
@@ -52,6 +51,6 @@ def _flatten_settings(policy: WorkPolicy) -> dict[str, object]:
     return settings
 
 
-def _format_setting(name: str, value: object) -> str:
-    is_unset = value is None or (value in ((), {}) and name != "network")
+def _format_setting(value: object) -> str:
+    is_unset = value in (None, (), {})
     return "unset" if is_unset else msgspec.json.encode(value).decode()

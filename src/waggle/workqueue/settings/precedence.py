@@ -19,6 +19,7 @@ from waggle.base.shared_types import SandboxChoice
 from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import has_forge_tasks, is_forge_task
+from waggle.isolation.sandbox.network.hosts import read_stored_entries
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.isolation.worktree.run_refs import RunTarget
 from waggle.testrunner.runs.runner import TestEnvironment
@@ -212,6 +213,7 @@ def reuse_saved_options(
         env=tuple(name for name in saved.env if name not in unset),
         writable=tuple(filter(os.path.exists, saved.writable)),
         readable=tuple(filter(os.path.exists, saved.readable)),
+        network=read_stored_entries(saved.network),
     )
 
 

@@ -68,7 +68,7 @@ def build_test_environment(
     """
     writable = (*options.writable, *_read_paths_from_env_var(checkout, "WAGGLE_WRITABLE"))
     readable = (*options.readable, *_read_paths_from_env_var(checkout, "WAGGLE_READABLE"))
-    allowed_hosts: tuple[str, ...] | None = None
+    allowed_hosts: tuple[str, ...] | None = ()
     services = None
     if options.has_policy:
         commit = options.policy_commit
@@ -92,6 +92,7 @@ def build_test_environment(
         now_ms=runtime.now_ms,
         entropy=runtime.entropy,
         warn=checkout.warn,
+        own_commit=options.policy_commit or find_head_commit(checkout),
     )
     return _apply_forge_restrictions(checkout, options, test_env)
 

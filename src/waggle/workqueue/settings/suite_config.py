@@ -24,7 +24,7 @@ class TestOptions(Struct, frozen=True, kw_only=True):
     """The names of the variables to pass. Their values are never saved."""
     port: tuple[int, ...] = ()
     network: tuple[str, ...] = ()
-    """The hosts that are added to the allow-list, which also applies to the setup command."""
+    """The hosts that are added to the allow-list, or `any` to lift it."""
     sandbox: str | None = None
     no_box: bool = False
 

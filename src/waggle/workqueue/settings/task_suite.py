@@ -93,4 +93,6 @@ def build_task_suite(
         space.get_run_path(task.id),
         lambda message: checkout.on_event(Event(event="checking", task=task.id, message=message)),
     )
+    if is_local and policy_commit is None and body.base:  # the user has raced on that commit
+        environments.trust_commit(body.base)
     return SuiteRunner(space, environments, settings, directory)

@@ -25,7 +25,7 @@ def withhold_forge_tokens(test_env: TestEnvironment) -> TestEnvironment:
 
 
 def restrict_for_forge_tasks(test_env: TestEnvironment) -> TestEnvironment:
-    """Return `test_env` with the network allow-list on and without forge tokens.
+    """Return `test_env` without forge tokens, and with the allow-list even if the user lifted it.
 
     Raise `environment` if its sandbox cannot enforce the list.
     """
@@ -51,7 +51,7 @@ def restrict_for_forge_tasks(test_env: TestEnvironment) -> TestEnvironment:
             "If you passed --no-sandbox (or --no-box), omit it. To see how to get a working "
             "sandbox, run `waggle doctor`. Otherwise, leave these tasks to another device.",
         )
-    gateway.require_enforceable_allow_list(sandbox)
+    gateway.require_usable_proxy(sandbox)
     return restricted
 
 

@@ -22,7 +22,6 @@ WIDENING = re.compile(
 NOT_ADVICE = {
     # These correct an option that the user has passed.
     "isolation/sandbox/backend.py": ("Correct the path in",),
-    "isolation/sandbox/network/gateway.py": ("The allow-list comes from",),
     "isolation/sandbox/services/checks.py": ("Remove --port",),
     "workqueue/settings/local_servers.py": ("from --port and",),
     "workqueue/settings/precedence.py": ("passed it to the tests with --env",),
@@ -35,7 +34,6 @@ NOT_ADVICE = {
     "isolation/sandbox/refusal.py": ("pass --no-sandbox", "pass --sandbox none"),
     # These are in the help, which shows how an option is written.
     "interfaces/cli/help_topics.py": ("--env PGHOST --port 5432",),
-    "interfaces/commands/sandbox_options.py": ("`--network defaults` allows no further host",),
     # These are the name of an option, or belong to another program.
     "interfaces/commands/parameters.py": ("--no-sandbox",),
     "isolation/sandbox/services/redis_relay.py": ("--port",),

@@ -14,6 +14,8 @@ from waggle.workqueue.settings.policy import (
     Budget,
     LoadedPolicy,
     WorkPolicy,
+    parse_network,
+    parse_policy,
     read_policy,
     tighten_policy,
 )
@@ -57,6 +59,7 @@ def load_committed_policy(world: World, text: str | bytes | None) -> LoadedPolic
         ('\nnetwork = ["a.test", "a b"]\n', "line 2: network: 'a b' is not a valid host"),
         ('network = [\n"a.test", # not "*"\n"*",\n"b.test"\n]', "line 3: network: '\\*'"),
         ('network = [\n"a.test",\n"a/b"]', "line 3: network: 'a/b'"),
+        ('network = ["any"]', "line 1: network: 'any' is not a valid host"),
         ('setup = "x"\nnetwork = "a.test"\n', "line 2: .*network"),
         ("[budget]\nnight = 1\nnetwork = []\n", "line 3: network must come before"),
     ],
@@ -66,11 +69,22 @@ def test_an_invalid_allow_list_names_the_line(world: World, text: str, problem: 
         load_committed_policy(world, text)
 
 
-def test_the_network_option_turns_the_allow_list_on_or_adds_to_it() -> None:
-    assert tighten_policy(WorkPolicy()).network is None
-    assert tighten_policy(WorkPolicy(network=())).network == ()
-    assert tighten_policy(WorkPolicy(), network=["a.test"]).network == ("a.test",)
-    assert tighten_policy(WorkPolicy(network=("a",)), network=["b"]).network == ("a", "b")
+@pytest.mark.parametrize(
+    ("text", "options", "expected"),
+    [
+        ("", [], ()),
+        ("network = []", [], ()),
+        ('network = ["defaults", "a"]', ["b"], ("a", "b")),
+        ('network = ["a"]', ["any"], "any"),
+        ('network = "any"', ["b"], "any"),
+    ],
+)
+def test_the_allow_list_is_on_unless_it_is_lifted(
+    text: str, options: list[str], expected: object
+) -> None:
+    loaded = parse_policy(text.encode()).policy
+    assert loaded.network == parse_network(text.encode())
+    assert tighten_policy(loaded, network=options).network == expected
 
 
 def test_policy_is_read_only_from_the_commit(world: World) -> None:

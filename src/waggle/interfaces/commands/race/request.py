@@ -39,9 +39,9 @@ from waggle.interfaces.commands.race.options import (
     require_runnable_agent,
 )
 from waggle.interfaces.commands.tasks import add, edit, terms
+from waggle.isolation.sandbox.network.hosts import read_stored_entries
 from waggle.isolation.worktree import commits
 from waggle.testrunner.suites import baselines
-from waggle.workqueue.settings import allow_list
 from waggle.workqueue.settings.precedence import collect_test_options, resolve_test_config
 from waggle.workqueue.settings.suite_config import TestOptions
 
@@ -311,7 +311,6 @@ def _list_open_questions(context: Context) -> list[Task]:
 def save_request(context: Context, task: Task, request: RaceRequest) -> None:
     """Save a race's options so that it can be resumed, and for `check` and `combine`."""
     os.makedirs(context.space.get_run_path(task.id), exist_ok=True)
-    allow_list.save_race_hosts(context.space, task, request.network)
     # Earlier versions reject options that they do not know, so unused ones are left out.
     paths = collect_test_options(context.cwd, request, TestOptions)
     options = msgspec.structs.asdict(request) | {  # A later command may run in another directory.
@@ -331,6 +330,7 @@ def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> R
     # The values have no types, because msgspec does not support bounds on optional numbers.
     saved = read_saved_file(path, dict[str, Any], "resume the race with its options") or {}
     lists = {name: tuple(value) for name, value in saved.items() if isinstance(value, list)}
+    lists["network"] = read_stored_entries(lists.get("network", ()))
     original = RaceRequest(**{**saved, **lists})
     if request.judge or request.no_reviewer:  # each replaces the other
         original = msgspec.structs.replace(original, judge=None, no_reviewer=False)

@@ -320,7 +320,7 @@ def format_reverted_files(candidate: CandidateShape) -> Iterator[str]:
 def format_denied_hosts(candidate: CandidateShape) -> Iterator[str]:
     """Yield the hosts that the candidate's author could not reach, and how to allow them."""
     if candidate.denied_hosts:
-        from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
+        from waggle.isolation.sandbox.network.denials import describe_denied_hosts
 
         yield f"! {describe_denied_hosts(candidate.denied_hosts)}"
 

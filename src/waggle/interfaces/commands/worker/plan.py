@@ -40,7 +40,7 @@ from waggle.interfaces.commands.taskfile.planned_goals import save_goal
 from waggle.interfaces.commands.tasks.goal_trial import GoalTrial
 from waggle.interfaces.commands.worker import plan_goal
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
-from waggle.isolation.sandbox.network.hosts import describe_denied_hosts
+from waggle.isolation.sandbox.network.denials import describe_denied_hosts
 from waggle.workqueue.goals.briefing import describe_test
 from waggle.workqueue.settings import allow_list
 from waggle.workqueue.settings.allowed_agents import require_allowed_agents

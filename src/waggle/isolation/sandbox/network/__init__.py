@@ -1,8 +1,9 @@
 """The network allow-list: a program reaches only a proxy, which lets through the allowed hosts.
 
-With services and no allow-list, the proxy is open: it lets through every host but this machine.
+With services and `network = "any"`, the proxy is open: it lets through every host but this machine.
 
 hosts        parses and matches the entries of an allow-list, as pure functions
+denials      names the denied hosts, and the settings that allow them
 registries   the package registries that every allow-list includes
 upstream     the user's own proxy, through which allowed requests go on
 http_clients that proxy and the user's certificates, for waggle's own requests

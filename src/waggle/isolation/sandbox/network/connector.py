@@ -70,7 +70,10 @@ def _accepts_connection(port: int) -> bool:
 
 
 class Connector:
-    """Opens the connections that an allow-list permits, and reports the others to `on_denied`."""
+    """Opens the connections that an allow-list permits, and reports the others to `on_denied`.
+
+    `on_unlisted` gets each destination that is allowed although no rule names it.
+    """
 
     def __init__(
         self,
@@ -78,11 +81,13 @@ class Connector:
         routes: UpstreamRoutes,
         on_denied: Callable[[Destination], None],
         resolve: Resolver = resolve_with_system,
+        on_unlisted: Callable[[Destination], None] = lambda _destination: None,
     ) -> None:
         self._allow_list = allow_list
         self._routes = routes
         self._on_denied = on_denied
         self._resolve = resolve
+        self._on_unlisted = on_unlisted
 
     async def connect(
         self, destination: Destination, *, is_tunnel: bool
@@ -94,14 +99,20 @@ class Connector:
         if not self._allow_list.allows(destination):
             raise self._deny(destination, f"{destination} is not on the network allow-list")
         upstream = self._routes.select_proxy(destination, is_tunnel=is_tunnel)
+        is_unlisted = not self._allow_list.has_rule_for(destination)
+        is_service_port = destination.port in self._allow_list.service_ports
+        addresses: Sequence[str] = ()
         try:
             if upstream is None:
                 addresses = await self._resolve_allowed(destination)
-                return await _connect_to_first(addresses, destination.port), None
-            if self._allow_list.is_open or destination.port in self._allow_list.service_ports:
+            elif self._allow_list.is_open or is_unlisted or is_service_port:
                 with contextlib.suppress(OSError):  # only the user's proxy may know the name
                     async with asyncio.timeout(_LOCAL_LOOKUP_TIMEOUT_S):
                         await self._resolve_allowed(destination, must_allow_all=True)
+            if is_unlisted:
+                self._on_unlisted(destination)
+            if upstream is None:
+                return await _connect_to_first(addresses, destination.port), None
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 host, port = upstream.address.host, upstream.address.port
                 return await asyncio.open_connection(host, port, ssl=upstream.uses_tls), upstream
@@ -144,8 +155,10 @@ class Connector:
                 "Closed by waggle: use the run's own service",
             )
         if not self._allow_list.is_open:
+            # An exact entry opens a private address, and a name outlasts its address.
+            is_private = hosts.classify_address(address) == "private"
             return self._deny(
-                Destination(hosts.normalize_host(address), port),
+                destination if is_private else Destination(hosts.normalize_host(address), port),
                 f"{destination.host} leads to {address}, which is not a public address and "
                 "not on the network allow-list",
             )

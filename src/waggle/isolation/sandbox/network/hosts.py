@@ -10,14 +10,12 @@ import contextlib
 import ipaddress
 import re
 from collections.abc import Collection, Iterable, Iterator
-from typing import Literal, TypeAlias
+from typing import Final, Literal, TypeAlias
 
 from msgspec import Struct
 
-from waggle.isolation.sandbox.access_advice import Grant, advise_access
-
-DEFAULTS_KEYWORD = "defaults"
-"""The entry that turns the allow-list on without adding a host."""
+ANY_HOST: Final = "any"
+"""The value of `network` and of `--network` that lifts the allow-list."""
 WEB_PORTS = (80, 443)
 """The ports that an entry without a port allows."""
 HOST_CHARS_MAX = 253
@@ -25,14 +23,19 @@ _PORT_MAX = 65535
 _LABEL = re.compile(r"(?!-)[a-z0-9_-]{1,63}(?<!-)")
 _NUMERIC_LABEL = re.compile(r"[0-9]+|0x[0-9a-f]*")
 """Resolvers read a name that ends with such a label as an address: `127.1`, `0x7f000001`."""
-_SWITCH_WORDS = frozenset({"all", "any", "open", "none", "on", "off", "true", "false", "default"})
+_SWITCH_WORDS = frozenset(
+    {"all", ANY_HOST, "open", "none", "on", "off", "true", "false", "default", "defaults"}
+)
 _URL = re.compile(
     r"\b(https?|wss?)://(?:[^\s/\"'<>]*@)?(\[[^\]\s]*\](?::\d+)?|[\w.:-]+)", re.IGNORECASE
 )
 _LOCAL_PORT = re.compile(
     r"(?:localhost|127\.0\.0\.1|::1)(?:\]?:|[\"'),]{0,3} port[ =]|['\"], )([0-9]{1,5})\b"
 )
-_REFUSAL = re.compile(r"(?i)refused|(?:failed to|could ?n.t|could not|cannot|can.t) connect")
+_REFUSAL = re.compile(
+    r"(?i)refused|(?:failed to|could ?n.t|could not|cannot|can.t) connect"
+    r"|connect.*(?:EPERM|EACCES|not permitted|permission denied)"  # under Seatbelt or Landlock
+)
 _NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
 _METADATA_ADDRESSES = frozenset(
     {"fd00:ec2::254", "fd20:ce::254", "100.100.100.200", "168.63.129.16"}
@@ -87,6 +90,10 @@ class AllowList(Struct, frozen=True):
     listed: tuple[HostRule, ...] = ()
     configured: tuple[HostRule, ...] = ()
     """The hosts that the user's own settings name, such as a mirror or a model's base URL."""
+    downloads: tuple[HostRule, ...] = ()
+    """The hosts that the project's own setup has used. They lead only to public addresses."""
+    allows_public: bool = False
+    """Whether a host with a public address needs no rule, as for the project's own setup."""
     is_open: bool = False
     """Whether hosts other than this machine need no rule."""
     service_ports: tuple[int, ...] = ()
@@ -94,7 +101,8 @@ class AllowList(Struct, frozen=True):
 
     def allows(self, destination: Destination) -> bool:
         """Return whether `destination` is allowed, provided that its address is."""
-        return self.is_open or self._has_rule_for(destination)
+        is_download = any(rule.matches(destination) for rule in self.downloads)
+        return self.is_open or self.allows_public or is_download or self.has_rule_for(destination)
 
     def allows_address(
         self, destination: Destination, address: str, own_addresses: Collection[str] = ()
@@ -104,6 +112,7 @@ class AllowList(Struct, frozen=True):
         Whoever controls a name chooses its address, and anyone may control a name under a wildcard.
         So a wildcard leads only to public addresses, an exact name also to private ones, and a name
         from the user's settings also to this machine. Any other address must be listed itself.
+        A name without a rule leads only to the public addresses of other machines.
 
         An open list allows every address that is not reserved, but this machine, whose interfaces
         have `own_addresses`, only on the allowed ports of localhost.
@@ -111,13 +120,15 @@ class AllowList(Struct, frozen=True):
         is_local, port = is_local_address(address, own_addresses), destination.port
         if is_local and port in self.service_ports:
             return False
-        if self._has_rule_for(Destination(normalize_host(address), port)):
+        if self.has_rule_for(Destination(normalize_host(address), port)):
             return True
         scope = classify_address(address)
         if any(rule.matches(destination) for rule in self.configured):
             return scope != "reserved"
         if self.is_open:
             return scope != "reserved" and (not is_local or port in self.list_local_ports())
+        if not self.has_rule_for(destination):
+            return scope == "public" and not is_local
         is_exact = any(rule.matches(destination) and not rule.is_wildcard for rule in self.listed)
         return scope == "public" or (scope == "private" and is_exact)
 
@@ -127,7 +138,8 @@ class AllowList(Struct, frozen=True):
         ports = {rule.port for rule in rules if rule.port and _is_localhost(rule.host)}
         return sorted(ports.difference(self.service_ports))
 
-    def _has_rule_for(self, destination: Destination) -> bool:
+    def has_rule_for(self, destination: Destination) -> bool:
+        """Return whether a `listed` or `configured` rule matches `destination`."""
         return any(rule.matches(destination) for rule in (*self.listed, *self.configured))
 
 
@@ -136,7 +148,10 @@ def parse_rule(entry: str) -> HostRule:
     if "/" in entry or "@" in entry:
         raise ValueError("write only the host, such as example.com, not a URL or an address range")
     if entry.lower() in _SWITCH_WORDS:
-        raise ValueError(f"write a host, or `{DEFAULTS_KEYWORD}` to allow only the default hosts")
+        raise ValueError(
+            "the default hosts need no entry, and the setting that allows every host is "
+            f'network = "{ANY_HOST}"'
+        )
     is_wildcard = entry.startswith("*.")
     text, port = _split_host_and_port(entry.removeprefix("*."))
     if "*" in text:
@@ -154,11 +169,19 @@ def parse_rules(entries: Iterable[str]) -> tuple[HostRule, ...]:
     rules = []
     for entry in entries:
         try:
-            rules += [] if entry == DEFAULTS_KEYWORD else [parse_rule(entry)]
+            rules.append(parse_rule(entry))
         except ValueError as error:
             shown = re.sub(r"[^/]*@", "***@", entry)  # a URL may have a password
             raise ValueError(f"{shown!r} is not a valid host: {error}") from error
     return tuple(dict.fromkeys(rules))
+
+
+def read_stored_entries(entries: Iterable[str]) -> tuple[str, ...]:
+    """Return the hosts among the `entries` of a settings file or of a command's saved options.
+
+    Up to version 0.38, the entry `defaults` turned the list on without adding a host.
+    """
+    return tuple(entry for entry in entries if entry != "defaults")
 
 
 def parse_destination(authority: str, default_port: int | None = None) -> Destination:
@@ -176,27 +199,6 @@ def filter_valid_entries(entries: Iterable[str]) -> tuple[str, ...]:
         with contextlib.suppress(ValueError):  # it could be any text
             valid.append(str(parse_rule(entry)))
     return tuple(dict.fromkeys(valid))
-
-
-def explain_denied_hosts(denied_hosts: Collection[str]) -> tuple[str, str]:
-    """Return a clause that names `denied_hosts`, and the advice on allowing them.
-
-    An open proxy denies only ports of localhost, and `--port` opens those under any allow-list too.
-    """
-    names = ", ".join(denied_hosts)
-    if all(entry.startswith("localhost:") for entry in denied_hosts):
-        ports = [Grant("port", entry.removeprefix("localhost:")) for entry in denied_hosts]
-        cause = f"the sandbox denied access to {names} on this machine"
-        return cause, advise_access("To allow it, pass", *ports)
-    lead = "To allow a host, add it to `network` in .waggle.toml or pass"
-    # The program chose these hosts, so the user should pick one rather than paste them all.
-    return f"the network allow-list denied {names}", advise_access(lead, Grant("host"))
-
-
-def describe_denied_hosts(denied_hosts: Collection[str]) -> str:
-    """Return a sentence that names `denied_hosts` and says how to allow them."""
-    cause, advice = explain_denied_hosts(denied_hosts)
-    return f"{cause}; {advice[0].lower()}{advice[1:]}"
 
 
 def find_url_rules(text: str) -> Iterator[HostRule]:
@@ -274,6 +276,12 @@ def is_loopback_host(host: str) -> bool:
     """Return whether a canonical host is this machine, without resolving it."""
     address = parse_address(host)
     return address.is_loopback if address else host == "localhost"
+
+
+def get_local_port(entry: str) -> int | None:
+    """Return the port of localhost that a valid `entry` names, or None if it names another host."""
+    rule = parse_rule(entry)
+    return rule.port if _is_localhost(rule.host) else None
 
 
 def _is_localhost(host: str) -> bool:

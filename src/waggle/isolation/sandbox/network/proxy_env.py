@@ -26,8 +26,13 @@ def is_proxy_variable(name: str) -> bool:
     return name.upper() in _REPLACED_NAMES
 
 
-def point_env_at_proxy(env: Mapping[str, str], port: int) -> dict[str, str]:
-    """Return `env` with the proxy on `port` in place of the user's own and its password."""
+def point_env_at_proxy(
+    env: Mapping[str, str], port: int, *, needs_ipv4: bool = False
+) -> dict[str, str]:
+    """Return `env` with the proxy on `port` in place of the user's own and its password.
+
+    With `needs_ipv4`, Java does not connect to `::ffff:127.0.0.1`, which Seatbelt would deny.
+    """
     url = f"http://127.0.0.1:{port}"
     result = {name: value for name, value in env.items() if not is_proxy_variable(name)}
     result |= dict.fromkeys(_URL_VARIABLES, url) | dict.fromkeys(_EXCEPTION_VARIABLES, _LOCAL_HOSTS)
@@ -40,6 +45,8 @@ def point_env_at_proxy(env: Mapping[str, str], port: int) -> dict[str, str]:
         f"-D{scheme}.proxyHost=127.0.0.1 -D{scheme}.proxyPort={port}"
         for scheme in ("http", "https")
     )
+    if needs_ipv4:
+        java_options += " -Djava.net.preferIPv4Stack=true"
     for name, options in (
         ("JAVA_TOOL_OPTIONS", java_options),
         ("GRADLE_OPTS", java_options),

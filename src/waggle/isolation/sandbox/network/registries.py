@@ -27,7 +27,7 @@ _NOT_A_SOURCE = re.compile(
 def find_mirror_rules(settings: HostSettings) -> Iterator[HostRule]:
     """Yield the hosts that the user's package managers are configured to download from.
 
-    Files in the repository are not read, because an agent's change could add a host to them.
+    The project's files are not read here, because an agent's change could add a host to them.
     """
     texts = [
         file.original

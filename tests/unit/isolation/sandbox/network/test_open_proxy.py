@@ -11,10 +11,10 @@ from tests.support.sandbox.proxy import Proxy
 from tests.support.sandbox.web_server import run_web_server
 
 from waggle.isolation.sandbox.network import connector
+from waggle.isolation.sandbox.network.denials import describe_denied_hosts
 from waggle.isolation.sandbox.network.hosts import (
     AllowList,
     Destination,
-    describe_denied_hosts,
     parse_rules,
 )
 from waggle.isolation.sandbox.network.server import ProxyServer
