@@ -16,6 +16,7 @@ from waggle.agents.races.race import Failure
 from waggle.agents.races.running import RunningAgent
 from waggle.agents.records.agent_questions import RunAnswer, RunQuestion
 from waggle.agents.records.costs import Cost
+from waggle.agents.records.denials import HostsDenied
 from waggle.agents.records.file_drafts import FileCheckpoint, FileDraft
 from waggle.agents.records.query_costs import AskEnd, ReviewFailure
 from waggle.agents.records.remarks import Remark
@@ -248,7 +249,12 @@ from waggle.testrunner.comparison.cross_tests import BroughtTest, Distinguishing
 from waggle.workqueue.attention.items import AttentionItem, PossibleAnswer
 from waggle.workqueue.attention.next_actors import NextActor
 from waggle.workqueue.attention.queue_notices import QueueNotice
-from waggle.workqueue.attention.summary_shapes import Morning, QueueSummary, WaitingTask
+from waggle.workqueue.attention.summary_shapes import (
+    DeniedAccess,
+    Morning,
+    QueueSummary,
+    WaitingTask,
+)
 from waggle.workqueue.attention.unreviewed_changes import UnreviewedChange
 from waggle.workqueue.goals.goal_state import GoalStatus
 from waggle.workqueue.integration.reverts import RevertedChange
@@ -344,6 +350,7 @@ __all__ = [
     "DeclaredService",
     "DecreeShape",
     "Decreed",
+    "DeniedAccess",
     "DependencyAnswer",
     "DeviceFinish",
     "DeviceName",
@@ -425,6 +432,7 @@ __all__ = [
     "HeldList",
     "HeldShape",
     "HostNotice",
+    "HostsDenied",
     "Imported",
     "Initialised",
     "Invite",
