@@ -113,6 +113,7 @@ def isolate_git_environment(
     monkeypatch.setenv("HOME", str(temporary_home))
     monkeypatch.setenv("XDG_CONFIG_HOME", str(temporary_home / ".config"))
     monkeypatch.delenv("XDG_DATA_HOME", raising=False)
+    monkeypatch.delenv("WAGGLE_REMOTE", raising=False)
     monkeypatch.delenv("INVOCATION_ID", raising=False)  # a CI runner may be a systemd service
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
     monkeypatch.setenv("GIT_CONFIG_SYSTEM", os.devnull)

@@ -48,7 +48,7 @@ git commit -qm Start
 git init -q -b main --bare ../remote.git
 git remote add origin "$root/remote.git"
 git push -qu origin main >&2
-waggle init
+waggle init --remote origin
 for number in $(seq 0 $((tasks - 1))); do waggle task add "Task-$number"; done
 waggle work --no-reviewer --agent="sh agent.sh"
 waggle land

@@ -99,6 +99,7 @@ def _create_devices(work: Path, programs: Path, model: str) -> tuple[SampleProje
     first.run("git", "clone", "-q", "--bare", ".", hub).check_returncode()
     for device in (first, second):
         device.run("git", "remote", "add", "origin", hub).check_returncode()
+        device.waggle("init", "--remote", "origin").check_returncode()
         device.run("git", "fetch", "-q").check_returncode()
         device.run("git", "reset", "-q", "--hard", "origin/main").check_returncode()
     return first, second

@@ -70,7 +70,7 @@ class Devices:
                 self._run(clone, "git", "commit", "-q", "-m", "start")
                 self._run(clone, "git", "push", "-q", "-u", "origin", "main")
         (directory / "agent.py").write_text(self.agent)
-        ids = [self.waggle(clone, "init")["replica"] for clone in self.clones]
+        ids = [self.waggle(clone, "init", "--remote", "origin")["replica"] for clone in self.clones]
         if ledger:
             self.waggle(self.clones[0], "ledger", "init")
         for _ in range(2):

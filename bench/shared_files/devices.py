@@ -41,7 +41,7 @@ class Devices:
             if clone == self.clones[0]:
                 self._git(clone, "commit", "-q", "--allow-empty", "-m", "begin")
                 self._git(clone, "push", "-q", "origin", "HEAD:main")
-            self.waggle(clone, "init")
+            self.waggle(clone, "init", "--remote", "origin")
         (self.clones[0] / FILE).write_text(text, "utf-8")
         if stamp:  # the second device must learn this from the log
             self.waggle(self.clones[0], "share", "--stamp", FILE)

@@ -53,6 +53,7 @@ def measure_large_log(store: Path) -> Iterator[tuple[str, float]]:
     fixtures.run_git(store.parent, "init", "--quiet", "--bare", hub.name)
     for directory in (store, fixtures.create_repository(device)):
         fixtures.run_git(directory, "remote", "add", "origin", str(hub))
+        run_process((WAGGLE, "init", "--remote", "origin"), directory)
     run_process((WAGGLE, "sync"), store)
     yield "`waggle verify`", measure_cpu_s((WAGGLE, "verify"), store)
     yield "`waggle rebuild`", measure_cpu_s((WAGGLE, "rebuild"), store)

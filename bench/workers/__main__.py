@@ -206,7 +206,7 @@ def _measure_waiting(root: Path, args: Namespace) -> Rows:
 
     stranger = crowded.root / "stranger"
     crowded.run(crowded.root, "git", "clone", "-q", "hub.git", stranger.name)
-    crowded.run(stranger, PROGRAM, "init")
+    crowded.run(stranger, PROGRAM, "init", "--remote", "origin")
     crowded.run(stranger, *script, "untrusted", str(args.backlog))
     crowded.run(stranger, PROGRAM, "sync")
     with ExitStack() as stack:

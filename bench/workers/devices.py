@@ -16,6 +16,7 @@ from pathlib import Path
 
 from bench.errors import BenchmarkError
 from bench.speed.commands import WAGGLE
+from waggle.core.log.journal.config import update_config
 
 PROGRAM = str(WAGGLE)
 HOST = "git-codecommit.invalid"
@@ -78,13 +79,18 @@ class BenchDevices:
         for number in range(self.count):
             clone = self.root / f"device-{number}"
             self.run(self.root, "git", "clone", "-q", "hub.git", clone.name)
-            replicas.append(json.loads(self.run(clone, PROGRAM, "init", "--json"))["replica"])
+            replicas.append(
+                json.loads(self.run(clone, PROGRAM, "init", "--remote", "origin", "--json"))[
+                    "replica"
+                ]
+            )
             self.clones.append(clone)
         for clone, own in zip(self.clones, replicas, strict=True):
             if others := [replica for replica in replicas if replica != own]:
                 self.run(clone, PROGRAM, "members", "trust", *others, "--operator")
         if not self.has_remote:
             self.run(self.clones[0], "git", "remote", "remove", "origin")
+            update_config(str(self.clones[0] / ".git/waggle"), remotes=())
             return
         for clone in self.clones * 2:
             self.run(clone, PROGRAM, "sync")
@@ -96,6 +102,7 @@ class BenchDevices:
         for clone in self.clones:
             self.run(clone, "git", "config", "core.sshCommand", str(ssh))
             self.run(clone, "git", "remote", "set-url", "origin", f"git@{HOST}:{self.root}/hub.git")
+            self.run(clone, PROGRAM, "init", "--remote", "origin")
 
     def run(self, cwd: Path, *argv: str) -> str:
         """Run a command that must succeed, and return its output."""

@@ -57,6 +57,7 @@ class Team:
             git(directory, "init", "-q", name)
             git(directory / name, "remote", "add", "origin", str(self.hub))
             self.devices[name] = stack.enter_context(waggle.open(directory / name, init=True))
+            self.devices[name].init(remote=["origin"])
             with self.open_store(name) as store:
                 self.replicas[name] = store.replica
                 (self.operator,) = store.config.operators

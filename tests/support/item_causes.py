@@ -50,6 +50,7 @@ def add_remote(workspace):
     git(workspace.directory, "clone", "-q", "--bare", "project", "hub.git")
     workspace.git("remote", "add", "origin", str(workspace.directory / "hub.git"))
     workspace.git("fetch", "-q")
+    workspace.choose_origin()
 
 
 # --- tasks ---------------------------------------------------------------------------------------
@@ -333,7 +334,7 @@ def _connect_laptop(workspace):
     git(workspace.directory, "clone", "-q", "hub.git", "laptop")
     key = {"WAGGLE_OPERATOR_KEY": str(workspace.directory / "laptop.key")}
     laptop = {"cwd": workspace.directory / "laptop", "env": key}
-    laptop_id = workspace.json("init", **laptop)["replica"]
+    laptop_id = workspace.json("init", "--remote", "origin", **laptop)["replica"]
     workspace.json("members", "trust", workspace.json("init")["replica"], "--operator", **laptop)
     workspace.json("members", "trust", laptop_id, "--operator")
     workspace.json("sync")
@@ -428,7 +429,7 @@ def work_on_untrusted_device(workspace):
     workspace.json("sync")
     git(workspace.directory, "clone", "-q", "hub.git", "second")
     second = workspace.directory / "second"
-    workspace.json("init", cwd=second)
+    workspace.json("init", "--remote", "origin", cwd=second)
     workspace.json("sync", cwd=second)
     workspace.json("task", "add", "Fix it here", cwd=second)
     fix_in_queue(workspace, cwd=second)
@@ -496,7 +497,7 @@ def decide_as_passed_on_operator(workspace):
         key = {"WAGGLE_OPERATOR_KEY": str(workspace.directory / f"{name}.key")}
         places[name] = {"cwd": workspace.directory / name, "env": key}
     for name, place in places.items():
-        ids[name] = workspace.json("init", **place)["replica"]
+        ids[name] = workspace.json("init", "--remote", "origin", **place)["replica"]
     for link in (("project", "laptop"), ("laptop", "desktop")):
         for name, other in (link, link[::-1]):
             workspace.json("members", "trust", ids[other], "--operator", **places[name])

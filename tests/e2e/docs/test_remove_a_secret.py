@@ -47,11 +47,17 @@ class Team:
         if is_on_main:
             (directory / "one/people.csv").write_text("a private row\n")
         self.run("one", 'git remote add origin "$URL"; git add .; git commit -m start')
-        self.run("one", "git push -u origin main; waggle init; waggle task add landed-task")
+        self.run(
+            "one",
+            "git push -u origin main; waggle init --remote origin; waggle task add landed-task",
+        )
         self.run("one", f"{WORK} --land; git pull --ff-only; waggle task add waiting-task")
         self.run("one", WORK.replace("agent.sh", "agent.sh leak"))
         self.run("one", "waggle task add open-task")
-        self.run(".", 'git clone "$URL" two; cd two; waggle init; waggle task add other-task')
+        self.run(
+            ".",
+            'git clone "$URL" two; cd two; waggle init --remote origin; waggle task add other-task',
+        )
         for clone in ("one", "two", "one"):
             self.run(clone, SYNC)
         assert self.has_file("hub.git")
@@ -71,7 +77,9 @@ class Team:
         assert not self.has_file("hub.git")
         subjects = self.run("hub.git", "git log --format=%s main").split()
         assert sorted(subjects) == ["landed-task", "open-task", "start", "waiting-task"], output
-        self.run(".", 'git clone --no-local "$URL" new; cd new; waggle init; waggle sync')
+        self.run(
+            ".", 'git clone --no-local "$URL" new; cd new; waggle init --remote origin; waggle sync'
+        )
         for clone in ("one", "two", "new"):
             assert "other-task" in self.run(clone, "waggle verify; waggle rebuild; waggle tasks")
         self.run("one", "waggle doctor; waggle status")

@@ -45,7 +45,7 @@ class Devices:
         for name in ("agent", "main", "backup"):
             if name != "agent":
                 git(directory, "clone", "-q", "-b", "main", "hub", name)
-            self.waggle(name, "init")
+            self.waggle(name, "init", "--remote", "origin")
 
     def offer_deploy(self, device: str, after: int) -> None:
         """Configure a device to run deployments."""

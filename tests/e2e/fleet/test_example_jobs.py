@@ -90,7 +90,7 @@ def test_the_job_opens_a_pull_request(
         operator.git("remote", "add", "origin", forge.clone_url)
         operator.git("fetch", "-q", "origin")
         operator.git("reset", "-q", "--hard", "origin/main")
-        operator.json("init")
+        operator.json("init", "--remote", "origin")
         invitation = operator.waggle("members", "invite", "--pool", "ci").out.strip()
         forge.create_issue("Add notes", "Create notes.txt.")
         secrets = {"token": forge.get_token(token_kind), "invitation": invitation}

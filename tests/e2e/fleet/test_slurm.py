@@ -46,7 +46,7 @@ def lead(
     project.git("init", "-q", "--bare", "-b", "main", str(tmp_path / "hub.git"))
     project.git("remote", "add", "origin", str(tmp_path / "hub.git"))
     project.git("push", "-q", "-u", "origin", "main")
-    project.json("init")
+    project.json("init", "--remote", "origin")
     for task in TASKS:
         project.json("task", "add", task)
     return project

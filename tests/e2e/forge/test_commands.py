@@ -105,6 +105,7 @@ def test_renamed_repository_keeps_its_tasks(forge_project: ForgeProject) -> None
     former = world.location.repository
     world.rename(f"{former.partition('/')[2]}-renamed")
     project.git("remote", "set-url", "origin", world.clone_url.replace(".git", "-renamed.git"))
+    project.choose_origin()
     assert project.json("forge", "init")["repository"] == world.location.repository
     project.push_policy((project.repo_root / ".waggle.toml").read_text())
     project.json("forge", "sync")

@@ -29,6 +29,7 @@ def test_app_takes_an_issue_through_red_ci_to_a_merge(tmp_path: Path) -> None:
     with GitHubWorld(tmp_path / "github") as forge, closing(Workspace(tmp_path)) as project:
         project.env |= {TOKEN_VARIABLE: forge.get_token("app"), HOST_VARIABLE: "127.0.0.1"}
         project.git("remote", "add", "origin", forge.clone_url)
+        project.choose_origin()
         push_policy(project, forge, POLICY)
         location = forge.location
         options = ("--kind", "github", "--url", location.url, "--repository", location.repository)

@@ -45,6 +45,7 @@ def project(workspace: Workspace, forge: GitLabWorld, monkeypatch: pytest.Monkey
         project.git("reset", "-q", "--hard", "origin/main")
 
     project.git("remote", "add", "origin", forge.clone_url)
+    project.choose_origin()
     push_policy('tests = ["test -f README.md"]\n')
     options = ("--url", location.url, "--repository", location.repository)
     assert project.json("forge", "init", *options)["kind"] == "gitlab"

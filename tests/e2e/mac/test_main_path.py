@@ -93,9 +93,10 @@ def test_facts_and_shared_files_reach_another_clone(mac: Mac) -> None:
     mac.create_repository({"README.md": "notes\n"})
     output = mac.run(f"""{CLONE}
         echo remember > MEMORY.md
-        waggle init; waggle share MEMORY.md; waggle fact add build tool ninja; waggle sync
+        waggle init --remote origin; waggle share MEMORY.md
+        waggle fact add build tool ninja; waggle sync
         cd ../other
-        waggle init; waggle share MEMORY.md; waggle sync; waggle fact get build tool
+        waggle init --remote origin; waggle share MEMORY.md; waggle sync; waggle fact get build tool
     """)
     assert "ninja" in output.splitlines()[-1]
     assert (mac.home / "other/MEMORY.md").read_text() == "remember\n"
@@ -104,7 +105,7 @@ def test_facts_and_shared_files_reach_another_clone(mac: Mac) -> None:
 def test_once_runs_its_command_once(mac: Mac) -> None:
     mac.create_repository({"README.md": "notes\n"})
     once = "waggle once deploy -- sh -c 'echo ran >> ../runs'"
-    mac.run(f"{CLONE}\nwaggle init; waggle ledger init; {once}; {once} || true")
+    mac.run(f"{CLONE}\nwaggle init --remote origin; waggle ledger init; {once}; {once} || true")
     assert (mac.home / "runs").read_text() == "ran\n"
 
 

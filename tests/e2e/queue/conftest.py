@@ -18,7 +18,7 @@ def without_remote(team):
 
     Fetches and pushes are about half of what a worker costs.
     """
-    team.git("remote", "remove", "origin")
+    team.remove_origin()
     team.git("branch", RELEASE)
     team.hub = team.repo_root
 

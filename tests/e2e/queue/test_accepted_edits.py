@@ -162,7 +162,7 @@ def test_an_untrusted_devices_edit_gets_in_only_if_a_person_applies_it(team):
     team.json("sync")
     stranger = team.directory / "stranger"
     team.git("clone", "-q", team.hub.as_uri(), str(stranger))
-    for command in (["init"], ["share", "MEMORY.md"], ["sync"]):
+    for command in (["init", "--remote", "origin"], ["share", "MEMORY.md"], ["sync"]):
         team.json(*command, cwd=stranger)
     assert read_memory(team, stranger) == START
     team.json("apply", candidate, cwd=stranger)
@@ -293,7 +293,7 @@ def test_an_invited_worker_cannot_accept_its_own_edit(team):
     team.json("sync")
     worker = team.directory / "worker"
     team.git("clone", "-q", team.hub.as_uri(), str(worker))
-    for command in (["init"], ["share", "MEMORY.md"], ["sync"]):
+    for command in (["init", "--remote", "origin"], ["share", "MEMORY.md"], ["sync"]):
         team.json(*command, cwd=worker)
     home = team.directory / "home"
     home.mkdir()

@@ -236,7 +236,7 @@ def test_an_earlier_choice_that_arrives_late_wins_unless_a_change_has_landed(tea
 def test_an_untrusted_device_neither_answers_nor_decides(team):
     other = team.directory / "untrusted"
     team.git("clone", "-q", team.hub.as_uri(), str(other))
-    team.json("init", cwd=other)
+    team.json("init", "--remote", "origin", cwd=other)
     task = team.add_task("Which?", "--answer")
     team.json("sync")
     team.json("sync", cwd=other)

@@ -81,10 +81,11 @@ def test_interrupted_comparison_is_repeated_without_agents(
 def test_candidates_of_two_devices_are_compared_before_one_lands(project: QueueProject) -> None:
     other = project.clone()
     project.trust_each_other(other)
-    project.git("remote", "remove", "origin", cwd=other)
+    project.remove_origin(other)
     work(project, "half", cwd=project.repo_root)
     work(project, "whole", cwd=other)
     project.git("remote", "add", "origin", str(project.directory / "hub.git"), cwd=other)
+    project.choose_origin(other)
     project.json("sync", cwd=other)
     project.json("sync")
     assert project.json("land")["results"] == []

@@ -98,7 +98,7 @@ def test_a_device_that_cannot_fetch_a_landing_reports_no_loss(team):
     other = team.add_device()
     record_finished_task(team, "first")
     team.json("land")
-    team.git("remote", "set-url", "origin", str(team.directory / "offline"), cwd=other)
+    team.git("config", "remote.origin.uploadpack", "false", cwd=other)
     team.json("sync", str(team.hub), cwd=other)
     branch = team.json("next", cwd=other)
     assert (branch["results"], branch["notices"], branch["counts"]) == ([], [], {"waiting": 1})
@@ -123,7 +123,7 @@ def test_a_shallow_clone_that_cannot_be_deepened_stops(team):
     team.squash_proposal()
     team.push_as_colleague("revert --no-edit HEAD")
     shallow = team.add_device("--depth=1")
-    team.git("remote", "set-url", "origin", str(team.directory / "offline"), cwd=shallow)
+    team.git("config", "remote.origin.uploadpack", "false", cwd=shallow)
     team.json("sync", str(team.hub), cwd=shallow)
     assert "--unshallow" in team.expect_error("next", cwd=shallow)[1]["next"]
 

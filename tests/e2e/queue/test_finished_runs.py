@@ -97,7 +97,7 @@ def test_another_device_judges_finished_work_without_an_agent(workspace: Workspa
     workspace.git("clone", "-q", "--bare", ".", str(remote))
     workspace.git("remote", "add", "origin", str(remote))
     workspace.git("clone", "-q", str(remote), str(clone))
-    workspace.json("init")
+    workspace.json("init", "--remote", "origin")
     workspace.json("task", "add", "Add a note")
     script = f"{workspace.mark_script('ran')}open('note.md', 'w').write('x'); print('Why.')"
     test = TEST.replace("tests/calc_exam.py", "wait.py")
@@ -110,7 +110,7 @@ def test_another_device_judges_finished_work_without_an_agent(workspace: Workspa
     workspace.unblock("go")
     with workspace.space() as space:
         first = space.replica
-    workspace.json("init", cwd=clone)
+    workspace.json("init", "--remote", "origin", cwd=clone)
     workspace.json("sync", cwd=clone)
     workspace.json("members", "trust", first, "--operator", "--reason", "mine", cwd=clone)
     workspace.waggle(*work, cwd=clone)

@@ -52,9 +52,11 @@ def find_trust_command(ran):
 
 
 def test_the_printed_commands_connect_each_new_clone_with_the_first(clones):
-    clones.run("a", "init")
+    clones.run("a", "init", "--remote", "origin")
     for name in "bc":
-        trusted = clones.run("a", *find_trust_command(clones.run(name, "init")))
+        trusted = clones.run(
+            "a", *find_trust_command(clones.run(name, "init", "--remote", "origin"))
+        )
         clones.run(name, *find_trust_command(trusted))
     assert "SQLite" in clones.answer_question()
     assert "SQLite" in clones.run("a", "choose").out
@@ -64,7 +66,10 @@ def test_the_printed_commands_connect_each_new_clone_with_the_first(clones):
 
 
 def test_one_trust_command_on_each_leaves_room_to_read_the_answer_everywhere(clones):
-    ids = {name: find_trust_command(clones.run(name, "init"))[2] for name in "abc"}
+    ids = {
+        name: find_trust_command(clones.run(name, "init", "--remote", "origin"))[2]
+        for name in "abc"
+    }
     for name in "abc":
         others = [ids[other] for other in "abc" if other != name]
         clones.run(name, "members", "trust", *others, "--operator")
@@ -77,8 +82,8 @@ def test_one_trust_command_on_each_leaves_room_to_read_the_answer_everywhere(clo
 
 def test_nothing_is_sent_before_trust_or_by_a_read_and_being_offline_is_reported(clones):
     add = ("task", "add", "Why?", "--answer", "--attempts", "2")
-    clones.run("a", "init")
-    trust = find_trust_command(clones.run("b", "init"))
+    clones.run("a", "init", "--remote", "origin")
+    trust = find_trust_command(clones.run("b", "init", "--remote", "origin"))
     clones.run("a", *trust, "ffffffff", statuses=(3,))  # an unknown device, so nobody is trusted
     clones.run("a", *add)
     clones.run("a", *trust)

@@ -20,7 +20,7 @@ def test_sync_rebuilds_the_queue_only_after_a_change(
     project = InProcessWorkspace(tmp_path, monkeypatch, capfd)
     project.git("clone", "-q", "--bare", ".", str(tmp_path / "hub.git"))
     project.git("remote", "add", "origin", str(tmp_path / "hub.git"))
-    project.json("init")
+    project.json("init", "--remote", "origin")
     project.json("task", "add", "add a file")
     assert project.waggle("work", "--agent", "touch new.txt", "--test", "true").status == 0
     project.json("next")  # replaces the status that the worker stored

@@ -332,7 +332,7 @@ def test_shard_keeps_logs_and_checkpoints_off_the_projects_remote(fleet: Fleet) 
     logs, written = str(fleet.directory / "logs.git"), fleet.marks / "written"
     fleet.git("init", "-q", "--bare", logs)
     fleet.env["WAGGLE_SPACE"] = "shard"
-    fleet.json("init", "--remote", logs)
+    fleet.choose_only(logs)
     fleet.add_task(
         f"import time; open('b' if os.path.exists('{written}') else 'a', 'w').write('x'); "
         f"os.path.exists('{written}') or (open('{written}', 'w'), time.sleep(600))"

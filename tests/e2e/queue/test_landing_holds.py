@@ -27,7 +27,7 @@ def finish_task_and_lose_log_remote(team):
     log = team.directory / "log.git"
     team.git("init", "-q", "--bare", str(log))
     team.git("remote", "add", "log", log.as_uri())
-    team.json("init", "--remote", "log")
+    team.choose_only("log")
     record_finished_task(team, "first")
     team.git("config", "remote.log.uploadpack", "false")
 
@@ -57,6 +57,7 @@ def test_a_person_on_a_lone_device_lands_while_the_log_is_away(team):
 def test_land_says_what_helps_if_its_target_cannot_be_fetched(team, ssh_error, advice):
     record_finished_task(team, "first")
     team.git("remote", "set-url", "origin", "ssh://git.invalid/project.git")
+    team.choose_origin()
     team.git("config", "core.sshCommand", f"echo '{ssh_error}' >&2; exit 255; :")
 
     ran = team.waggle("land")

@@ -156,11 +156,12 @@ def test_rejection_outlasts_a_later_review_on_a_device_that_had_not_synced(proje
     project.json("reject", leader, "--reason=no")
     project.json("sync")
     project.json("sync", cwd=other)
-    project.git("remote", "remove", "origin", cwd=other)
+    project.remove_origin(other)
     for clone in (project.repo_root, other):
         project.waggle("work", "--agent=true", options[-1], *TEST, cwd=clone)
     assert list_calls(project) == ["review"] * 3
     project.git("remote", "add", "origin", str(project.directory / "hub.git"), cwd=other)
+    project.choose_origin(other)
     project.json("sync", cwd=other)
     project.json("sync")
     assert project.json("land")["results"] == []
@@ -170,12 +171,13 @@ def test_rejection_outlasts_a_later_review_on_a_device_that_had_not_synced(proje
 def test_named_defect_replaces_the_earliest_candidate(project):
     other = project.clone()
     project.trust_each_other(other)
-    project.git("remote", "remove", "origin", cwd=other)
+    project.remove_origin(other)
     early = write_agent(project, "ann", "test_ann.py")
     late = write_agent(project, "bob", "test_bob.py", "max(0, min(value, 10))")
     project.waggle("work", early, *TEST)
     project.waggle("work", late, *TEST, cwd=other)
     project.git("remote", "add", "origin", str(project.directory / "hub.git"), cwd=other)
+    project.choose_origin(other)
     project.json("sync", cwd=other)
     ran = race(project, early, write_reviewer(project, difference="DEFECT: -1 is kept."))
     assert ran["started"] == 0

@@ -153,7 +153,7 @@ def test_landing_that_the_target_lacks_counts_as_lost_only_after_a_later_fetch(t
 
 
 def test_worker_without_a_remote_leaves_a_ledger_that_can_move_to_one(team):
-    team.git("remote", "remove", "origin")
+    team.remove_origin()
     team.add_task(f"question: {ANSWER}", "--answer")
     team.work()
     team.git("remote", "add", "origin", team.hub.as_uri())

@@ -151,7 +151,7 @@ def test_devices_with_the_same_entries_decide_alike_with_and_without_caches(team
     team.waggle("work", "--agent=true", "--label=none", "--no-sandbox", cwd=devices["worker"])
     devices["clone"] = team.directory / "clone"
     team.git("clone", "-q", team.hub.as_uri(), str(devices["clone"]))
-    team.json("init", cwd=devices["clone"])
+    team.json("init", "--remote", "origin", cwd=devices["clone"])
     for name in ("author", "sync", "clone"):
         team.json("sync", cwd=devices[name])
     digest = read_digest(team, team.repo_root)

@@ -89,7 +89,7 @@ def test_a_renamed_default_branch_keeps_its_queue_but_inherits_no_other(team, is
 
 
 def test_a_renamed_local_branch_keeps_its_queue(team):
-    team.git("remote", "remove", "origin")
+    team.remove_origin()
     team.add_task("feature")
     team.work()
     team.git("branch", "-m", "trunk")

@@ -75,7 +75,7 @@ def test_origin_gets_only_landed_work_and_pull_requests(clones: Clones) -> None:
     private, backup = create_remote(clones, "private"), create_remote(clones, "backup")
     chosen = str(private)
     clones.git("remote", "add", "backup", backup.as_uri())
-    clones.json("init", "--remote", chosen, "--remote", "backup")
+    clones.choose_only(chosen, "backup")
     untouched = read_files(clones.hub)
 
     clones.json("ledger", "init")
@@ -94,7 +94,7 @@ def test_origin_gets_only_landed_work_and_pull_requests(clones: Clones) -> None:
     invitation = {"WAGGLE_INVITE": clones.json("members", "invite", "--pool", "ci")["secret"]}
     clones.unblock("go")
     assert clones.waggle(*clones.work, cwd=clones.other, env=invitation).status != 0
-    clones.json("init", "--remote", str(private), cwd=clones.other)
+    clones.choose_only(str(private), cwd=clones.other)
     clones.json("remark", task, "keep it short")
     clones.json("sync")
     assert clones.waggle(*clones.work, cwd=clones.other, env=invitation).status == 0
@@ -120,7 +120,7 @@ def test_origin_gets_only_landed_work_and_pull_requests(clones: Clones) -> None:
 
 def test_the_ledger_stays_on_a_remote_that_is_chosen_by_its_name(clones: Clones) -> None:
     clones.git("remote", "add", "private", str(create_remote(clones, "private")))
-    clones.json("init", "--remote", "private")
+    clones.choose_only("private")
     untouched = read_files(clones.hub)
     clones.json("ledger", "init")
     assert clones.waggle("once", "deploy", "--", "true").status == 0
@@ -130,9 +130,8 @@ def test_the_ledger_stays_on_a_remote_that_is_chosen_by_its_name(clones: Clones)
     assert read_files(clones.hub) == untouched
 
 
-def test_local_only_pushes_no_checkpoint(clones: Clones) -> None:
-    config = clones.repo_root / ".git/waggle/config.toml"
-    config.write_text(config.read_text().replace("# local_only", "local_only"))
+def test_a_log_without_a_remote_pushes_no_checkpoint(clones: Clones) -> None:
+    clones.choose_only()
     untouched = read_files(clones.hub)
     leave_draft(clones)
     assert read_files(clones.hub) == untouched
@@ -142,7 +141,7 @@ def test_the_projects_lfs_server_gets_candidates_only_with_consent(clones: Clone
     clones.write({".lfsconfig": f"[lfs]\nurl = {clones.hub.as_uri()}\n"})
     use_lfs(clones)
     clones.git("remote", "add", "private", str(create_remote(clones, "private")))
-    clones.json("init", "--remote", "private")
+    clones.choose_only("private")
     clones.race("--agent", "sh -c 'echo first >x.bin'", "--test", "true")
     assert ".lfsconfig" in clones.waggle("sync").out
     clones.git("config", "lfs.url", clones.hub.as_uri())
@@ -211,7 +210,7 @@ def test_checkpoints_leave_a_remote_that_was_not_chosen(
     if is_upgrade:
         (clones.repo_root / RECORD).unlink()
     private = create_remote(clones, "private")
-    clones.json("init", "--remote", str(private))
+    clones.choose_only(str(private))
     offline = clones.hub.rename(clones.directory / "offline")
     assert "removed" not in clones.waggle("sync").err
     offline.rename(clones.hub)
@@ -223,7 +222,7 @@ def test_checkpoints_leave_a_remote_that_was_not_chosen(
 
 def test_origin_keeps_the_checkpoints_if_it_is_chosen_by_its_url(clones: Clones) -> None:
     leave_draft(clones)
-    clones.json("init", "--remote", clones.hub.as_uri())
+    clones.choose_only(clones.hub.as_uri())
     assert "removed" not in clones.waggle("sync").err
     assert list_drafts(clones, clones.hub) == {"draft"}
 
@@ -231,6 +230,7 @@ def test_origin_keeps_the_checkpoints_if_it_is_chosen_by_its_url(clones: Clones)
 def test_advice_for_a_renamed_remote_works(clones: Clones) -> None:
     clones.json("task", "remove", leave_draft(clones))
     clones.git("remote", "rename", "origin", "upstream")
+    clones.json("init", "--remote", "upstream")
     assert RECORD in clones.waggle("sync").err
     (clones.repo_root / RECORD).unlink()
     clones.json("sync")

@@ -321,6 +321,7 @@ def test_remote_path_may_be_relative_to_the_working_tree(queue_project: QueuePro
     other = queue_project.clone()
     hub = queue_project.directory / "hub.git"
     queue_project.git("remote", "set-url", "origin", os.path.relpath(hub, queue_project.repo_root))
+    queue_project.choose_origin()
     queue_project.git("commit", "-q", "--allow-empty", "-m", "meanwhile", cwd=other)
     queue_project.git("push", "-q", "origin", "main", cwd=other)
     queue_project.task("open('a.txt', 'w').write('')")

@@ -144,8 +144,8 @@ def test_candidate_from_another_device_needs_a_local_agent(workspace: Workspace)
     candidate = workspace.race("--agent", workspace.write_fixer(), "--test", TEST).result["winner"][
         "id"
     ]
-    workspace.json("sync")
-    workspace.json("init", cwd=other)
+    workspace.json("sync", "origin")
+    workspace.json("init", "--remote", "origin", cwd=other)
     workspace.json("sync", cwd=other)
     device = workspace.json("init")["replica"]
     agent = workspace.write_agent("second", "open('calc.py', 'a').write('total = add\\n')\n")
@@ -192,10 +192,10 @@ def test_no_agent_starts_from_an_untrusted_devices_files(workspace: Workspace) -
     workspace.git("clone", "-q", "--bare", ".", str(hub))
     workspace.git("remote", "add", "origin", str(hub))
     workspace.git("clone", "-q", str(hub), str(other))
-    workspace.json("init")
+    workspace.json("init", "--remote", "origin")
     task = workspace.json("task", "add", "fix add", "--test", TEST)["task"]["id"]
     workspace.json("sync")
-    workspace.json("init", cwd=other)
+    workspace.json("init", "--remote", "origin", cwd=other)
     workspace.json("sync", cwd=other)
     (other / "calc.py").write_text(FIX)
     candidate = workspace.json("publish", task, cwd=other)["candidate"]["id"]

@@ -38,7 +38,7 @@ def test_a_workers_agent_is_shown_until_the_worker_is_killed(workspace: Workspac
     workspace.git("clone", "-q", "--bare", ".", str(remote))
     workspace.git("clone", "-q", str(remote), str(clone))
     workspace.json("sync", str(remote))
-    workspace.json("init", cwd=clone)
+    workspace.json("init", "--remote", "origin", cwd=clone)
     workspace.json("sync", cwd=clone)
     (other,) = workspace.json("status", cwd=clone)["running"]
     assert (other["phase"], other["started_ms"]) == ("agent", local["started_ms"])

@@ -54,7 +54,7 @@ def test_race_takes_an_edit_from_another_device_and_revises_a_finished_candidate
     workspace.git("remote", "add", "origin", str(remote))
     workspace.git("clone", "-q", str(remote), str(clone))
     for directory in (clone, None):
-        workspace.json("init", cwd=directory)
+        workspace.json("init", "--remote", "origin", cwd=directory)
         workspace.json("task", "add", f"a task in {directory}", cwd=directory)
         workspace.json("sync", cwd=directory)
     other = workspace.json("status", cwd=clone)["replica"]

@@ -55,6 +55,7 @@ def test_header_says_when_its_data_is_not_current(web_project: WebProject, page:
     hub = str(web_project.directory / "hub.git")
     web_project.git("init", "-q", "--bare", hub)
     web_project.git("remote", "add", "origin", hub)
+    web_project.choose_origin()
     web_project.json("task", "add", "Fix it")
     web_project.start_web_ui()
     with page.expect_response("**/live"):

@@ -21,7 +21,7 @@ def test_no_view_shows_a_bare_id_of_a_named_device(web_project: WebProject) -> N
     question = project.json("task", "add", "Which day?", "--answer", cwd=other)["task"]["id"]
     project.waggle("race", "--task", question, "--agent", "ant=echo Thursday", cwd=other)
     project.json("join", "--as", "bee", cwd=other)
-    project.json("sync", cwd=other)
+    project.json("sync", "origin", cwd=other)
     project.json("sync", str(other))
     project.start_web_ui()
     notice = project.submit_form(

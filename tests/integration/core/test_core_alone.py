@@ -61,7 +61,7 @@ def test_three_devices_vote_and_agree_without_the_product(tmp_path, waggle_alone
     replicas = {}
     for name in ("ann", "bob", "cy"):
         git(tmp_path, "clone", "-q", "hub.git", name)
-        replicas[tmp_path / name] = run(tmp_path / name, "init")["replica"]
+        replicas[tmp_path / name] = run(tmp_path / name, "init", "--remote", "origin")["replica"]
     ann, bob, cy = replicas
     for device in replicas:
         others = [replica for other, replica in replicas.items() if other != device]

@@ -14,6 +14,7 @@ from tests.support.forge.pull_scenarios import (
     settle,
 )
 
+from waggle.core.log.remote_choice import choose_remotes
 from waggle.core.state.task_entries import TaskAdd
 from waggle.interfaces.commands.states.forge_links import list_active_linked_tasks
 
@@ -40,6 +41,7 @@ def switch_forge(device: Device, forge: MemoryForge) -> None:
     refs = ("main", "refs/waggle/*:refs/waggle/*")
     git(device.forge.clone_url, "push", "-qf", forge.clone_url, *refs)
     git(device.space.repository.git_dir, "remote", "set-url", "origin", forge.clone_url)
+    choose_remotes(device.space, ["origin"], ".")
     device.forge = forge
 
 

@@ -155,7 +155,7 @@ def create_fleet(directory: Path, workers: int) -> None:
     run_git(directory, "clone", "-q", f"file://{hub}", str(lead))
     run_git(lead, "commit", "-q", "--allow-empty", "-m", "start")
     run_git(lead, "push", "-q", "origin", "HEAD:main")
-    _run_waggle(lead, "init")
+    _run_waggle(lead, "init", "--remote", "origin")
     secret = _run_waggle(lead, "members", "invite", "--pool", "bench").strip()
     with open_space(lead) as space:
         drafts = [Draft(body=TaskAdd(title=f"task {number}")) for number in range(workers)]

@@ -16,6 +16,7 @@ from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.base.git.locate import find_repository
 from waggle.core.log.format.entry import Agent, Body
 from waggle.core.log.format.sshsig import sign_message
+from waggle.core.log.journal.config import update_config
 from waggle.core.log.journal.operator_key import derive_public_key
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.log.store_creation import initialize_store
@@ -205,6 +206,7 @@ def create_devices(
         git(world.directory, "clone", "-q", "--template=", clone_url, str(path))
         repository = find_repository(str(path), {})
         initialize_store(repository, world.runtime, (derive_public_key(_OPERATOR_KEY),))
+        update_config(repository.store_dir, remotes=("origin",))
         devices.append(Device(world.open_space(repository), forge, **settings))
     if count > 1:
         for device in devices:

@@ -23,7 +23,7 @@ def add_remote(workspace: InProcessWorkspace) -> MemoryForge:
     forge = MemoryForge(workspace.directory / "forge.git")
     workspace.git("remote", "add", "origin", forge.clone_url)
     workspace.git("push", "-q", "--force", "origin", "main")
-    workspace.json("init")
+    workspace.choose_origin()
     return forge
 
 

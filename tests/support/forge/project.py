@@ -60,6 +60,7 @@ class ForgeProject(InProcessWorkspace):
         self.git("remote", "add", "origin", world.clone_url)
         world.push_commit("main", "check.py", "import os\nassert not os.path.exists('broken')\n")
         self.push_policy(POLICY)
+        self.choose_origin()
 
     def push_policy(self, text: str) -> None:
         """Commit `.waggle.toml` to the protected branch as the owner, and check that out."""
@@ -82,7 +83,8 @@ class ForgeProject(InProcessWorkspace):
         self.git("clone", "-q", self.world.clone_url, str(other))
         self.git("clone", "-q", "--bare", str(other), logs)
         for clone in (self.repo_root, other):
-            self.json("init", "--remote", logs, cwd=clone)
+            self.json("init", cwd=clone)
+            self.choose_only(logs, cwd=clone)
         for here, there in ((self.repo_root, other), (other, self.repo_root)):
             device = self.json("init", cwd=there)["replica"]
             self.json("members", "trust", device, "--reason", "a colleague", cwd=here)

@@ -91,7 +91,7 @@ class Device:
             "XDG_RUNTIME_DIR": str(runtime),
             "WAGGLE_AGENT": directory.name,
         }
-        self.replica = str(self.run("init")["replica"])
+        self.replica = str(self.run("init", "--remote", "origin")["replica"])
         store = str(self._clone / ".git/waggle")
         config.save_config(store, msgspec.structs.replace(config.load_config(store), live=live))
 

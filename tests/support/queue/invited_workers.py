@@ -25,7 +25,7 @@ class Fleet(InProcessWorkspace):
         self.hub = str(self.directory / name)
         self.git("clone", "-q", "--bare", ".", self.hub)
         self.git("remote", "add", "origin", self.hub)
-        self.json("init")
+        self.choose_origin()
         self.agent = self.write_agent("agent", self.mark_script("started") + AGENT)
 
     def invite(self, *args: str) -> str:

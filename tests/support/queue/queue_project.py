@@ -45,6 +45,7 @@ class QueueProject(InProcessWorkspace):
         self.git("clone", "-q", "--bare", ".", str(hub))
         self.git("remote", "add", "origin", str(hub))
         self.git("clone", "-q", str(hub), str(other))
+        self.choose_origin(self.repo_root, other)
         return other
 
     def trust_each_other(self, other: Path) -> None:

@@ -38,13 +38,13 @@ class Team(InProcessWorkspace):
         self.git("remote", "set-head", "origin", "main")
         self.git("clone", "-q", str(self.hub), str(self.colleague))
         self.agent = self.write_agent("agent", _AGENT.format(marks=str(self.marks)))
-        self.devices = {self.repo_root: self.json("init")["replica"]}
+        self.devices = {self.repo_root: self.json("init", "--remote", "origin")["replica"]}
 
     def add_device(self, *clone_options):
         """Return a new clone that trusts the others and is trusted by them."""
         clone = self.directory / f"device-{len(self.devices)}"
         self.git("clone", "-q", *clone_options, self.hub.as_uri(), str(clone))
-        replica = self.json("init", cwd=clone)["replica"]
+        replica = self.json("init", "--remote", "origin", cwd=clone)["replica"]
         for other, other_replica in self.devices.items():
             for cwd, trusted in ((clone, other_replica), (other, replica)):
                 self.json("members", "trust", trusted, "--operator", "--reason", "mine", cwd=cwd)

@@ -21,6 +21,7 @@ class Clones(InProcessWorkspace):
         self.git("clone", "-q", "--bare", ".", str(self.hub))
         self.git("remote", "add", "origin", str(self.hub))
         self.git("clone", "-q", str(self.hub), str(self.other))
+        self.choose_origin(self.repo_root, self.other)
         self.devices = [self.json("init", cwd=here)["replica"] for here in (None, self.other)]
         self.work = ("work", "--agent", self.write_agent("agent", AGENT), "--test", "true")
 

@@ -22,7 +22,7 @@ class Devices:
         self.ids = {}
         for name in dict.fromkeys([*itertools.chain(*links), *others]):
             git(workspace.directory, "clone", "-q", "hub.git", name)
-            self.ids[name] = self.json(name, "init")["replica"]
+            self.ids[name] = self.json(name, "init", "--remote", "origin")["replica"]
         for pair in links:
             for name, other in itertools.permutations(pair):
                 self.json(name, "members", "trust", self.ids[other], "--operator")

@@ -21,6 +21,7 @@ import pytest
 from waggle.__main__ import main
 from waggle.base.git.locate import find_repository
 from waggle.base.utils import sqlite
+from waggle.core.log.journal.config import update_config
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces import system
 from waggle.interfaces.cli.main import run_command_line
@@ -251,6 +252,20 @@ class Workspace:
         assert outcome.result["ok"] is False, outcome
         assert "Traceback" not in outcome.err, outcome
         return outcome.status, outcome.result["error"]
+
+    def choose_origin(self, *clones: Path) -> None:
+        """Choose `origin` as the log's remote in each of `clones`, or else in the project."""
+        for clone in clones or (self.repo_root,):
+            self.json("init", "--remote", "origin", cwd=clone)
+
+    def choose_only(self, *remotes: str, cwd: Path | None = None) -> None:
+        """Replace the log's remotes, as a user does in the settings."""
+        update_config(str((cwd or self.repo_root) / ".git/waggle"), remotes=remotes)
+
+    def remove_origin(self, clone: Path | None = None) -> None:
+        """Leave `clone`, or else the project, without any remote."""
+        self.git("remote", "remove", "origin", cwd=clone)
+        self.choose_only(cwd=clone)
 
     def race(self, *args: str, cwd: Path | None = None, status: int = 0) -> CommandOutcome:
         """Run a race with `--json`, and check its exit status."""

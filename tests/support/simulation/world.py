@@ -17,6 +17,7 @@ from tests.conftest import rebind_key_to_journal
 
 from waggle import Space, WaggleError
 from waggle.base.git.locate import find_repository
+from waggle.core.log.journal.config import update_config
 from waggle.core.log.store_creation import initialize_store
 
 from . import programs
@@ -124,6 +125,13 @@ class World:
         self.git("-C", directory, "remote", "set-url", "origin", self.address)
         runtime = self.start_process(directory).runtime
         initialize_store(find_repository(str(self.root / directory), {}), runtime)
+        self.choose_origin(directory)
+
+    def choose_origin(self, directory: str) -> None:
+        """Let the log go to the address that `origin` has now."""
+        urls = {"origin": [self.git("-C", directory, "remote", "get-url", "origin").strip()]}
+        store_dir = str(self.root / directory / ".git/waggle")
+        update_config(store_dir, remotes=["origin"], remote_urls=urls)
 
     def copy_from(self, template: World) -> None:
         """Start from the files of the closed world `template`, with the same identities."""
@@ -155,6 +163,7 @@ class World:
 
     def set_address(self, name: str, address: str) -> None:
         self.git("-C", name, "remote", "set-url", "origin", address)
+        self.choose_origin(name)
         self._close_space(self.devices[name])
 
     def push_settings(self, text: str) -> None:

@@ -19,7 +19,7 @@ def scene(
     hub: Path = world.directory / "hub.git"
     git(world.directory, "clone", "-q", str(hub), "user")
     user = User(world.directory / "user", monkeypatch, capfd)
-    user.json("init")
+    user.json("init", "--remote", "origin")
     return Scene(world, user, hub)
 
 

@@ -10,6 +10,7 @@ from tests.conftest import World, git
 from tests.support.sync.remotes import create_bare_repo
 
 from waggle.base.git.locate import find_repository
+from waggle.core.log.journal.config import update_config
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.store_creation import initialize_store
 
@@ -35,6 +36,7 @@ def clone(world: World, hub: Path, name: str, *options: str) -> LocalSpace:
     git(world.directory, "clone", "-q", *options, str(hub), name)
     repository = find_repository(str(world.directory / name), {})
     initialize_store(repository, world.runtime)
+    update_config(repository.store_dir, remotes=("origin",))
     return world.open_space(repository)
 
 

@@ -1,4 +1,4 @@
-"""Choose the remotes to sync with, and cache the refs that each one last advertised.
+"""Resolve the remotes to sync with, and cache the refs that each one last advertised.
 
 Anyone with push access can create any number of refs of any size. A fetch therefore lists the ref
 names first and fetches only the logs that changed: those of known replicas first, then a limited
@@ -69,34 +69,19 @@ class Remote(Struct, frozen=True, kw_only=True):
 
 
 def find_remotes(
-    git: Git, requested: Sequence[str], prefix: str, cwd: str, defaults: Sequence[str] = ()
+    git: Git, names: Sequence[str], prefix: str, cwd: str, *, must_exist: bool = True
 ) -> list[Remote]:
-    """Return the `requested` remotes, else the `defaults`, else `origin` or the only remote.
+    """Return the remotes for `names`, resolving relative paths against `cwd`.
 
-    Relative paths are resolved against `cwd`. Raise `environment` if there is no remote, and
-    `invalid` if the choice is ambiguous or a name is not a remote, URL or path.
+    With `must_exist`, raise `invalid` if a name is not a git remote, a URL or a path.
     """
     configured = git.list_remotes()
-    names = list(dict.fromkeys(requested or defaults or _choose_default_remotes([*configured])))
-    if configured and not names:
-        raise WaggleError(
-            "invalid",
-            "waggle does not know which remote to sync its logs with, because none of these is "
-            f"named origin: {', '.join(configured)}",
-            f"Choose one, for example with `waggle init --remote {next(iter(configured))}`.",
-        )
-    if not names:
-        raise WaggleError(
-            "environment",
-            "there is no remote to sync with",
-            "Set one with `waggle init --remote URL`, or add one with `git remote add origin URL`.",
-        )
     remotes: list[Remote] = []
     for name in names:
         try:
             remotes += _iter_fetch_and_push_remotes(name, configured, prefix, cwd)
         except WaggleError:
-            if requested:
+            if must_exist:
                 raise
             # The remote was removed or renamed. Git reports that when it is used; the others still
             # sync.
@@ -108,8 +93,8 @@ def find_remotes(
 
 def list_project_remotes(git: Git, prefix: str) -> list[Remote]:
     """Return `origin` or the only remote, with its push URLs, wherever the log goes."""
-    names = _choose_default_remotes([*git.list_remotes()])
-    return find_remotes(git, names, prefix, os.curdir) if names else []
+    name = find_project_remote(git.list_remotes())
+    return find_remotes(git, [name], prefix, os.curdir) if name else []
 
 
 def is_among_remotes(git: Git, remote: Remote, others: Collection[Remote]) -> bool:
@@ -121,11 +106,11 @@ def is_among_remotes(git: Git, remote: Remote, others: Collection[Remote]) -> bo
     return remote in others or get_address(remote) in map(get_address, others)
 
 
-def _choose_default_remotes(configured: Sequence[str]) -> list[str]:
-    """Return `origin` or the only remote. Other remotes may be public or belong to others."""
+def find_project_remote(configured: Collection[str]) -> str | None:
+    """Return `origin` or the only remote among `configured`. Others may belong to other people."""
     if "origin" in configured:
-        return ["origin"]
-    return list(configured) if len(configured) == 1 else []
+        return "origin"
+    return next(iter(configured)) if len(configured) == 1 else None
 
 
 def _iter_fetch_and_push_remotes(

@@ -75,6 +75,8 @@ def initialize_store(
             share_store_for_reading(shared_mode, store_dir)
     with closing(Journal(store_dir)) as journal, hold_lock(store_dir, "seal"):
         journal.reload_replica()
+        if not journal.replica:  # a copy of an earlier store has one, and must still be upgraded
+            journal.set_meta(config.REMOTES_ARE_EXPLICIT, "yes")
         owner = identity.load_current_identity(store_dir, journal)
         created = owner is None
         if owner is None:

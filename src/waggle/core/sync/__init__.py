@@ -8,7 +8,7 @@ Nothing that arrives is trusted until it is verified, whichever path it took.
     round_actions.py       performs its actions, with git and in the store
     remote_sync.py         what one sync knows about one remote
     send_check.py          detects a copied store before its log is sent
-    first_push.py          announces and checks the first push to a remote
+    first_push.py          measures and checks the first push to a remote
     withheld_commits.py    publishes candidates' commits once they may leave this device
     rate_limit.py          how often each remote may be contacted
     receive.py             verifies fetched logs before accepting them

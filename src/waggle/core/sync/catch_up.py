@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from functools import partial
 
 from waggle.base import errors
 from waggle.base.errors import WaggleError
@@ -15,7 +14,6 @@ from waggle.base.git.transport import Transport
 from waggle.base.utils.text import end_sentence, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.start_gate import has_authority
-from waggle.core.sync.first_push import announce_first_push
 from waggle.core.sync.git_sync import Exchanged, GitSync
 from waggle.core.sync.send_check import get_hidden_replicas
 from waggle.core.sync.upkeep import upload_content
@@ -23,7 +21,7 @@ from waggle.core.sync.withheld_commits import publish_withheld_commits
 
 
 def resolve_log_remotes(space: LocalSpace) -> list[Remote]:
-    """Return the remotes that have the logs. Raise `invalid` if it is unclear which do."""
+    """Return the remotes that have the logs. Raise `not_allowed` if one points elsewhere now."""
     try:
         return space.resolve_remotes((), space.repository.work_tree or os.curdir)
     except errors.EnvironmentError:  # there is no remote, so this device works alone
@@ -58,7 +56,7 @@ def fetch_logs(space: LocalSpace, limit_s: float) -> str:
     return explain_incomplete_fetch(space, report.remotes)
 
 
-def send_log(space: LocalSpace, limit_s: float, announce: Callable[[str], None]) -> str:
+def send_log(space: LocalSpace, limit_s: float) -> str:
     """Send this device's log as the sync daemon does. Return why a remote lacks it, or ""."""
     remotes = resolve_log_remotes(space)
     if not remotes:
@@ -66,9 +64,8 @@ def send_log(space: LocalSpace, limit_s: float, announce: Callable[[str], None])
     publish_withheld_commits(space, remotes)
     upload_content(space, remotes, limit_s)
     hidden = get_hidden_replicas(space, send_only=True)
-    on_first_push = partial(announce_first_push, announce)
     with _open_transport(space, limit_s) as transport:
-        report = GitSync(space, transport, hidden=hidden, on_first_push=on_first_push).send(remotes)
+        report = GitSync(space, transport, hidden=hidden).send(remotes)
     for item in report.remotes:
         if item.trouble:
             reason = end_sentence(item.trouble.text)

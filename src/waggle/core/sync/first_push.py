@@ -1,4 +1,4 @@
-"""The first push of this device's log to a remote, which is announced before and checked after."""
+"""The first push of this device's log to a remote, which is measured before and checked after."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from waggle.base.git.remote import Mirror, Remote
 from waggle.base.git.transport import PushResult, Transport
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_count, format_size, sanitize_line
 from waggle.core.log.space import LocalSpace
 
 
@@ -34,31 +33,6 @@ def measure_first_push(space: LocalSpace, remote: Remote, mirror: Mirror, tip: s
     )
     entries = space.journal.get_head(space.name)[0]
     return FirstPush(remote=remote.name, entries=entries, bytes=size)
-
-
-def describe_first_push(push: FirstPush) -> tuple[str, ...]:
-    """Return the lines that announce `push`, what it makes visible, and how to prevent that."""
-    size = f"{format_count(push.entries, 'entry')}, {format_size(push.bytes)}"
-    return (
-        (
-            f"waggle is sending this device's log to {sanitize_line(push.remote, 80)} for the "
-            f"first time ({size})."
-        ),
-        (
-            "Anyone who can read that remote will see your prompts and the agents' finished and "
-            "unfinished work, including that of earlier races."
-        ),
-        (
-            "To keep everything on this device from now on, set `local_only = true` in "
-            ".git/waggle/config.toml."
-        ),
-    )
-
-
-def announce_first_push(emit: Callable[[str], object], push: FirstPush) -> None:
-    """Pass each line that announces `push` to `emit`."""
-    for line in describe_first_push(push):
-        emit(line)
 
 
 def push_and_check_visible(

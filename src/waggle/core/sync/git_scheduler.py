@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.remote import Remote
+from waggle.base.git.remote_errors import redact_credentials
 from waggle.base.git.transport import Transport
 from waggle.base.utils.waiting import wait_at_most
 from waggle.core.log.journal.wakeup import read_watcher_notes
 from waggle.core.log.space import LocalSpace
-from waggle.core.sync.first_push import announce_first_push
 from waggle.core.sync.git_sync import Exchanged, GitSync, Report
 from waggle.core.sync.gossip import encode_segments
 from waggle.core.sync.heartbeats import DAEMON_INTERVAL_MS
@@ -133,6 +133,16 @@ class GitSyncScheduler:
         finally:
             transport.cancel()
 
+    def _require_still_chosen(self, space: LocalSpace, remote: Remote) -> None:
+        """Raise if a person has withdrawn `remote` or repointed it since the daemon started."""
+        if self._config.follows_choice and remote not in space.resolve_remotes((), os.curdir):
+            raise WaggleError(
+                "not_allowed",
+                f"waggle no longer syncs with {redact_credentials(remote.name)}, because the log's "
+                "remotes have changed",
+                "To use the present ones, restart `waggle up`, or the program that syncs.",
+            )
+
     def _create_transport(self, space: LocalSpace) -> Transport:
         common_dir = space.repository.common_dir
         return Transport(common_dir, space.objects.git.environ, self._config.timeout_s)
@@ -151,11 +161,11 @@ class GitSyncScheduler:
         def should_relay(remote: Remote, replica: str) -> bool:
             return choose_relay_daemon(remote, replica, daemons) == local_space.replica
 
-        def warn(text: str) -> None:
-            self._report(DaemonEvent(kind="warning", text=text, space=name))
-
         def run_sync(space: LocalSpace) -> tuple[Report, list[bytes]]:
-            remotes = [] if remote is None else [remote]
+            remotes = []
+            if remote is not None:
+                self._require_still_chosen(space, remote)
+                remotes = [remote]
             publish_withheld_commits(space, remotes)
             # A failed upload is left for `waggle sync` to report.
             upload_content(space, remotes, self._config.timeout_s)
@@ -165,7 +175,6 @@ class GitSyncScheduler:
                 hidden=space.get_distrusted_replicas(),
                 should_relay=should_relay,
                 heartbeat_interval_ms=DAEMON_INTERVAL_MS,
-                on_first_push=partial(announce_first_push, warn),
             )
             sync_report = git_sync.send(remotes) if send_only else git_sync.sync(remotes)
             oids = [segment.oid for segment in git_sync.committed]

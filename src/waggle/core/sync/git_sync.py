@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
-from functools import partial
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.remote import (
@@ -28,7 +27,6 @@ from waggle.core.sync import send_check
 from waggle.core.sync.first_push import (
     First,  # noqa: F401 - older pickles look for it here
     FirstPush,
-    announce_first_push,
 )
 from waggle.core.sync.heartbeats import HeartbeatsExchanged
 from waggle.core.sync.refused_log import list_refused_replicas
@@ -107,16 +105,13 @@ class GitSync:
 
         `should_relay` decides whether this store pushes another replica's log to a remote.
         Heartbeats are exchanged with a remote at most every `heartbeat_interval_ms`.
-        `on_first_push` is called before a remote gets this device's log for the first time. By
-        default, that push is announced through `space.on_notice`.
+        `on_first_push` is called before a remote gets this device's log for the first time.
         """
         self.space = space
         self.transport = transport
         self.hidden = hidden
         self.should_relay = should_relay
         self.heartbeat_interval_ms = heartbeat_interval_ms
-        if on_first_push is None and space.on_notice:
-            on_first_push = partial(announce_first_push, space.on_notice)
         self._actions = RoundActions(space, transport, hidden, on_first_push)
 
     @property

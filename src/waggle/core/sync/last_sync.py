@@ -69,18 +69,8 @@ def is_removed_remote(space: LocalSpace, name: str) -> bool:
 
 
 def has_remote(space: LocalSpace) -> bool:
-    """Return whether there is a remote to sync with, even if it was never used."""
-    if space.config.local_only:
-        return False
-    used = read_raw_remote_statuses(space.store_dir, space.name)
-    return _has_configured_remote(space) or not all(is_removed_remote(space, name) for name in used)
-
-
-def _has_configured_remote(space: LocalSpace) -> bool:
-    config = _read_git_config(space)
-    if b'[remote "' in config or space.config.remotes:
-        return True
-    return b"[include" in config and bool(space.objects.git.run_text("remote"))
+    """Return whether a remote was chosen for the log, even if it was never used."""
+    return bool(space.read_sync_settings().remotes or space.remote_variable)
 
 
 def _read_git_config(space: LocalSpace) -> bytes:

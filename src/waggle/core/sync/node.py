@@ -49,6 +49,8 @@ from waggle.core.sync.zenoh import LiveSettings, find_unavailability
 
 POLL_INTERVAL_S = 0.25
 """How often the daemon polls for changes that no wake-up announced."""
+LOCAL_DISCOVERY_SUFFIX = "-l"
+"""Ends the discovery directory of daemons without a remote. A socket's path must be short."""
 STANDBY_INTERVAL_S = 1.0
 """How often a process that stands by checks that the daemon is still running."""
 HELLO_INTERVAL_S = 5.0
@@ -301,14 +303,15 @@ class SyncDaemon:
             await asyncio.sleep(HELLO_INTERVAL_S)
 
 
-def load_live_settings(config: Config, environ: Mapping[str, str]) -> LiveSettings:
+def load_live_settings(
+    config: Config, environ: Mapping[str, str], *, has_remote: bool = True
+) -> LiveSettings:
     """Return the live sync settings, or raise `invalid` if they are malformed.
 
     By default, this user's clones on this machine discover each other through a private directory.
     """
-    table = {} if config.local_only else config.live
     try:
-        settings = convert_settings_to_struct(table, LiveSettings)
+        settings = convert_settings_to_struct(config.live, LiveSettings)
     except ValueError as error:
         message = f"config.toml, [live]: {error}"
         raise WaggleError(
@@ -316,7 +319,12 @@ def load_live_settings(config: Config, environ: Mapping[str, str]) -> LiveSettin
         ) from error
     if settings.meeting is not None:
         return settings
-    return msgspec.structs.replace(settings, meeting=get_discovery_dir(environ))
+    directory = get_discovery_dir(environ)
+    if not (has_remote or settings.is_networked):
+        # A daemon forwards every log that it receives, so a log that must stay on this machine
+        # meets only the daemons whose own logs stay here too.
+        directory += LOCAL_DISCOVERY_SUFFIX
+    return msgspec.structs.replace(settings, meeting=directory)
 
 
 def get_discovery_dir(environ: Mapping[str, str]) -> str:
@@ -345,16 +353,18 @@ def create_daemon(  # noqa: PLR0913 - the arguments are independent
     """
     with open_space(spaces[0]) as space:
         git = space.objects.git
-        config = space.config
+        config = space.read_sync_settings()
         remotes = []
         if not offline:
             remotes = _resolve_remotes(space, remote_names, cwd)
+        has_remote = bool(remotes or space.list_log_remotes())
         daemon_config = DaemonConfig(
             project=config.project or compute_project_id(git),
-            live=load_live_settings(config, environ),
+            live=load_live_settings(config, environ, has_remote=has_remote),
             spaces=tuple(spaces),
             remotes=tuple(remotes),
             addresses=tuple(get_remote_url(space.objects.git, remote) for remote in remotes),
+            follows_choice=not remote_names,
             timeout_s=timeout_s,
         )
         if unknown_keys := find_unknown_settings(config.live, LiveSettings):

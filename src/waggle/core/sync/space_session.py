@@ -51,6 +51,8 @@ class DaemonConfig(Struct, frozen=True, kw_only=True):
     remotes: tuple[Remote, ...] = ()
     addresses: tuple[str, ...] = ()
     """The remotes' addresses, which determine their rate limits."""
+    follows_choice: bool = False
+    """Whether `remotes` are the log's chosen ones, and were not named for this daemon."""
     timeout_s: float = 120.0
 
 

@@ -38,6 +38,10 @@ def _log_event(event: Event) -> None:
         _LOG.log(level, "%s", ": ".join(parts), extra={"event": event})
 
 
+def log_notice(text: str) -> None:
+    _LOG.warning("%s", text)
+
+
 def log_daemon_warning(event: DaemonEvent) -> None:
     if event.kind == "warning":
         _LOG.warning("%s", event.text)

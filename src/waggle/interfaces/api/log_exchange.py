@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import warnings
 from collections.abc import Callable
-from functools import partial
 
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import join_sentences
@@ -34,8 +32,7 @@ async def fetch_at_start(open_space: OpenSpace) -> None:
 
 async def send_at_end(open_space: OpenSpace) -> None:
     """Send the entries that the sync daemon has not sent before it stopped."""
-    send = partial(catch_up.send_log, announce=logging.getLogger("waggle").warning)
-    if problem := await _run_exchange(open_space, send):
+    if problem := await _run_exchange(open_space, catch_up.send_log):
         warnings.warn(
             join_sentences(
                 "waggle could not send this program's latest results to other devices. They are "

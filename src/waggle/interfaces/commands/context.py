@@ -102,6 +102,8 @@ class Context:
 
     max_wait_s: float = math.inf
     """The longest time that the command may wait for data that has not arrived yet."""
+    may_choose_remote: bool = True
+    """Whether naming a remote chooses it for the log. An MCP tool or a button never does."""
     expands_file_arguments: bool = True
     """Whether a text such as `@FILE` names a file. What a person types into a web page does not."""
 
@@ -417,9 +419,8 @@ class Context:
         """Open a space, for another thread or under another name. The caller must close it."""
         from waggle.interfaces.registry import REGISTRY
 
-        space = LocalSpace(
-            self.repository, name or self.space_name, REGISTRY, self.runtime, copy=copy
-        )
+        name = name or self.space_name
+        space = LocalSpace(self.repository, name, REGISTRY, self.runtime, self.environ, copy=copy)
         space.on_notice = self._announce
         return space
 

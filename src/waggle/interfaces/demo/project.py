@@ -109,6 +109,7 @@ def build_demo_environ(project: str, environ: Mapping[str, str]) -> dict[str, st
     directory = os.path.dirname(project)
     return {
         **environ,
+        "WAGGLE_REMOTE": "",  # the demo's log must not go to the user's own remote
         "WAGGLE_OPERATOR_KEY": os.path.join(directory, "operator.key"),
         "WAGGLE_WORKTREES": os.path.join(directory, "worktrees"),
         **PYTEST_ENV,

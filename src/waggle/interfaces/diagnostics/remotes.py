@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
+import shlex
+
 import msgspec
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.refusals import COMMIT_CAUSES
-from waggle.base.git.remote import UNKNOWN_REFS_MAX, Remote, load_mirror, select_refs_under
+from waggle.base.git.remote import (
+    UNKNOWN_REFS_MAX,
+    Remote,
+    find_remotes,
+    load_mirror,
+    select_refs_under,
+)
 from waggle.base.git.remote_errors import (
     FailureKind,
     RemoteProblem,
     find_prompt_step,
     make_remote_failure,
+    redact_credentials,
 )
 from waggle.base.git.transport import PrefixSupport, Transport, probe_ref_prefixes
 from waggle.base.utils.parsing import prepare_type
@@ -20,9 +29,11 @@ from waggle.core.log.journal.unpushed import (
     list_withheld_commits,
     summarize_withheld,
 )
+from waggle.core.log.remote_upgrade import has_synced, list_space_names
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.storage.archive import ArchiveReader
 from waggle.core.log.storage.tips import get_verified_seq
+from waggle.core.sync.heartbeats import get_heartbeat_ref_dir
 from waggle.core.sync.replication_status import RemoteStatus, load_remote_statuses
 from waggle.interfaces.diagnostics.findings import (
     Diagnoses,
@@ -31,6 +42,7 @@ from waggle.interfaces.diagnostics.findings import (
     make_ok,
     make_warning,
 )
+from waggle.workqueue.scheduling.checkpoint_refs import get_checkpoint_ref_dir
 
 
 def diagnose_remote_sync(
@@ -42,7 +54,9 @@ def diagnose_remote_sync(
     except WaggleError as caught:
         if remote_names:
             raise
-        if caught.code != "environment":  # Having no remotes is not a problem.
+        if caught.code == "environment":  # Having no remotes is not a problem.
+            yield from _find_logs_left_behind(space, transport)
+        else:
             yield make_error("remote", caught.message, caught.next_step)
         return
     last_syncs = load_remote_statuses(space)
@@ -70,6 +84,49 @@ def diagnose_remote_sync(
     if withheld is not None:
         hint = "To publish those commits, push them or run `waggle sync --unpushed`."
         yield make_warning("remote", f"not sent: {format_withheld_candidates(withheld)}", hint)
+
+
+def _find_logs_left_behind(space: LocalSpace, transport: Transport) -> Diagnoses:
+    """Say how to delete this device's log from the git remotes to which it no longer goes."""
+    git, prefix = space.objects.git, space.config.prefix
+    spaces = list_space_names(space)
+    own = {space.journal.replica, *space.journal.list_former_replicas()}
+    for remote in find_remotes(git, list(git.list_remotes()), prefix, space.repository.common_dir):
+        if not (remote.can_push and any(has_synced(space, remote, name) for name in spaces)):
+            continue
+        # Only these hold a device's own data. Deleting the ledger would let effects run again.
+        ref_dirs = [
+            ref_dir
+            for name in spaces
+            for ref_dir in (
+                remote.get_ref_dir(name),
+                get_heartbeat_ref_dir(remote, name),
+                get_checkpoint_ref_dir(prefix, name),
+            )
+        ]
+        listed = transport.list_refs(remote, ref_dirs)
+        if isinstance(listed, RemoteProblem):
+            message = (
+                f"this device no longer syncs with {remote.name}, and waggle could not check "
+                f"whether its log is still there: {listed.text}"
+            )
+            yield make_warning("remote", message, "Run `waggle doctor` again when it is reachable.")
+        elif refs := [ref for ref in listed if ref.rpartition("/")[2] in own]:
+            yield _describe_log_left_behind(remote, refs)
+
+
+def _describe_log_left_behind(remote: Remote, refs: list[str]) -> Diagnosis:
+    message = (
+        f"this device no longer syncs with {remote.name}, which still has its earlier log, with "
+        "your prompts and the agents' work"
+    )
+    command = shlex.join(["git", "push", redact_credentials(remote.location), "--delete", *refs])
+    hint = (
+        f"To delete it there, run `{command}`. Do not delete other refs of waggle's, because the "
+        "ledger's are needed to keep effects from running twice. To go on syncing instead, run "
+        "`waggle sync`."
+    )
+    return make_warning("remote", message, hint)
 
 
 def _diagnose_last_sync(remote: Remote, status: RemoteStatus, skipped_refs: int) -> Diagnoses:

@@ -187,6 +187,8 @@ ANONYMOUS = Caller()
 class ToolContext(Context):
     """The context of one tool call."""
 
+    may_choose_remote = False
+
     @property
     def may_specify_programs(self) -> bool:
         """Whether settings allow commands. By default the client decides what its agent runs."""

@@ -256,6 +256,7 @@ class Site:
             space=self.space.name,
             key=key,
         )
+        context.may_choose_remote = False
         context.may_use_personal_store = self._context.may_use_personal_store
         with self.space._borrow_local_space() as local_space:  # noqa: SLF001 - keeps the CLI's hints
             context.use_already_open_space(local_space)

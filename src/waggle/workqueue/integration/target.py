@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from waggle.base.errors import WaggleError
 from waggle.base.git.host_messages import extract_host_message
 from waggle.base.git.locate import Repository, find_repository
-from waggle.base.git.remote import normalize_url
+from waggle.base.git.remote import find_project_remote, normalize_url
 from waggle.base.git.remote_errors import RemoteProblem
 from waggle.base.git.subprocess_git import Git, GitFailedError
 from waggle.base.git.transport import Transport, classify_push_failure
@@ -162,8 +162,7 @@ def _fetch_branch(
 
 def choose_remote(git: Git) -> str | None:
     """Return the remote that has the target branch: `origin`, or else the only one."""
-    remotes = list(git.list_remotes())
-    return "origin" if "origin" in remotes else remotes[0] if len(remotes) == 1 else None
+    return find_project_remote(git.list_remotes())
 
 
 def _read_remote_default(git: Git, remote: str) -> str:

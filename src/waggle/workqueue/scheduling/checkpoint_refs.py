@@ -36,8 +36,13 @@ class CheckpointRef(Struct, frozen=True):
 
 def get_checkpoint_ref(space: LocalSpace, replica: str) -> str:
     """Return the name of a device's checkpoint ref on remotes."""
-    prefix = "refs/heads" if space.config.prefix.startswith("refs/heads/") else "refs"
-    return f"{prefix}/{REF_NAMESPACE}/{space.name}/{replica}"
+    return get_checkpoint_ref_dir(space.config.prefix, space.name) + replica
+
+
+def get_checkpoint_ref_dir(log_prefix: str, space_name: str) -> str:
+    """Return what the names of a space's checkpoint refs start with."""
+    prefix = "refs/heads" if log_prefix.startswith("refs/heads/") else "refs"
+    return f"{prefix}/{REF_NAMESPACE}/{space_name}/"
 
 
 def get_record_path(space: LocalSpace) -> str:

@@ -179,9 +179,9 @@ def update_checkpoint_refs(
 ) -> CheckpointUpdate:
     """Give the log's remotes this device's unfinished checkpoints, and delete its other refs.
 
-    Remotes that are up to date or `skipped` are not contacted.
+    Remotes that are up to date or `skipped` are not contacted, and none is if the log has none.
     """
-    if space.config.local_only:
+    if not space.list_log_remotes():
         return CheckpointUpdate()
     try:
         with lock_record(space) as record:

@@ -60,6 +60,7 @@ def test_no_line_from_six_programs_on_two_devices_is_lost(clones: list[Path]) ->
     git(clones[0].parent, "init", "-q", "--bare", "hub")  # delivers what a daemon missed live
     for directory in clones:
         git(directory, "remote", "add", "origin", "../hub")
+        run_json(directory, "init", "--remote", "origin")
     files = [directory / "MEMORY.md" for directory in clones]
     files[0].write_text("# Memory\n\n- first\n", "utf-8")
     for directory in clones:

@@ -164,6 +164,7 @@ def test_reader_follows_a_delegation_to_another_operator(
     git(team.directory, "init", "-q", "colleague")
     git(team.directory / "colleague", "remote", "add", "origin", str(team.hub))
     with waggle.open(team.directory / "colleague", init=True) as colleague:
+        colleague.init(remote=["origin"])
         colleague.members.trust(team.replicas["stranger"], reason="mine")
         colleague.sync()
     with team.open_store("colleague") as store:

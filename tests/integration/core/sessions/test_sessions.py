@@ -175,7 +175,7 @@ def devices(tmpfs_path: Path) -> list[Path]:
     directories = [tmpfs_path / name for name in ("one", "two")]
     for directory in directories:
         git(tmpfs_path, "clone", "-q", "hub.git", directory.name)
-        _run_waggle_json(directory, "init")
+        _run_waggle_json(directory, "init", "--remote", "origin")
     return directories
 
 

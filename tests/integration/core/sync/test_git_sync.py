@@ -20,7 +20,6 @@ from tests.support.sync.remotes import (
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import LOG_REF_PREFIX, find_repository
 from waggle.base.git.remote import Remote, find_remotes
-from waggle.core.ledger import factory
 from waggle.core.log.audit import verify_logs
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal import config
@@ -342,31 +341,6 @@ def test_host_that_accepts_but_hides_logs_is_reported(
         assert remote_report.trouble is not None
         assert (remote_report.trouble.kind, remote_report.own) == ("layout", 0)
     assert get_only_remote(sync(space_a, make_remote(hub, "refs/heads/waggle"))).trouble is None
-
-
-def test_store_without_remotes_gives_a_hint(world: World) -> None:
-    space_a = world.open_space("one")
-    with pytest.raises(WaggleError) as caught:
-        find_remotes(space_a.objects.git, [], LOG_REF_PREFIX, str(world.directory))
-    assert "waggle init --remote" in caught.value.next_step
-
-
-def test_origin_is_used_and_never_all_remotes(world: World) -> None:
-    space_a = world.open_space("one")
-    for name in ("origin", "upstream"):
-        world.git(space_a.repository, "remote", "add", name, f"https://{name}.invalid/x.git")
-    remotes = find_remotes(space_a.objects.git, [], LOG_REF_PREFIX, str(world.directory))
-    assert [remote.name for remote in remotes] == ["origin"]
-
-
-def test_one_of_several_remotes_is_not_guessed(world: World) -> None:
-    """Nor does it count as having no remote, which would give each device its own ledger."""
-    space_a = world.open_space("one")
-    for name in ("team", "upstream"):
-        world.git(space_a.repository, "remote", "add", name, f"https://{name}.invalid/x.git")
-    with pytest.raises(WaggleError, match="named origin: team, upstream") as caught:
-        factory.open_ledger(space_a)
-    assert "waggle init --remote team" in caught.value.next_step
 
 
 def test_removed_remote_does_not_affect_others(world: World, hub: Path) -> None:

@@ -180,7 +180,9 @@ def test_compression_bomb_is_measured_before_it_is_unpacked(scene: Scene, storag
 def test_entry_cannot_add_megabytes_to_every_clone(scene: Scene, *, junk: bool) -> None:
     """A segment can have commits attached, and git fetches whatever they contain."""
     user, forger = scene.user, scene.create_forger()
-    (user.directory / ".git/waggle/config.toml").write_text("content_bytes_max = 100000\n")
+    (user.directory / ".git/waggle/config.toml").write_text(
+        'remotes = ["origin"]\ncontent_bytes_max = 100000\n'
+    )
     large = scene.objects.write_tree({"large": Random(1).randbytes(400_000)})
     attached = git(
         scene.hub, "-c", "user.name=e", "-c", "user.email=e@e", "commit-tree", "-m", "", large
@@ -199,7 +201,9 @@ def test_entry_cannot_add_megabytes_to_every_clone(scene: Scene, *, junk: bool) 
         new = {forger.replica: 1} if not junk and not number else {}
         assert remote_report["received"] == {scene.honest.replica: 1, **new}
         assert large not in user.git("rev-list", "--objects", "--all")
-    (user.directory / ".git/waggle/config.toml").write_text("content_bytes_max = 200000\n")
+    (user.directory / ".git/waggle/config.toml").write_text(
+        'remotes = ["origin"]\ncontent_bytes_max = 200000\n'
+    )
     if not junk:
         assert user.sync()["received"] == {forger.replica: 1}
 

@@ -288,13 +288,14 @@ def test_api_send_contacts_the_remote_once_and_follows_the_configuration(
     world.git(clone, "remote", "add", "origin", str(hub))
     monkeypatch.setattr(Git, "build_command", record_command)
     with waggle.open(clone, init=True) as opened:
+        opened.init(remote=["origin"])
         for port in ("8080", "8081"):
             commands.clear()
             opened.fact.add("service", "port", port)
             opened.sync(send=True)
         assert [name for name in commands if name in {"push", "fetch", "ls-remote"}] == ["push"]
         world.git(clone, "remote", "rename", "origin", "upstream")
-        assert opened.sync(send=True).spaces[0].report.remotes[0].remote == "upstream"
+        assert opened.sync("upstream", send=True).spaces[0].report.remotes[0].remote == "upstream"
 
 
 def test_a_sync_with_nothing_to_exchange_starts_only_the_listing_of_the_remote(
@@ -308,6 +309,6 @@ def test_a_sync_with_nothing_to_exchange_starts_only_the_listing_of_the_remote(
     exchange(other, hub, send=False)
     with waggle.open(clone, init=True) as opened:
         opened.fact.add("service", "port", "8080")
-        opened.sync()
+        opened.sync("origin")
         with limit_processes(1):
             assert opened.sync().spaces[0].report.remotes[0].fetched

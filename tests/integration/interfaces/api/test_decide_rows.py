@@ -439,7 +439,7 @@ def test_rows_stay_here_until_they_are_shared_and_another_device_then_goes_on(sp
     rows = build_rows(4, r0="a known answer")
     name = decide(space, rows, agents, known="team", limit=2).name
     space.task.add("something else")
-    space.sync()
+    space.sync("origin")
     assert "ticket" not in git(remote, "log", "--all", "-p", "--text")
     with pytest.raises(waggle.NotAllowedError, match="1 row from earlier runs"):
         decide(space, rows[1:], agents, share="origin")

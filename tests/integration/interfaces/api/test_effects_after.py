@@ -33,6 +33,7 @@ def clerks(workspace):
     git(workspace.directory, "clone", "-q", "--bare", "project", "hub.git")
     for name in "ab":
         git(workspace.directory, "clone", "-q", "hub.git", name)
+        workspace.choose_origin(workspace.directory / name)
     with (
         waggle.open(workspace.directory / "a", init=True) as first,
         waggle.open(workspace.directory / "b", init=True) as second,
@@ -334,7 +335,7 @@ def test_a_ruling_from_the_future_holds_the_effect_whatever_its_device(clerks, w
     server.space.sync()
     git(workspace.directory, "clone", "-q", "hub.git", "restored")
     with waggle.open(workspace.directory / "restored", init=True) as space:
-        space.sync()
+        space.sync("origin")
     runtime = system.create_runtime()
     ahead = replace(runtime, now_ms=lambda: runtime.now_ms() + 3_600_000)
     repository = find_repository(str(workspace.directory / "restored"), {})

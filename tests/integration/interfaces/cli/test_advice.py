@@ -196,6 +196,7 @@ def test_help_is_not_mistaken_for_success(project: Workspace, command: str, stat
 
 def test_doctor_leads_to_a_prefix_that_the_host_accepts(project: Workspace) -> None:
     prepare(project, f"{HUB}; git remote add origin ../hub.git; {TASK}")
+    project.choose_origin()
     hook = project.directory / "hub.git/hooks/update"
     hook.write_text('#!/bin/sh\ncase "$1" in refs/heads/TEAM/*) ;; *) exit 1;; esac\n')
     hook.chmod(0o755)

@@ -347,7 +347,7 @@ def test_missing_lfs_object_is_reported_before_any_change(workspace: Workspace) 
     host = workspace.directory / "host.git"
     workspace.git("init", "-q", "--bare", str(host))
     workspace.git("remote", "set-url", "origin", str(host))
-    (entry,) = workspace.json("sync", "--unpushed")["spaces"]
+    (entry,) = workspace.json("sync", "origin", "--unpushed")["spaces"]
     assert entry["large"] is None
     assert (host / "lfs/objects" / name[:2] / name[2:4] / name).exists()
     shutil.rmtree(host / "lfs")

@@ -21,8 +21,8 @@ def other_clone(workspace: Workspace) -> Path:
     workspace.git("remote", "add", "origin", str(hub))
     workspace.git("push", "-q", "origin", "main")
     workspace.git("clone", "-q", str(hub), str(other))
-    workspace.json("init")
-    workspace.json("init", cwd=other)
+    workspace.json("init", "--remote", "origin")
+    workspace.json("init", "--remote", "origin", cwd=other)
     workspace.json("ledger", "init")
     for title in TITLES:
         workspace.json("task", "add", title)

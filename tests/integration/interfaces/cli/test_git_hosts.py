@@ -34,7 +34,7 @@ def hub(workspace: Workspace) -> Path:
     workspace.git("remote", "add", "origin", str(path))
     workspace.git("push", "-q", "-u", "origin", "main")
     workspace.git("remote", "set-head", "origin", "main")
-    workspace.json("init")
+    workspace.json("init", "--remote", "origin")
     return path
 
 
@@ -47,7 +47,7 @@ def install_hook(hub: Path, script: str) -> None:
 
 def clone_device(workspace: Workspace, hub: Path) -> Path:
     workspace.git("clone", "-q", str(hub), str(workspace.directory / "second"))
-    workspace.json("init", cwd=workspace.directory / "second")
+    workspace.json("init", "--remote", "origin", cwd=workspace.directory / "second")
     return workspace.directory / "second"
 
 
@@ -198,6 +198,7 @@ def test_pull_request_branch_is_updated_at_the_push_url(workspace: Workspace, hu
     fork = workspace.directory / "fork.git"
     workspace.git("clone", "-q", "--bare", str(hub), str(fork))
     workspace.git("config", f"url.{fork}.pushInsteadOf", str(hub))
+    workspace.choose_origin()
     for path in ("one.txt", "two.txt"):
         run_worker(workspace, {path: "text"})
         commit = workspace.json("land", "--as", "feature")["commit"]

@@ -15,6 +15,7 @@ from waggle.base.git.transport import Transport
 from waggle.base.utils.text import format_epoch_ms, format_local_time
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal.wakeup import hold_daemon_lock
+from waggle.core.log.remote_choice import choose_remotes
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.sync.git_sync import GitSync
@@ -39,6 +40,7 @@ def context(world: World, space: LocalSpace) -> Iterator[Context]:
 def add_remote(world: World, space: LocalSpace) -> Remote:
     location = world.create_repository("there", "--bare").common_dir
     space.objects.git.run_text("remote", "add", "hub", location)
+    choose_remotes(space, ["hub"], ".")
     return Remote(name="hub", location=location, cache_key="hub", prefix="refs/waggle")
 
 
@@ -53,6 +55,7 @@ def test_every_view_ends_with_the_last_sync(workspace: Workspace) -> None:
     hub = str(workspace.directory / "hub.git")
     workspace.git("init", "-q", "--bare", hub)
     workspace.git("remote", "add", "origin", hub)
+    workspace.choose_origin()
     (line,) = list_last_lines()
     assert "has not synced yet" in line
     workspace.waggle("sync")

@@ -73,7 +73,7 @@ def test_device_without_entries_shows_its_full_id(workspace: Workspace, tmp_path
     (own,) = workspace.json("members")["members"]
     assert own["id"] in workspace.waggle("members").out
     workspace.git("clone", "-q", str(workspace.repo_root), str(tmp_path / "other"))
-    workspace.json("init", cwd=tmp_path / "other")
+    workspace.json("init", "--remote", "origin", cwd=tmp_path / "other")
     arguments = ("members", "trust")
     status, error = workspace.expect_error(
         *arguments, own["id"][:8], "--reason", "x", cwd=tmp_path / "other"

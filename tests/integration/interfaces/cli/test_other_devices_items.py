@@ -24,8 +24,8 @@ def second(workspace):
     workspace.git("remote", "add", "origin", str(workspace.directory / "hub.git"))
     git(workspace.directory, "clone", "-q", "hub.git", "second")
     clone = workspace.directory / "second"
-    workspace.json("init")
-    device = workspace.json("init", cwd=clone)["replica"]
+    workspace.json("init", "--remote", "origin")
+    device = workspace.json("init", "--remote", "origin", cwd=clone)["replica"]
     workspace.json("members", "trust", device, "--reason", "mine")
     workspace.json("task", "add", "Fix the sum", cwd=clone)
     workspace.json("sync", cwd=clone)

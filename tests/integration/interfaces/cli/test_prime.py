@@ -15,6 +15,7 @@ from tests.support.sync.remotes import make_remote, sync
 from waggle.agents.records.runs import Checkpoint
 from waggle.base.utils.text import escape_invisible, quote_untrusted
 from waggle.core.log.format.entry import Agent, Body
+from waggle.core.log.remote_choice import choose_remotes
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.claims import TaskClaim
 from waggle.core.state.facts import FactAssert
@@ -182,6 +183,7 @@ def test_next_steps_repeat_the_as_option(world: World, space: LocalSpace) -> Non
 def test_new_clone_is_advised_to_sync_first(world: World, space: LocalSpace) -> None:
     """Otherwise an agent would conclude that there is nothing to do."""
     space.objects.git.run_text("remote", "add", "origin", "../another")
+    choose_remotes(space, ["origin"], ".")
     assert run_prime(world, space).next == ["waggle sync", "waggle join"]
     append_entry(space, Join(lease=600))
     assert run_prime(world, space).next == ["waggle task add TITLE"], (

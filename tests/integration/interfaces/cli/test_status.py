@@ -19,6 +19,7 @@ from waggle.base.actions import Reason
 from waggle.base.git.remote import Remote
 from waggle.base.git.transport import Transport
 from waggle.core.log.format.entry import Agent, Body
+from waggle.core.log.remote_choice import choose_remotes
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.claims import TaskClaim
 from waggle.core.state.facts import FactAssert
@@ -250,6 +251,8 @@ def test_missing_copies_are_mentioned_only_if_there_is_a_remote(workspace: Works
     workspace.waggle("task", "add", "Fix it")
     assert "remote" not in workspace.waggle("status").out
     workspace.git("remote", "add", "origin", str(workspace.directory / "hub.git"))
+    assert "remote" not in workspace.waggle("status").out
+    workspace.choose_origin()
     text = workspace.waggle("status").out
     (missing,) = (line for line in text.splitlines() if "not on your remote yet" in line)
     assert "`waggle sync`" in missing
@@ -261,7 +264,7 @@ def test_removed_remote_is_no_longer_shown(workspace: Workspace, tmp_path: Path)
     hub = str(tmp_path / "elsewhere.git")
     workspace.git("init", "-q", "--bare", hub)
     workspace.git("remote", "add", "backup", hub)
-    workspace.waggle("init")
+    workspace.waggle("init", "--remote", "backup")
     workspace.waggle("task", "add", "Fix it")
     workspace.waggle("sync")
     text = workspace.waggle("status", "--verbose").out
@@ -315,6 +318,7 @@ def test_remote_that_is_no_longer_synced_is_forgotten() -> None:
 def test_remotes_are_shown_as_of_last_sync(world: World, space: LocalSpace) -> None:
     hub_dir = world.create_repository("there", "--bare").common_dir
     space.objects.git.run_text("remote", "add", "hub", hub_dir)
+    choose_remotes(space, ["hub"], ".")
     hub = Remote(name="hub", location=hub_dir, cache_key="hub", prefix="refs/waggle")
     exchange = GitSync(space, Transport(space.repository.common_dir, os.environ, 60))
     append_entry(space, TaskAdd(title="one"))

@@ -16,9 +16,9 @@ def clone(workspace: Workspace, tmp_path: Path) -> Path:
     git(tmp_path, "init", "-q", "--bare", "hub.git")
     workspace.git("remote", "add", "origin", str(tmp_path / "hub.git"))
     workspace.git("push", "-q", "origin", "main")
-    workspace.json("init")
+    workspace.json("init", "--remote", "origin")
     git(tmp_path, "clone", "-q", str(tmp_path / "hub.git"), "second")
-    workspace.json("init", cwd=tmp_path / "second")
+    workspace.json("init", "--remote", "origin", cwd=tmp_path / "second")
     return tmp_path / "second"
 
 
@@ -78,6 +78,7 @@ def test_clones_that_push_to_a_fork_see_each_other(workspace: Workspace, clone: 
     for work_tree in (workspace.repo_root, clone):
         git(work_tree, "remote", "set-url", "origin", "../hub.git")
         git(work_tree, "remote", "set-url", "--push", "origin", "../fork.git")
+        workspace.choose_origin(work_tree)
         workspace.json("task", "add", work_tree.name, cwd=work_tree)
     for work_tree in (workspace.repo_root, clone, workspace.repo_root):
         (item,) = workspace.json("sync", cwd=work_tree)["spaces"]

@@ -191,7 +191,7 @@ def test_a_race_of_another_device_is_settled_by_its_first_action(workspace, caus
     workspace.json("sync")
     git(workspace.directory, "clone", "-q", "hub.git", "second")
     second = workspace.directory / "second"
-    workspace.json("init", cwd=second)
+    workspace.json("init", "--remote", "origin", cwd=second)
     workspace.json("sync", cwd=second)
     workspace.json("members", "trust", ours["replica"], "--reason", "colleague", cwd=second)
     if command == "approve":

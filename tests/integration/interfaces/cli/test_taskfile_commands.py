@@ -234,12 +234,12 @@ def test_import_cannot_release_claim_of_another_device(
 ) -> None:
     git(tmp_path, "init", "-q", "--bare", "hub.git")
     workspace.git("remote", "add", "origin", str(tmp_path / "hub.git"))
-    workspace.json("init")
+    workspace.json("init", "--remote", "origin")
     task = workspace.json("task", "add", "shared")["task"]["id"]
     workspace.json("sync")
     git(tmp_path, "clone", "-q", str(tmp_path / "hub.git"), "second")
     other_clone = tmp_path / "second"
-    workspace.json("init", cwd=other_clone)
+    workspace.json("init", "--remote", "origin", cwd=other_clone)
     workspace.json("sync", cwd=other_clone)
     workspace.json("task", "take", task, "--as", "eve", cwd=other_clone)
     workspace.json("sync", cwd=other_clone)

@@ -378,7 +378,7 @@ def clones(task_store: Workspace) -> tuple[Path, Path]:
     task_store.git("clone", "-q", "--bare", str(task_store.repo_root), str(bare))
     task_store.git("remote", "add", "origin", str(bare))
     task_store.git("clone", "-q", str(bare), str(other))
-    task_store.json("init", cwd=other)
+    task_store.choose_origin(task_store.repo_root, other)
     return task_store.repo_root, other
 
 

@@ -22,8 +22,8 @@ def clone(workspace: Workspace, tmp_path: Path) -> Path:
     workspace.git("remote", "add", "origin", str(tmp_path / "hub.git"))
     workspace.git("push", "-q", "-u", "origin", "main")
     git(tmp_path, "clone", "-q", "-b", "main", "hub.git", "second")
-    workspace.json("init")
-    workspace.json("init", cwd=tmp_path / "second")
+    workspace.json("init", "--remote", "origin")
+    workspace.json("init", "--remote", "origin", cwd=tmp_path / "second")
     workspace.commit({"private.txt": PRIVATE})
     publish(workspace, FIX)
     return tmp_path / "second"

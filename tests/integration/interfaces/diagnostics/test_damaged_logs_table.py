@@ -37,7 +37,7 @@ class Setup:
     def clone_and_write(self, *options: str) -> None:
         """Clone the hub, and write two entries that each have a segment on the remote."""
         git(self.directory, "clone", "-q", *options, str(self.hub), str(self.user.directory))
-        self.user.json("init")
+        self.user.json("init", "--remote", "origin")
         for title in self.titles:
             self.user.json("task", "add", title)
             self.user.json("sync")
@@ -178,7 +178,7 @@ def test_damage_is_diagnosed_and_repaired(
     assert not [item for item in run_doctor(setup.user) if diagnosis in item["what"]]
     fresh = User(world.directory / "fresh", monkeypatch, capfd)
     git(world.directory, "clone", "-q", str(setup.hub), str(fresh.directory))
-    fresh.json("init")
+    fresh.json("init", "--remote", "origin")
     fresh.sync()
     assert set(fresh.list_titles()) == set(setup.titles)
 

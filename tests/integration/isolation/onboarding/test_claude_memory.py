@@ -25,6 +25,7 @@ def memories(clones: list[Path], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setenv("CLAUDE_CONFIG_DIR", str(tmp_path / "settings"))
     for clone in clones:
         git(clone, "remote", "add", "origin", "../hub")
+        run_json(clone, "init", "--remote", "origin")
     memory_dirs = [
         Path(get_default_memory_dir(str(clone), {"CLAUDE_CONFIG_DIR": str(tmp_path / "settings")}))
         for clone in clones

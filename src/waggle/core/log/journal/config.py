@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import LOG_REF_PREFIX
+from waggle.base.git.table_dirs import is_table_name
 from waggle.base.utils import local_files
 from waggle.base.utils.clock import CONTENT_BYTES_HARD_MAX, CONTENT_BYTES_MAX
 from waggle.base.utils.files import decode_text, read_file, write_private_file
@@ -23,9 +24,20 @@ from waggle.base.utils.parsing import (
     prepare_type,
     read_limited,
 )
+from waggle.core.log.journal.identity import is_race_agent
+from waggle.core.log.journal.journal import Journal
 
 CONFIG_BYTES_MAX = 256 * 1024
 """The maximum size of a settings file in the store."""
+REMOTE_VARIABLE = "WAGGLE_REMOTE"
+"""The variable that chooses the log's remote for one process, in place of `remotes`."""
+REMOTES_ARE_EXPLICIT = "remotes are explicit"
+"""The journal's note that an empty `remotes` means no remote, as in every store after 0.38.1.
+
+It is not in the file, because people replace that with one of their own.
+"""
+LOCAL_ONLY = "local_only"
+"""A setting of versions up to 0.38.1; see remote_upgrade.py."""
 # Compiled only when needed: every command imports this module, and few stores use these settings.
 _PUBLIC_KEY_PATTERN = r"(ssh-ed25519 [A-Za-z0-9+/]{68})(?:\s|$)"
 _REF_PREFIX_PATTERN = r"refs(/[A-Za-z0-9_][A-Za-z0-9_-]*)+"
@@ -39,9 +51,9 @@ class Config(Struct, frozen=True, kw_only=True):
     content_bytes_max: int = CONTENT_BYTES_MAX
     """The maximum size of a file in a candidate."""
     remotes: tuple[str, ...] = ()
-    """The names or URLs of the git remotes that `waggle sync` uses. The default is `origin`."""
-    local_only: bool = False
-    """Whether the log and checkpoints stay on this machine, whatever remotes there are."""
+    """The names or URLs of the git remotes that a person has chosen for the log."""
+    remote_urls: Mapping[str, tuple[str, ...]] = {}
+    """The URLs that each named remote had when it was chosen, without credentials."""
     sync_after_write: bool = False
     """Whether a command by which a person adds or decides something then syncs once."""
     spaces: tuple[str, ...] = ()
@@ -76,6 +88,18 @@ def parse_operator_key(text: str) -> str:
     if not match:
         raise ValueError(f"{text!r} is not a public key of the form `ssh-ed25519 AAAA...`")
     return match[1]
+
+
+def is_upgraded(settings: Config, journal: Journal) -> bool:
+    """Return whether `settings` say where the log goes, and do not rely on an earlier default."""
+    return LOCAL_ONLY not in settings.unknown and bool(journal.get_meta(REMOTES_ARE_EXPLICIT))
+
+
+def get_remote_variable(environ: Mapping[str, str], space_name: str) -> str:
+    """Return the remote in WAGGLE_REMOTE, or "". It applies neither to agents nor to tables."""
+    if is_race_agent(environ) or is_table_name(space_name):
+        return ""
+    return environ.get(REMOTE_VARIABLE, "").strip()
 
 
 def load_config(store_dir: str) -> Config:
@@ -195,7 +219,8 @@ def update_config(store_dir: str, **changes: Any) -> None:  # noqa: ANN401 - set
     path = local_files.CONFIG.get_path(store_dir)
     if not os.path.exists(path):
         save_config(store_dir, msgspec.structs.replace(Config(), **changes))
-        return
+        if "remote_urls" not in changes:  # the one setting that a new file lacks
+            return
     import tomlkit
 
     document = tomlkit.parse(decode_text(read_file(path)))
@@ -204,11 +229,37 @@ def update_config(store_dir: str, **changes: Any) -> None:  # noqa: ANN401 - set
     except ValueError as error:
         raise WaggleError("invalid", str(error), "Use a different value.") from error
     for name, value in changes.items():
-        if isinstance(value, dict):
+        if name == "remote_urls":  # as a table, it would swallow settings that are appended
+            document[name] = tomlkit.inline_table()
+            document[name].update({remote: list(urls) for remote, urls in value.items()})
+        elif isinstance(value, dict):
             document[name] = value
         else:
             document[name] = list(value)
     write_private_file(path, tomlkit.dumps(document))
+
+
+def remove_local_only(store_dir: str) -> bool:
+    """Remove `local_only` from the file, and return whether it was on.
+
+    If it was, the settings that it switched off become comments, so that they stay off.
+    """
+    import tomlkit
+
+    path = local_files.CONFIG.get_path(store_dir)
+    document = tomlkit.parse(decode_text(read_file(path)))
+    settings = document.unwrap()
+    was_on = settings.get(LOCAL_ONLY, False) is not False
+    document.pop(LOCAL_ONLY, None)
+    disabled = {name: settings[name] for name in ("remotes", "live") if settings.get(name)}
+    comments = ""
+    if was_on and disabled:
+        document["remotes"] = []
+        document.pop("live", None)
+        lines = ["`local_only` had switched these off:", *tomlkit.dumps(disabled).splitlines()]
+        comments = "".join(f"\n# {line}".rstrip(" ") for line in lines) + "\n"
+    write_private_file(path, tomlkit.dumps(document) + comments)
+    return was_on
 
 
 def save_config(store_dir: str, config: Config) -> None:
@@ -226,11 +277,8 @@ operators = {_format_toml_value(config.operators)}
 # The maximum size of a file in a candidate, in bytes.
 content_bytes_max = {config.content_bytes_max}
 
-# The names or URLs of the git remotes that `waggle sync` uses. Default: origin.
+# The names or URLs of the git remotes to which the log goes. With none, it stays on this device.
 remotes = {_format_toml_value(config.remotes)}
-
-# Uncomment this to keep the log and checkpoints on this machine, although there is a remote.
-# local_only = true
 
 # Uncomment this to sync after each command by which you add or decide something, so that your other
 # devices get it without `waggle sync`.

@@ -88,8 +88,7 @@ def _sync_once(context: Context) -> list[str]:
 
     The write is safe on this device, so a failure is only reported.
     """
-    from waggle.core.sync.first_push import announce_first_push  # these are slow to load
-    from waggle.interfaces.commands.device.sync import sync
+    from waggle.interfaces.commands.device.sync import sync  # slow to load
 
     notices: list[str] = []
 
@@ -103,8 +102,6 @@ def _sync_once(context: Context) -> list[str]:
     try:
         for synced in sync(context, timeout=SYNC_TIMEOUT_S).spaces:
             problems += [remote.trouble.text for remote in synced.report.remotes if remote.trouble]
-            for first_push in synced.begun:
-                announce_first_push(notices.append, first_push)
     except WaggleError as error:
         problems.append(error.message)
     if problems:

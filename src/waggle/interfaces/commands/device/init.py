@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Annotated
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.git.remote import find_remotes
+from waggle.base.git.remote_errors import redact_credentials
 from waggle.base.git.subprocess_git import Git
 from waggle.base.shared_types import DRAFT_ROUNDS_MAX
 from waggle.core.log.journal import config
@@ -16,6 +17,7 @@ from waggle.core.log.view.trust import format_trust_command
 from waggle.core.state import device_names
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.init_result import Initialised, format_init
+from waggle.interfaces.commands.device.remote_question import choose_remotes
 from waggle.interfaces.commands.device.store_setup import create_store
 from waggle.interfaces.commands.operation import operation, opt
 from waggle.interfaces.commands.sandbox_options import (
@@ -30,13 +32,6 @@ from waggle.interfaces.registry import is_package_present
 if TYPE_CHECKING:
     from waggle.isolation.onboarding.installer import EditPlan
 
-_PUSH_NOTES = (
-    (
-        "`waggle work`, `land`, `sync` and `up` push your prompts and the agents' finished and "
-        "unfinished work to the remote, where its readers can see them."
-    ),
-    "To keep them on this device, set `local_only = true` in .git/waggle/config.toml.",
-)
 _HOLD_RISK_PROPOSAL = (
     'To approve risky changes yourself, set `hold_risk = "high"` in .waggle.toml. A change then '
     "waits for you if the reviewer rates it as high risk or has not rated it."
@@ -55,7 +50,12 @@ class InitRequest(Struct, frozen=True, kw_only=True):
     """The options of `init`."""
 
     remote: Annotated[
-        tuple[str, ...], opt("a git remote, URL or path to sync with (repeatable)", "URL")
+        tuple[str, ...],
+        opt(
+            "send waggle's log, with your prompts and the agents' work, to this git remote, URL or "
+            "path from now on (repeatable)",
+            "URL",
+        ),
     ] = ()
     name: Annotated[
         str | None, opt('name this device for all members ("" removes the name)', "NAME")
@@ -174,8 +174,6 @@ def _set_up_device(context: Context, request: InitRequest) -> Initialised:
     remotes = _add_remotes(context, request.remote)
     name = _update_name(context, request.name, is_new=created)
     has_remote = bool(remotes) or "origin" in Git(repository.git_dir).list_remotes()
-    # The first push is announced too, but by then it is too late to change the setting.
-    will_push = created and has_remote
     result = Initialised(
         replica=owner.replica,
         name=name,
@@ -185,7 +183,7 @@ def _set_up_device(context: Context, request: InitRequest) -> Initialised:
         remotes=remotes,
         trust_command=format_trust_command(owner.replica) if has_remote else None,
         files=agent_plan.apply() if agent_plan else [],
-        notes=(*(agent_plan.notes if agent_plan else ()), *(_PUSH_NOTES if will_push else ())),
+        notes=agent_plan.notes if agent_plan else (),
     )
     if not is_package_present("workqueue"):
         return result
@@ -247,12 +245,9 @@ def _add_proposals(context: Context, result: Initialised) -> Initialised:
 
 def _add_remotes(context: Context, new_remotes: tuple[str, ...]) -> tuple[str, ...]:
     """Add remotes to the settings, and return all configured remotes."""
-    store_dir = context.repository.store_dir
-    settings = config.load_config(store_dir)
-    if not new_remotes:
-        return settings.remotes
-    resolved = find_remotes(context.space.objects.git, new_remotes, settings.prefix, context.cwd)
-    names = (remote.location for remote in resolved if remote.name in new_remotes)
-    combined = tuple(dict.fromkeys((*settings.remotes, *names)))
-    config.update_config(store_dir, remotes=combined)
-    return combined
+    if new_remotes:
+        choose_remotes(context, new_remotes)
+    remotes = config.load_config(context.repository.store_dir).remotes
+    with suppress(WaggleError):  # setting up must also work with a damaged store
+        remotes = context.space.read_sync_settings().remotes
+    return tuple(map(redact_credentials, remotes))

@@ -41,7 +41,7 @@ class Initialised(Model, frozen=True, kw_only=True):
     operator: str | None = None
     """The operator's public key, if there is one."""
     remotes: tuple[str, ...] = ()
-    """The remotes that `waggle sync` uses; empty means git's `origin`."""
+    """The remotes that were chosen for the log. With none, it stays on this device."""
     files: list[Change]
     """The changes made to agent configuration files. One outside the working tree is absolute."""
     notes: tuple[str, ...]

@@ -26,7 +26,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.decision_log import may_have_crossed
 from waggle.core.state.tasks import read_question_states
 from waggle.core.sync.auto_archive import archive_when_due
-from waggle.core.sync.first_push import FirstPush, announce_first_push, describe_first_push
+from waggle.core.sync.first_push import FirstPush
 from waggle.core.sync.git_sync import Exchanged, GitSync, Report
 from waggle.core.sync.reachability import drop_unreachable_remotes
 from waggle.core.sync.send_check import get_hidden_replicas
@@ -36,6 +36,10 @@ from waggle.core.votes.candidates import has_worker_candidates
 from waggle.core.votes.question_records import has_counted_choices
 from waggle.core.votes.rulings import has_past_decisions
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.device.remote_question import (
+    require_log_remotes,
+    resolve_named_remotes,
+)
 from waggle.interfaces.commands.device.skip_refused import (
     Skipped,
     format_skipped,
@@ -59,7 +63,7 @@ FINDING_CHARS_MAX = 2000
 """Longer than any explanation of waggle's, so that only what a finding quotes can be cut."""
 RemotesArg = Annotated[
     tuple[str, ...],
-    arg("[REMOTE]...", "git remotes or URLs (default: the configured remotes, or origin)"),
+    arg("[REMOTE]...", "git remotes or URLs (default: those that were chosen for the log)"),
 ]
 TimeoutOpt = Annotated[float, opt("seconds to wait for an unresponsive remote", "S", minimum=1)]
 
@@ -145,7 +149,9 @@ def sync(
     Each device records its tasks, candidates and decisions in a log. This command sends this
     device's log, fetches those of other devices, and forwards any that a remote lacks.
 
-    It is safe to repeat.
+    The log has no remote until you choose one. If it has none, the REMOTE that you name becomes
+    its remote; without a name, waggle asks in a terminal, and refuses in a script. If it has one,
+    REMOTE is used only this time. It is safe to repeat this command.
     """
     if send and skip_refused:
         raise WaggleError(
@@ -153,7 +159,10 @@ def sync(
             "nothing was sent, because --skip-refused needs a full sync",
             "Run `waggle sync --skip-refused` without --send.",
         )
-    reachable = context.space.resolve_remotes(remotes, context.cwd)
+    if remotes:
+        reachable = resolve_named_remotes(context, remotes, timeout)
+    else:
+        reachable = require_log_remotes(context)
     sync_shared_files(context, wait_until_stable=True)
     known = {} if send else _describe_crossed_decisions(context)
     results = _sync_all_spaces(context, reachable, timeout, unpushed=unpushed, send=send)
@@ -256,13 +265,8 @@ def _sync_space(
     transport = Transport(context.repository.common_dir, context.environ, timeout_s)
     context.register_stop(transport.cancel)
     first_pushes: list[FirstPush] = []
-
-    def report_first_push(first_push: FirstPush) -> None:
-        first_pushes.append(first_push)
-        announce_first_push(partial(context.emit, "remote"), first_push)
-
     hidden = get_hidden_replicas(space, send_only=send)
-    exchange = GitSync(space, transport, hidden=hidden, on_first_push=report_first_push)
+    exchange = GitSync(space, transport, hidden=hidden, on_first_push=first_pushes.append)
 
     def report_exchange(exchanged: Exchanged) -> None:
         received = format_count(sum(exchanged.received.values()), "new entry")
@@ -326,7 +330,6 @@ def _format_space_sync_report(result: SpaceSynced) -> Iterator[str]:
         f"Committed {format_count(report.sealed, 'new entry')} to this device's log, which now "
         f"has {format_count(report.head, 'entry')}."
     )
-    yield from (line for push in result.begun for line in describe_first_push(push))
     for exchanged in report.remotes:
         yield from _format_remote_sync_report(exchanged, report)
     for replica, count in result.held_back.items():

@@ -25,6 +25,7 @@ from waggle.forge.setup import (
     write_forge_table,
 )
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.device.remote_question import require_log_remotes
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.operation import operation, opt
 from waggle.isolation.catalog.forges import ForgeKind
@@ -121,7 +122,8 @@ def forge_init(
 
     This detects the forge from the git remote, checks your token, creates waggle's labels and
     writes [forge] to .waggle.toml. The token comes from WAGGLE_FORGE_TOKEN, the forge's usual
-    variables, `gh` or `glab`, and is never stored.
+    variables, `gh` or `glab`, and is never stored. Working with a forge needs a remote for waggle's
+    log. If none was chosen, this asks for one in a terminal, and refuses in a script.
 
     Running it again keeps the existing settings, and updates the name of a repository that was
     renamed.
@@ -141,9 +143,10 @@ def forge_init(
     settings = follow_rename(settings, access.repository)
     updated = file.content if settings == existing else write_forge_table(file.content, settings)
     policy.parse_policy(updated)  # the table may have made the file too large
+    ensure_store(context)
+    require_log_remotes(context)
     with closing(open_forge_driver(context.checkout, context.runtime, settings)) as driver:
         created_labels = create_missing_labels(driver, settings)
-    ensure_store(context)
     is_written = file.write(updated)
     return ForgeInitialized(
         kind=settings.kind,

@@ -3,15 +3,22 @@
 from __future__ import annotations
 
 from waggle.base.errors import WaggleError
+from waggle.base.git.remote import find_project_remote
+from waggle.base.git.transport import Transport
 from waggle.base.utils.text import shorten_id
+from waggle.core.log import remote_choice
 from waggle.core.log.format.invitations import Invitation
 from waggle.core.log.journal import config, invitation_secret
 from waggle.core.log.journal.invitation_secret import FILE_VARIABLE, SECRET_VARIABLE
+from waggle.core.log.space import LocalSpace
 from waggle.core.log.store_creation import initialize_store
 from waggle.core.membership import enrollment
+from waggle.core.sync.git_sync import GitSync
+from waggle.core.sync.last_sync import has_remote
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
+from waggle.workqueue.workers.background_sync import TIMEOUT_S
 
 
 def enroll_or_ensure_store(context: Context) -> None:
@@ -54,12 +61,38 @@ def _adopt_operator(context: Context, invitation: Invitation) -> None:
     initialize_store(context.repository, context.runtime, (invitation.statement.operator,))
     context.reopen_space()
     try:
-        sync = build_background_sync(context)
-        sync.sync_and_get_next_delay()
-        is_synced = not any(sync.remote_errors.values())
+        remote = _find_remote_to_choose(context.space)
+        is_synced = _fetch_logs(context, remote) if remote else _sync_logs(context)
         enrollment.require_in_logs(context.space, invitation, is_synced=is_synced)
         enrollment.require_no_own_tasks(context.space)
+        if remote:
+            remote_choice.choose_remotes(context.space, [remote], context.cwd)
     except WaggleError:
         config.update_config(store_dir, operators=operators)
         context.reopen_space()
         raise
+
+
+def _find_remote_to_choose(space: LocalSpace) -> str | None:
+    """Return the git remote that an invitation chooses for the log, unless the log has one."""
+    return None if has_remote(space) else find_project_remote(space.objects.git.list_remotes())
+
+
+def _fetch_logs(context: Context, name: str) -> bool:
+    """Fetch without sending, since the invitation may be another project's. Return if it worked."""
+    space = context.space
+    transport = Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
+    context.register_stop(transport.cancel)
+    exchange = GitSync(space, transport, hidden=space.get_distrusted_replicas())
+    report = exchange.receive(space.resolve_remotes([name], context.cwd))
+    for item in report.remotes:
+        if item.trouble:
+            context.emit("remote", f"waggle could not sync with {name}: {item.trouble.text}")
+    return not any(item.trouble for item in report.remotes)
+
+
+def _sync_logs(context: Context) -> bool:
+    """Sync with the log's remotes, and return whether that worked."""
+    sync = build_background_sync(context)
+    sync.sync_and_get_next_delay()
+    return not any(sync.remote_errors.values())

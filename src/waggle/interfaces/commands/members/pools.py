@@ -19,6 +19,7 @@ from waggle.core.membership.invitations import (
     sign_trust_in_own_device,
 )
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.device.remote_question import require_remote_for_other_devices
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.operation import arg, operation, opt
 
@@ -72,11 +73,13 @@ def members_invite(
     names, and run `waggle work` in a clone. waggle then trusts that worker to claim tasks, publish
     candidates, vote and run tests. The worker cannot add tasks, approve, trust or invite.
 
-    The secret is shown only once. This command also syncs.
+    The secret is shown only once. This command also syncs. If no remote was chosen for the
+    log, it asks for one in a terminal, and refuses in a script.
     """
     _validate_pool_name(pool)
     lifetime_ms = _parse_lifetime(expires)
     key, space = context.load_operator_key(), context.space
+    require_remote_for_other_devices(context)
     _sync(context)  # an earlier revocation of the pool must not cover the new invitation
     invitation = create_invitation(space, key, pool, lifetime_ms)
     context.append(invitation.statement, *sign_trust_in_own_device(space, key))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Annotated
 
 from msgspec.structs import replace
@@ -530,6 +531,8 @@ def members_trust(
     waggle then uses the work that those devices record. This applies here, and on every device
     that accepts your decisions, for example because it trusts this one with --operator.
     `waggle init` prints a device's full id, which works before anything has been synced.
+
+    If no remote was chosen for the log, this asks for one in a terminal, and refuses in a script.
     """
     if not (reason or operator_):
         raise WaggleError(
@@ -537,6 +540,10 @@ def members_trust(
             "nothing was recorded, because trusting a device requires a reason",
             "Add --reason TEXT. Other members can read it.",
         )
+    from waggle.interfaces.commands.device import remote_question  # slow to load
+
+    with suppress(remote_question.RemoteDeclinedError):  # the devices can still sync in other ways
+        remote_question.require_remote_for_other_devices(context)
     return _record_trust_decision(
         context, Trust, [replica, *others], reason, include_operator=operator_
     )

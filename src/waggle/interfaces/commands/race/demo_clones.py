@@ -54,8 +54,10 @@ class _Terminal:
         with self.open_context() as context:
             return call_command(context, name, **arguments)
 
-    def set_remote(self, url: str) -> None:
-        run_git(self.clone.path, self.demo.environ, "remote", "set-url", "origin", url)
+    def set_online(self, *, is_online: bool) -> None:
+        """Let git reach the remote, or make every connection to it fail."""
+        policy = "always" if is_online else "never"
+        run_git(self.clone.path, self.demo.environ, "config", "protocol.file.allow", policy)
 
     def read_view(self, question: str) -> CloneView:
         with self.open_context() as context:
@@ -73,12 +75,12 @@ def run_three_clones(demo: Context) -> ClonesResult:
     question = desktop.call("task add", title=QUESTION, answer=True, attempts=2).task.id
     laptop.call("sync")
     demo.emit("demo", "      The laptop goes offline. The others answer, and a judge votes.")
-    laptop.set_remote("../unreachable.git")
+    laptop.set_online(is_online=False)
     desktop.call("work", agent=("by-size",))
     server.call("work", agent=("by-tests",), reviewer="checker")
     demo.emit("demo", "      The laptop answers too, and then reconnects.")
     laptop.call("work", agent=("by-branches",))
-    laptop.set_remote("../origin.git")
+    laptop.set_online(is_online=True)
     laptop.call("sync")
 
     demo.emit("demo", "      The desktop and the server both try to deploy.")
@@ -97,7 +99,7 @@ def run_three_clones(demo: Context) -> ClonesResult:
 
 def _connect_clones(terminals: Sequence[_Terminal]) -> None:
     """Set up waggle in each clone, and have it trust the others."""
-    devices = {terminal.name: terminal.call("init").replica for terminal in terminals}
+    devices = {item.name: item.call("init", remote=("origin",)).replica for item in terminals}
     for terminal in terminals:
         first, *others = (device for name, device in devices.items() if name != terminal.name)
         terminal.call("members trust", replica=first, others=tuple(others), operator=True)

@@ -51,8 +51,7 @@ def exchange_table(context: Context, remotes: Collection[Remote]) -> None:
     transport = Transport(context.repository.common_dir, context.environ, TIMEOUT_S)
     context.register_stop(transport.cancel)
     hidden = get_hidden_replicas(space, send_only=False)
-    # The usual notice is about the project's log, and how to keep that local.
-    exchange = GitSync(space, transport, hidden=hidden, on_first_push=lambda _push: None)
+    exchange = GitSync(space, transport, hidden=hidden)
     report = exchange.sync(list(remotes), lambda _exchanged: None)
     for exchanged in report.remotes:
         if trouble := exchanged.trouble:

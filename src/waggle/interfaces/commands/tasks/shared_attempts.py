@@ -44,10 +44,11 @@ def send_log(context: Context, done: str) -> None:
     """Send this device's log if it trusts others. A warning starts with the sentence `done`."""
     if not _trusts_other_devices(context):
         return
-    from waggle.core.sync.upkeep import upload_content  # slow to load
+    from waggle.core.sync.catch_up import resolve_log_remotes  # these are slow to load
+    from waggle.core.sync.upkeep import upload_content
 
-    remotes = context.space.list_log_remotes()
     try:
+        remotes = resolve_log_remotes(context.space)
         upload_content(context.space, remotes, TIMEOUT_S)  # before the log points to it
         report = _prepare_sync(context).send(remotes)
         reasons = [remote.trouble.text for remote in report.remotes if remote.trouble]
@@ -72,9 +73,11 @@ def fetch_logs(context: Context) -> list[str]:
     """Fetch the logs if this device trusts others, and return what went wrong."""
     if not _trusts_other_devices(context):
         return []
+    from waggle.core.sync.catch_up import resolve_log_remotes  # slow to load
+
     try:
         with context.space.snapshots.suspend():
-            report = _prepare_sync(context).receive(context.space.list_log_remotes())
+            report = _prepare_sync(context).receive(resolve_log_remotes(context.space))
     except WaggleError as error:
         if error.code == "interrupted":
             raise

@@ -230,8 +230,8 @@ def work(context: Context, request: WorkRequest) -> QueueRunResult:
 
     This starts a worker. The workers on all devices share the tasks, and merge the changes that
     pass into one tested branch, `waggle/next` (the merge queue). To update your own branch to it,
-    run `waggle land`. If the repository has a remote, the worker builds on the remote's branch,
-    and syncs waggle's log with that remote.
+    run `waggle land`. If the repository has a remote, the worker builds on the remote's branch.
+    waggle's log stays on this device unless you have chosen a remote for it.
 
     When no other task is left, an idle agent also attempts a task that another agent is working
     on, and the first change that passes is accepted. --no-join turns that off.
