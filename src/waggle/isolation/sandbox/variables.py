@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 
 from waggle.base.secretscan.local_values import HEADERS_SUFFIX
+from waggle.core.log.journal.config import REMOTE_VARIABLE
 from waggle.isolation.catalog.tools import TOOLS
 from waggle.isolation.sandbox import redaction
 
@@ -46,6 +47,8 @@ def filter_variables(
     filtered = {}
     for name, value in environ.items():
         if name.startswith("GIT_") and not _GIT_TRANSPORT_NAME.fullmatch(name):
+            continue
+        if name == REMOTE_VARIABLE:  # it chooses for this waggle, and not for one in the sandbox
             continue
         if is_allowed(name) or (network and _PROXY_NAME.fullmatch(name)):
             filtered[name] = value
