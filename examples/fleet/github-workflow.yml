@@ -53,9 +53,10 @@ jobs:
           exec timeout --foreground --kill-after=45 120m
           "$RUNNER_TEMP/waggle/examples/fleet/worker.sh" --agent claude --max-tasks 3
       # The runner's disk is deleted after the job, so wait for a remote that was unavailable.
+      # A worker that could not join has no remote in its settings, and nothing to push.
       - name: Push the remaining results
         if: failure()
         working-directory: ${{ runner.temp }}/project
         env:
           WAGGLE_FORGE_TOKEN: ${{ secrets.WAGGLE_FORGE_TOKEN || github.token }}
-        run: timeout 15m sh -c 'until waggle sync --send; do test -d .git/waggle || exit; sleep 30; done'
+        run: timeout 15m sh -c 'until waggle sync --send; do grep -qs "^remotes = ..[^]]" .git/waggle/config.toml || exit; sleep 30; done'

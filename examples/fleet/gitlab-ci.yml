@@ -31,6 +31,7 @@ waggle:
     # `timeout` stops waggle before the job's limit, which would not give it 20 seconds.
     - timeout --foreground --kill-after=45 120m waggle-worker --agent claude --max-tasks 3 || status=$?
     # The runner's disk is deleted after the job, so wait for a remote that was unavailable.
+    # A worker that could not join has no remote in its settings, and nothing to push.
     - cd "$CLONE_DIR"
-    - timeout 15m sh -c 'until waggle sync --send; do test -d .git/waggle || exit; sleep 30; done'
+    - timeout 15m sh -c 'until waggle sync --send; do grep -qs "^remotes = ..[^]]" .git/waggle/config.toml || exit; sleep 30; done'
     - exit "$status"
