@@ -4,6 +4,7 @@ format          lines, hashes, segments and signatures, as pure values
 journal         this device's durable appends, its key and its settings
 storage         all devices' logs in git, verified before anything uses them
 view            the tables folded from the logs, which can be rebuilt at any time
+draft           an entry that is about to be appended
 space           one space of a store: append, commit and read
 remote_choice   where the log may go
 remote_upgrade  decides once whether an earlier version's store keeps its remote

@@ -9,7 +9,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from waggle.base.errors import WaggleError
 from waggle.base.git.remote import Remote, find_project_remote, find_remotes, normalize_url
@@ -19,7 +19,8 @@ from waggle.core.log.journal import config
 from waggle.core.log.journal.config import Config
 
 if TYPE_CHECKING:
-    from waggle.core.log.space import LocalSpace
+    from waggle.base.git.libgit2 import Objects
+    from waggle.base.git.locate import Repository
 
 WHAT_IS_SENT = (
     "Anyone who can read that remote can see your tasks and prompts, the files that you share, and "
@@ -28,18 +29,31 @@ WHAT_IS_SENT = (
 HOW_TO_STOP = "To keep the log on this device, set `remotes = []` in .git/waggle/config.toml."
 
 
-def resolve_remotes(space: LocalSpace, requested: Sequence[str], cwd: str) -> list[Remote]:
+class Store(Protocol):
+    """The part of a `LocalSpace` that its remotes depend on."""
+
+    repository: Repository
+    store_dir: str
+    remote_variable: str
+
+    @property
+    def objects(self) -> Objects: ...
+
+    def read_sync_settings(self) -> Config: ...
+
+
+def resolve_remotes(store: Store, requested: Sequence[str], cwd: str) -> list[Remote]:
     """Return the `requested` remotes, else the one in WAGGLE_REMOTE, else those in the settings.
 
     Raise `invalid` if a requested name is not a git remote, a URL or a path. Without a request,
     raise `environment` if none was chosen, and `not_allowed` if a chosen one now points elsewhere.
     """
-    git, settings = space.objects.git, space.read_sync_settings()
+    git, settings = store.objects.git, store.read_sync_settings()
     if requested:
         return find_remotes(git, requested, settings.prefix, cwd)
-    root = space.repository.work_tree or space.repository.common_dir
-    if space.remote_variable:
-        return find_remotes(git, [space.remote_variable], settings.prefix, root, must_exist=False)
+    root = store.repository.work_tree or store.repository.common_dir
+    if store.remote_variable:
+        return find_remotes(git, [store.remote_variable], settings.prefix, root, must_exist=False)
     configured = git.list_remotes()
     if not settings.remotes:
         raise make_no_remote_error(configured)
@@ -49,16 +63,16 @@ def resolve_remotes(space: LocalSpace, requested: Sequence[str], cwd: str) -> li
         raise _make_changed_error(changed, settings, configured)
     if any(name in configured and name not in settings.remote_urls for name in settings.remotes):
         with suppress(WaggleError):  # a name that was written by hand also works on a full disk
-            save_remotes(space, settings, settings.remotes)
+            save_remotes(store, settings, settings.remotes)
     return find_remotes(git, settings.remotes, settings.prefix, root, must_exist=False)
 
 
-def choose_remotes(space: LocalSpace, names: Sequence[str], cwd: str) -> tuple[str, ...]:
+def choose_remotes(store: Store, names: Sequence[str], cwd: str) -> tuple[str, ...]:
     """Store a person's choice of the git remotes, URLs or paths `names`; return all chosen ones.
 
     Earlier choices stay, except for remotes that were removed or now point elsewhere.
     """
-    git, settings = space.objects.git, space.read_sync_settings()
+    git, settings = store.objects.git, store.read_sync_settings()
     configured = git.list_remotes()
     chosen = [
         remote.name if remote.name in configured else remote.location
@@ -68,22 +82,22 @@ def choose_remotes(space: LocalSpace, names: Sequence[str], cwd: str) -> tuple[s
     changed = list_changed_remotes(settings, configured)
     kept = [name for name in settings.remotes if name in chosen or name not in changed]
     remotes = tuple(dict.fromkeys((*kept, *chosen)))
-    save_remotes(space, settings, remotes, renewed=chosen)
+    save_remotes(store, settings, remotes, renewed=chosen)
     return remotes
 
 
 def save_remotes(
-    space: LocalSpace, settings: Config, names: Sequence[str], renewed: Sequence[str] = ()
+    store: Store, settings: Config, names: Sequence[str], renewed: Sequence[str] = ()
 ) -> None:
     """Write `names` as the log's remotes, with the present URLs of new and `renewed` ones."""
-    configured = space.objects.git.list_remotes()
+    configured = store.objects.git.list_remotes()
     urls = {}
     for name in names:
         if name in settings.remote_urls and name not in renewed:
             urls[name] = settings.remote_urls[name]
         elif name in configured:
             urls[name] = list_urls(configured[name])
-    config.update_config(space.store_dir, remotes=names, remote_urls=urls)
+    config.update_config(store.store_dir, remotes=names, remote_urls=urls)
 
 
 def list_changed_remotes(settings: Config, configured: Mapping[str, RemoteUrls]) -> list[str]:

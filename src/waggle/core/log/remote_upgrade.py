@@ -7,7 +7,8 @@ set. A store keeps that remote only if it works with others through it.
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
+from contextlib import closing
+from typing import TYPE_CHECKING, Protocol
 
 from msgspec.structs import replace
 
@@ -20,14 +21,35 @@ from waggle.base.utils.ids import DEFAULT_SPACE
 from waggle.base.utils.parsing import parse_toml
 from waggle.core.log.journal import config
 from waggle.core.log.journal.config import Config
-from waggle.core.log.remote_choice import format_choose_command, save_remotes
+from waggle.core.log.remote_choice import Store, format_choose_command, save_remotes
 from waggle.core.log.view import pools, trust
 
 if TYPE_CHECKING:
-    from waggle.core.log.space import LocalSpace
+    import sqlite3
+    from collections.abc import Callable
+
+    from waggle.core.log.journal.journal import Journal
 
 
-def upgrade_remote_settings(space: LocalSpace, settings: Config) -> Config:
+class Space(Store, Protocol):
+    """The part of a `LocalSpace` that shows how it has used its remote."""
+
+    name: str
+    config: Config
+    journal: Journal
+    on_notice: Callable[[str], object] | None
+
+    @property
+    def is_enrolled(self) -> bool: ...
+
+    def refresh_view(self) -> sqlite3.Connection: ...
+
+    def open_sibling(self, name: str) -> Space: ...
+
+    def close(self) -> None: ...
+
+
+def upgrade_remote_settings(space: Space, settings: Config) -> Config:
     """Upgrade the store's `settings`, and return those that now apply."""
     try:
         _write_upgrade(space, settings)
@@ -39,7 +61,7 @@ def upgrade_remote_settings(space: LocalSpace, settings: Config) -> Config:
     return config.load_config(space.store_dir)
 
 
-def _write_upgrade(space: LocalSpace, settings: Config) -> None:
+def _write_upgrade(space: Space, settings: Config) -> None:
     """Write into the settings where the log goes, and tell the user if it no longer leaves."""
     notice = ""
     if config.LOCAL_ONLY in settings.unknown and config.remove_local_only(space.store_dir):
@@ -56,7 +78,7 @@ def _write_upgrade(space: LocalSpace, settings: Config) -> None:
         space.on_notice(notice)
 
 
-def _keep_or_drop_default_remote(space: LocalSpace, settings: Config) -> str:
+def _keep_or_drop_default_remote(space: Space, settings: Config) -> str:
     """Store the default remote if the store needs it. Return what the user must know, or ""."""
     git = space.objects.git
     name = find_project_remote(git.list_remotes())
@@ -86,13 +108,13 @@ def _keep_or_drop_default_remote(space: LocalSpace, settings: Config) -> str:
     )
 
 
-def list_space_names(space: LocalSpace) -> list[str]:
+def list_space_names(space: Space) -> list[str]:
     """Return the names of all spaces that the store of `space` writes or syncs."""
     names = (DEFAULT_SPACE, space.name, *space.journal.list_spaces(), *space.config.spaces)
     return list(dict.fromkeys(names))
 
 
-def has_synced(space: LocalSpace, remote: Remote, space_name: str) -> bool:
+def has_synced(space: Space, remote: Remote, space_name: str) -> bool:
     """Return whether the store has a record of syncing the space `space_name` with `remote`."""
     store_dir = space.store_dir
     statuses = local_files.REMOTE_STATUSES.load(store_dir, dict[str, object], space_name) or {}
@@ -103,7 +125,7 @@ def has_synced(space: LocalSpace, remote: Remote, space_name: str) -> bool:
     )
 
 
-def _has_ledger_or_lease(space: LocalSpace, remote: Remote, space_name: str) -> bool:
+def _has_ledger_or_lease(space: Space, remote: Remote, space_name: str) -> bool:
     """Return whether the space's ledger or its forge's lease is on `remote`, going by the copy."""
     refs = space.objects.refs
     if refs.get(format_private_ref("ledger", space_name, remote.cache_key, "forge")):
@@ -113,7 +135,7 @@ def _has_ledger_or_lease(space: LocalSpace, remote: Remote, space_name: str) -> 
     return refs.get(format_private_ref("ledger", space_name, remote.cache_key)) is not None
 
 
-def _has_forge(space: LocalSpace) -> bool:
+def _has_forge(space: Space) -> bool:
     """Return whether the project's settings in the working tree connect it to a forge."""
     path = os.path.join(space.repository.work_tree or space.store_dir, ".waggle.toml")
     try:
@@ -122,11 +144,11 @@ def _has_forge(space: LocalSpace) -> bool:
         return False
 
 
-def _works_with_others(space: LocalSpace, space_name: str) -> bool:
+def _works_with_others(space: Space, space_name: str) -> bool:
     """Return whether the space `space_name` has an invitation or a trusted device."""
     if space.config.trusted:
         return True
-    with type(space)(space.repository, space_name, space.registry, space.runtime) as sibling:
+    with closing(space.open_sibling(space_name)) as sibling:
         db = sibling.refresh_view()
         if sibling.is_enrolled or pools.list_invitations(db):
             return True

@@ -155,6 +155,12 @@ class SyncDaemon:
                 exchanges.start_requested_exchanges(datagrams)
 
             self._emit_event("open", f"device {replica[:12]}, project {self.config.project}")
+            if self._is_up and self.config.follows_choice and not self.config.remotes:
+                self._emit_event(
+                    "open",
+                    "No git remote was chosen for the log, so this daemon syncs only directly with "
+                    "others. To choose one, run `waggle init --remote REMOTE`, and restart it.",
+                )
             scheduler = GitSyncScheduler(
                 self.config, self.sessions, self.peer, executors, runner.wake, self.report
             )
@@ -364,7 +370,7 @@ def create_daemon(  # noqa: PLR0913 - the arguments are independent
             spaces=tuple(spaces),
             remotes=tuple(remotes),
             addresses=tuple(get_remote_url(space.objects.git, remote) for remote in remotes),
-            follows_choice=not remote_names,
+            follows_choice=not (remote_names or offline),
             timeout_s=timeout_s,
         )
         if unknown_keys := find_unknown_settings(config.live, LiveSettings):

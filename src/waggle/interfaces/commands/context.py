@@ -213,8 +213,7 @@ class Context:
         return child
 
     def _forget_space(self) -> None:
-        self._space = None
-        self._space_is_borrowed = False
+        self._space, self._space_is_borrowed = None, False
         self._holds = None
 
     @contextmanager

@@ -22,7 +22,8 @@ from waggle.base.utils.text import (
     format_truncated_list,
     sanitize_line,
 )
-from waggle.core.log.space import LocalSpace, build_draft_id
+from waggle.core.log.draft import build_draft_id
+from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import WorkPaths
 from waggle.isolation.worktree.commits import get_tree_id, to_display_path
 from waggle.testrunner.changes.judging_files import JudgingFiles, find_judging_files

@@ -7,8 +7,9 @@ from collections.abc import Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.core.log.draft import build_draft_id
 from waggle.core.log.format.entry import Agent
-from waggle.core.log.space import Draft, LocalSpace, build_draft_id
+from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state import prompts
 from waggle.core.state.fences import update_fences
 from waggle.core.state.task_entries import TaskAdd

@@ -6,8 +6,9 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
+from waggle.core.log.draft import build_draft_id
 from waggle.core.log.format.entry import Agent, Body
-from waggle.core.log.space import Draft, LocalSpace, build_draft_id
+from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.fences import update_fences
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.state.task_entries import TaskAdd

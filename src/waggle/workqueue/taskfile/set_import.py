@@ -12,8 +12,9 @@ from collections.abc import Callable, Sequence
 from msgspec import structs
 
 from waggle.base.errors import WaggleError
+from waggle.core.log.draft import build_draft_id
 from waggle.core.log.format.line import validate_name
-from waggle.core.log.space import Draft, build_draft_id
+from waggle.core.log.space import Draft
 from waggle.core.state import prompts
 from waggle.core.state.task_entries import TaskAdd
 from waggle.workqueue.taskfile.file_errors import TaskFileError

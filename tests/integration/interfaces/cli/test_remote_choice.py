@@ -309,7 +309,7 @@ def test_any_other_old_store_stops_and_doctor_says_how_to_delete_its_log(workspa
 
     def list_hints():
         diagnoses = workspace.json("doctor", "--quick")["diagnoses"]
-        return [item["next"] for item in diagnoses if item["check"] == "remote"]
+        return [item["next_step"] for item in diagnoses if item["code"] == "remote"]
 
     assert "waggle doctor" in workspace.waggle("status").err
     assert not workspace.waggle("status").err

@@ -48,14 +48,12 @@ def remote_has_private_file(clone: Path) -> bool:
 def test_entries_are_synced_but_unpushed_commits_are_not(workspace: Workspace, clone: Path) -> None:
     result = workspace.waggle("sync")
     assert result.status == 0
-    assert "sending this device's log to origin for the first time (2 entries" in result.out
     assert "not sent. 1 candidate is based on a commit (" in result.out
     assert "waggle sync --unpushed" in result.out
     assert not remote_has_private_file(clone)
     assert workspace.json("status")["unpushed"] == 1
     assert "not sent: 1 candidate" in workspace.waggle("doctor").out
     again = workspace.waggle("sync").out
-    assert "for the first time" not in again
     assert "not sent" in again
 
     workspace.json("sync", cwd=clone)

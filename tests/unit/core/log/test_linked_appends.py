@@ -6,7 +6,8 @@ import pytest
 from tests.conftest import ANN
 
 from waggle.base.errors import WaggleError
-from waggle.core.log.space import Draft, build_draft_id
+from waggle.core.log.draft import build_draft_id
+from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskAdd
 from waggle.core.state.tasks import find_task, list_visible_tasks
 

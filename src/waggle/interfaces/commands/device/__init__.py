@@ -5,6 +5,7 @@ init_result  its result type, and its text
 store_setup  creates the store for the caller
 draft        `init --draft`, in which an agent drafts the settings and waggle verifies them
 sync         the `sync` command, which exchanges logs with remotes once
+remote_question  has a person choose the log's remote
 after_write  says that a person's write is only on this device, or syncs
 skip_refused `sync --skip-refused`, and its text
 up           the `up` command, which runs the sync daemon

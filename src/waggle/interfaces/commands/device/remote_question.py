@@ -42,12 +42,16 @@ def require_log_remotes(context: Context) -> list[Remote]:
     return context.space.resolve_remotes((), context.cwd)
 
 
-def require_remote_for_other_devices(context: Context) -> None:
+def require_remote_for_other_devices(context: Context, *, may_decline: bool = False) -> None:
     """Do as `require_log_remotes`, unless the devices must reach each other in another way."""
     space = context.space
-    has_git_remote = bool(space.objects.git.list_remotes())
-    if has_git_remote and not space.read_sync_settings().live:
+    if not space.objects.git.list_remotes() or space.read_sync_settings().live:
+        return
+    try:
         require_log_remotes(context)
+    except RemoteDeclinedError:
+        if not may_decline:
+            raise
 
 
 def _find_remote_to_propose(context: Context) -> str | None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from typing import Annotated
 
 from msgspec.structs import replace
@@ -542,8 +541,7 @@ def members_trust(
         )
     from waggle.interfaces.commands.device import remote_question  # slow to load
 
-    with suppress(remote_question.RemoteDeclinedError):  # the devices can still sync in other ways
-        remote_question.require_remote_for_other_devices(context)
+    remote_question.require_remote_for_other_devices(context, may_decline=True)
     return _record_trust_decision(
         context, Trust, [replica, *others], reason, include_operator=operator_
     )
