@@ -140,7 +140,7 @@ def _has_forge(space: Space) -> bool:
     path = os.path.join(space.repository.work_tree or space.store_dir, ".waggle.toml")
     try:
         return "forge" in parse_toml(decode_text(read_file(path)))
-    except OSError, ValueError:
+    except OSError, ValueError:  # no forge works with such a file
         return False
 
 
