@@ -296,7 +296,7 @@ class _Forge:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> ForgeInitialized:
-        """Connect this project to GitHub, GitLab or Gitea. This detects the forge from the git remote, checks your token, creates waggle's labels and writes [forge] to .waggle.toml. The token comes from WAGGLE_FORGE_TOKEN, the forge's usual variables, `gh` or `glab`, and is never stored. Running it again keeps the existing settings, and updates the name of a repository that was renamed."""
+        """Connect this project to GitHub, GitLab or Gitea. This detects the forge from the git remote, checks your token, creates waggle's labels and writes [forge] to .waggle.toml. The token comes from WAGGLE_FORGE_TOKEN, the forge's usual variables, `gh` or `glab`, and is never stored. Working with a forge needs a remote for waggle's log. If none was chosen, this asks for one in a terminal, and refuses in a script. Running it again keeps the existing settings, and updates the name of a repository that was renamed."""
     def sync(
         self,
         *,
@@ -350,7 +350,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> TrustDecisionRecorded:
-        """Trust devices and accept their logs. waggle then uses the work that those devices record. This applies here, and on every device that accepts your decisions, for example because it trusts this one with --operator. `waggle init` prints a device's full id, which works before anything has been synced."""
+        """Trust devices and accept their logs. waggle then uses the work that those devices record. This applies here, and on every device that accepts your decisions, for example because it trusts this one with --operator. `waggle init` prints a device's full id, which works before anything has been synced. If no remote was chosen for the log, this asks for one in a terminal, and refuses in a script."""
     def distrust(
         self,
         replica: str,
@@ -379,7 +379,7 @@ class _Members:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Invited:
-        """Print a secret that lets workers join. On another machine, put the secret in WAGGLE_INVITE, or in the file that WAGGLE_INVITE_FILE names, and run `waggle work` in a clone. waggle then trusts that worker to claim tasks, publish candidates, vote and run tests. The worker cannot add tasks, approve, trust or invite. The secret is shown only once. This command also syncs."""
+        """Print a secret that lets workers join. On another machine, put the secret in WAGGLE_INVITE, or in the file that WAGGLE_INVITE_FILE names, and run `waggle work` in a clone. waggle then trusts that worker to claim tasks, publish candidates, vote and run tests. The worker cannot add tasks, approve, trust or invite. The secret is shown only once. This command also syncs. If no remote was chosen for the log, it asks for one in a terminal, and refuses in a script."""
     def revoke(
         self,
         pool: str,
@@ -785,7 +785,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Synced:
-        """Exchange logs with git remotes. Each device records its tasks, candidates and decisions in a log. This command sends this device's log, fetches those of other devices, and forwards any that a remote lacks. It is safe to repeat."""
+        """Exchange logs with git remotes. Each device records its tasks, candidates and decisions in a log. This command sends this device's log, fetches those of other devices, and forwards any that a remote lacks. The log has no remote until you choose one. If it has none, the REMOTE that you name becomes its remote; without a name, waggle asks in a terminal, and refuses in a script. If it has one, REMOTE is used only this time. It is safe to repeat this command."""
     def web(
         self,
         *,
@@ -948,7 +948,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> QueueRunResult:
-        """Run agents on the task queue and merge passing changes. This starts a worker. The workers on all devices share the tasks, and merge the changes that pass into one tested branch, `waggle/next` (the merge queue). To update your own branch to it, run `waggle land`. If the repository has a remote, the worker builds on the remote's branch, and syncs waggle's log with that remote. When no other task is left, an idle agent also attempts a task that another agent is working on, and the first change that passes is accepted. --no-join turns that off. If .waggle.toml has a [forge] section, the worker turns labelled issues into tasks, and their changes into pull requests. If a task is assigned to an effect, which is a command in this clone's effects.toml such as a deployment, the worker runs that command instead of an agent. The worker also adds tasks for goals that are not met yet, and starts routines when they are due."""
+        """Run agents on the task queue and merge passing changes. This starts a worker. The workers on all devices share the tasks, and merge the changes that pass into one tested branch, `waggle/next` (the merge queue). To update your own branch to it, run `waggle land`. If the repository has a remote, the worker builds on the remote's branch. waggle's log stays on this device unless you have chosen a remote for it. When no other task is left, an idle agent also attempts a task that another agent is working on, and the first change that passes is accepted. --no-join turns that off. If .waggle.toml has a [forge] section, the worker turns labelled issues into tasks, and their changes into pull requests. If a task is assigned to an effect, which is a command in this clone's effects.toml such as a deployment, the worker runs that command instead of an agent. The worker also adds tasks for goals that are not met yet, and starts routines when they are due."""
     def next(
         self,
         onto: str | None = ...,
