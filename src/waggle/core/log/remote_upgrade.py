@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from waggle.core.log.journal.journal import Journal
 
 
-class Space(Store, Protocol):
+class UsedStore(Store, Protocol):
     """The part of a `LocalSpace` that shows how it has used its remote."""
 
     name: str
@@ -44,12 +44,12 @@ class Space(Store, Protocol):
 
     def refresh_view(self) -> sqlite3.Connection: ...
 
-    def open_sibling(self, name: str) -> Space: ...
+    def open_sibling(self, name: str) -> UsedStore: ...
 
     def close(self) -> None: ...
 
 
-def upgrade_remote_settings(space: Space, settings: Config) -> Config:
+def upgrade_remote_settings(space: UsedStore, settings: Config) -> Config:
     """Upgrade the store's `settings`, and return those that now apply."""
     try:
         _write_upgrade(space, settings)
@@ -61,7 +61,7 @@ def upgrade_remote_settings(space: Space, settings: Config) -> Config:
     return config.load_config(space.store_dir)
 
 
-def _write_upgrade(space: Space, settings: Config) -> None:
+def _write_upgrade(space: UsedStore, settings: Config) -> None:
     """Write into the settings where the log goes, and tell the user if it no longer leaves."""
     notice = ""
     if config.LOCAL_ONLY in settings.unknown and config.remove_local_only(space.store_dir):
@@ -72,13 +72,14 @@ def _write_upgrade(space: Space, settings: Config) -> None:
         )
     elif not (settings.remotes or space.journal.get_meta(config.REMOTES_ARE_EXPLICIT)):
         notice = _keep_or_drop_default_remote(space, settings)
+    config.remove_outdated_comments(space.store_dir)
     # This comes last, so that an upgrade that was interrupted is repeated.
     space.journal.set_meta(config.REMOTES_ARE_EXPLICIT, "yes")
     if notice and space.on_notice:
         space.on_notice(notice)
 
 
-def _keep_or_drop_default_remote(space: Space, settings: Config) -> str:
+def _keep_or_drop_default_remote(space: UsedStore, settings: Config) -> str:
     """Store the default remote if the store needs it. Return what the user must know, or ""."""
     git = space.objects.git
     name = find_project_remote(git.list_remotes())
@@ -108,13 +109,13 @@ def _keep_or_drop_default_remote(space: Space, settings: Config) -> str:
     )
 
 
-def list_space_names(space: Space) -> list[str]:
+def list_space_names(space: UsedStore) -> list[str]:
     """Return the names of all spaces that the store of `space` writes or syncs."""
     names = (DEFAULT_SPACE, space.name, *space.journal.list_spaces(), *space.config.spaces)
     return list(dict.fromkeys(names))
 
 
-def has_synced(space: Space, remote: Remote, space_name: str) -> bool:
+def has_synced(space: UsedStore, remote: Remote, space_name: str) -> bool:
     """Return whether the store has a record of syncing the space `space_name` with `remote`."""
     store_dir = space.store_dir
     statuses = local_files.REMOTE_STATUSES.load(store_dir, dict[str, object], space_name) or {}
@@ -125,7 +126,7 @@ def has_synced(space: Space, remote: Remote, space_name: str) -> bool:
     )
 
 
-def _has_ledger_or_lease(space: Space, remote: Remote, space_name: str) -> bool:
+def _has_ledger_or_lease(space: UsedStore, remote: Remote, space_name: str) -> bool:
     """Return whether the space's ledger or its forge's lease is on `remote`, going by the copy."""
     refs = space.objects.refs
     if refs.get(format_private_ref("ledger", space_name, remote.cache_key, "forge")):
@@ -135,7 +136,7 @@ def _has_ledger_or_lease(space: Space, remote: Remote, space_name: str) -> bool:
     return refs.get(format_private_ref("ledger", space_name, remote.cache_key)) is not None
 
 
-def _has_forge(space: Space) -> bool:
+def _has_forge(space: UsedStore) -> bool:
     """Return whether the project's settings in the working tree connect it to a forge."""
     path = os.path.join(space.repository.work_tree or space.store_dir, ".waggle.toml")
     try:
@@ -144,7 +145,7 @@ def _has_forge(space: Space) -> bool:
         return False
 
 
-def _works_with_others(space: Space, space_name: str) -> bool:
+def _works_with_others(space: UsedStore, space_name: str) -> bool:
     """Return whether the space `space_name` has an invitation or a trusted device."""
     if space.config.trusted:
         return True

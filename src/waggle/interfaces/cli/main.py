@@ -205,7 +205,7 @@ def run_command(parsed: ParsedCommand, open_context: ContextFactory) -> int:
         finish()
         return report_error(_build_encoding_error(error), as_json=as_json)
     finally:
-        unknown_settings = context.space.config.unknown if context.has_open_space else ()
+        unknown_settings = context.space.config.ignored if context.has_open_space else ()
         context.close()
     finish()
     if unknown_settings and not as_json:

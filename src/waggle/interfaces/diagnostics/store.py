@@ -53,9 +53,7 @@ def check_store(device: DeviceState) -> Diagnoses:
 def check_config(device: DeviceState) -> Diagnoses:
     """This device's settings in .git/waggle/config.toml are valid."""
     load_settings(device.store_dir)  # raises an error if the queue's are damaged
-    settings = config.load_config(device.store_dir)
-    # The check of the remotes upgrades a store that still has this one.
-    unknown = [name for name in settings.unknown if name != config.LOCAL_ONLY]
+    unknown = config.load_config(device.store_dir).ignored
     if unknown:
         hint = "The file is .git/waggle/config.toml. Its other settings still apply."
         yield make_warning(

@@ -340,8 +340,8 @@ def test_local_only_always_means_no_remote_and_no_network(workspace, is_old):
 
 def test_local_only_that_was_off_changes_nothing(workspace):
     make_store_old(workspace, 'local_only = false\nremotes = ["origin"]\n')
-    workspace.json("sync")
-    assert read_settings(workspace).unknown == ()
+    outcome = workspace.waggle("sync")
+    assert (outcome.status, outcome.err, read_settings(workspace).unknown) == (0, "", ())
 
 
 def test_a_new_store_whose_settings_were_replaced_is_not_taken_for_an_old_one(workspace):

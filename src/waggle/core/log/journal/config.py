@@ -81,6 +81,11 @@ class Config(Struct, frozen=True, kw_only=True):
     unknown: tuple[str, ...] = ()
     """Not a setting: the names in the file that this version does not recognize."""
 
+    @property
+    def ignored(self) -> tuple[str, ...]:
+        """The `unknown` names that have no effect. `local_only` has one, through its upgrade."""
+        return tuple(name for name in self.unknown if name != LOCAL_ONLY)
+
 
 def parse_operator_key(text: str) -> str:
     """Return an operator's public key without its comment, or raise ValueError."""
@@ -219,8 +224,7 @@ def update_config(store_dir: str, **changes: Any) -> None:  # noqa: ANN401 - set
     path = local_files.CONFIG.get_path(store_dir)
     if not os.path.exists(path):
         save_config(store_dir, msgspec.structs.replace(Config(), **changes))
-        if "remote_urls" not in changes:  # the one setting that a new file lacks
-            return
+        return
     import tomlkit
 
     document = tomlkit.parse(decode_text(read_file(path)))
@@ -239,6 +243,18 @@ def update_config(store_dir: str, **changes: Any) -> None:  # noqa: ANN401 - set
     write_private_file(path, tomlkit.dumps(document))
 
 
+def remove_outdated_comments(store_dir: str) -> None:
+    """Remove what earlier versions wrote into the file about `origin` and `local_only`."""
+    path = local_files.CONFIG.get_path(store_dir)
+    text = decode_text(read_file(path)) if os.path.exists(path) else ""
+    updated = text.replace(" that `waggle sync` uses. Default: origin.", " to which the log goes.")
+    updated = re.sub(
+        r"# Uncomment this to keep the log .*\n(# local_only = true\n)?\n?", "", updated
+    )
+    if updated != text:
+        write_private_file(path, updated)
+
+
 def remove_local_only(store_dir: str) -> bool:
     """Remove `local_only` from the file, and return whether it was on.
 
@@ -255,7 +271,7 @@ def remove_local_only(store_dir: str) -> bool:
     comments = ""
     if was_on and disabled:
         document["remotes"] = []
-        document.pop("live", None)
+        document["live"] = {}
         lines = ["`local_only` had switched these off:", *tomlkit.dumps(disabled).splitlines()]
         comments = "".join(f"\n# {line}".rstrip(" ") for line in lines) + "\n"
     write_private_file(path, tomlkit.dumps(document) + comments)
@@ -268,6 +284,10 @@ def save_config(store_dir: str, config: Config) -> None:
         _validate_and_normalize_config(config)
     except ValueError as error:
         raise WaggleError("invalid", str(error), "Use a different value.") from error
+    remote_urls = ", ".join(
+        f"{_format_toml_value(name)} = {_format_toml_value(urls)}"
+        for name, urls in config.remote_urls.items()
+    )
     text = f"""\
 # Settings for this waggle store.
 
@@ -279,6 +299,8 @@ content_bytes_max = {config.content_bytes_max}
 
 # The names or URLs of the git remotes to which the log goes. With none, it stays on this device.
 remotes = {_format_toml_value(config.remotes)}
+# Their URLs when you chose them. waggle writes this, and stops syncing if a URL changes.
+remote_urls = {{{remote_urls}}}
 
 # Uncomment this to sync after each command by which you add or decide something, so that your other
 # devices get it without `waggle sync`.

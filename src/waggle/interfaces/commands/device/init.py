@@ -171,7 +171,8 @@ def _set_up_device(context: Context, request: InitRequest) -> Initialised:
         files = agent_plan.apply()
         return Initialised(store=repository.store_dir, files=files, notes=agent_plan.notes)
     owner, created, public_key = create_store(context)
-    remotes = _add_remotes(context, request.remote)
+    remote_notes = choose_remotes(context, request.remote) if request.remote else []
+    remotes = _list_chosen_remotes(context, is_new=created)
     name = _update_name(context, request.name, is_new=created)
     has_remote = bool(remotes) or "origin" in Git(repository.git_dir).list_remotes()
     result = Initialised(
@@ -183,7 +184,7 @@ def _set_up_device(context: Context, request: InitRequest) -> Initialised:
         remotes=remotes,
         trust_command=format_trust_command(owner.replica) if has_remote else None,
         files=agent_plan.apply() if agent_plan else [],
-        notes=agent_plan.notes if agent_plan else (),
+        notes=(*(agent_plan.notes if agent_plan else ()), *remote_notes),
     )
     if not is_package_present("workqueue"):
         return result
@@ -243,11 +244,10 @@ def _add_proposals(context: Context, result: Initialised) -> Initialised:
     )
 
 
-def _add_remotes(context: Context, new_remotes: tuple[str, ...]) -> tuple[str, ...]:
-    """Add remotes to the settings, and return all configured remotes."""
-    if new_remotes:
-        choose_remotes(context, new_remotes)
+def _list_chosen_remotes(context: Context, *, is_new: bool) -> tuple[str, ...]:
+    """Return the log's stored remotes, without the credentials in their URLs."""
     remotes = config.load_config(context.repository.store_dir).remotes
-    with suppress(WaggleError):  # setting up must also work with a damaged store
-        remotes = context.space.read_sync_settings().remotes
+    if not is_new:  # an earlier version's store may have yet to be upgraded
+        with suppress(WaggleError):  # setting up must also work with a damaged store
+            remotes = context.space.read_sync_settings().remotes
     return tuple(map(redact_credentials, remotes))

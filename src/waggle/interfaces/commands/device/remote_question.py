@@ -70,8 +70,8 @@ def _format_question(context: Context, name: str) -> str:
     )
 
 
-def choose_remotes(context: Context, names: Sequence[str]) -> None:
-    """Store `names` as remotes of the log, and say what that means."""
+def choose_remotes(context: Context, names: Sequence[str]) -> list[str]:
+    """Store `names` as remotes of the log, and return what that means, unless nothing changed."""
     if context.in_race or not context.may_choose_remote:
         raise WaggleError(
             "not_allowed",
@@ -80,9 +80,10 @@ def choose_remotes(context: Context, names: Sequence[str]) -> None:
         )
     before = context.space.read_sync_settings()
     remotes = remote_choice.choose_remotes(context.space, names, context.cwd)
-    if context.space.read_sync_settings() != before:
-        shown = ", ".join(map(redact_credentials, remotes))
-        context.emit("remote", f"waggle's log now goes to {shown}. {WHAT_IS_SENT} {HOW_TO_STOP}")
+    if context.space.read_sync_settings() == before:
+        return []
+    shown = ", ".join(map(redact_credentials, remotes))
+    return [f"waggle's log now goes to {shown}. {WHAT_IS_SENT} {HOW_TO_STOP}"]
 
 
 def resolve_named_remotes(context: Context, names: Sequence[str], timeout_s: float) -> list[Remote]:
@@ -106,5 +107,6 @@ def resolve_named_remotes(context: Context, names: Sequence[str], timeout_s: flo
         and isinstance(transport.list_refs(remote, [remote.get_ref_dir(space.name)]), RemoteProblem)
     ]
     if not mistyped or not context.may_choose_remote:
-        choose_remotes(context, names)
+        for notice in choose_remotes(context, names):
+            context.emit("notice", notice)
     return remotes
