@@ -224,12 +224,14 @@ def _copy_project_files(root: str, tree: Worktree, paths: Sequence[str]) -> None
     provisions = mounts.read_provisions(tree) or mounts.Provisions()
     mounted = tuple(f"{path}/" for path in (*provisions.mounts, *provisions.links))
     layers, copied = mounts.list_tree_layers(tree), []
+    real_root = os.path.realpath(root)
     for path in paths:
         source = os.path.join(root, path)
         if (
             os.path.isfile(source)
             and os.access(source, os.R_OK)
             and not f"{path}/".startswith(mounted)
+            and os.path.relpath(os.path.realpath(source), real_root) not in provisions.secrets
             and all(run_dirs.is_path_free(layer, path) for layer in layers)
         ):
             with open(source, "rb") as file:

@@ -39,7 +39,12 @@ WritableOpt = Annotated[
 ReadableOpt = Annotated[
     tuple[str, ...], opt("give agents and tests read-only access to a path", "PATH")
 ]
-EnvOpt = Annotated[tuple[str, ...], opt("pass an environment variable to agents and tests", "NAME")]
+EnvOpt = Annotated[
+    tuple[str, ...],
+    opt(
+        "give agents and tests the real value of a variable from your shell or a .env file", "NAME"
+    ),
+]
 PortOpt = Annotated[
     tuple[int, ...],
     opt("let tests connect to a local port, such as a database's", "N", minimum=1, maximum=65535),

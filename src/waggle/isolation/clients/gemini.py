@@ -178,7 +178,8 @@ GEMINI = Client(
         session_paths=("home/.gemini/tmp",),
         relocations={".gemini": ("GEMINI_CLI_HOME", ".gemini")},
         project_variable="GEMINI_PROJECT_DIR",
-        dotenv_pattern="GOOGLE_",
+        # An application's own secrets, such as GOOGLE_CLIENT_SECRET, are often in that file too.
+        dotenv_pattern="GOOGLE_(API_KEY$|APPLICATION_CREDENTIALS$|CLOUD_|GENAI_|GEMINI_|VERTEX_)",
         inherits_instructions=True,
         instruction_globs=("**/.gemini/**", "**/gemini.md"),
         secret_files=(".gemini/settings.json", ".gemini/.env"),

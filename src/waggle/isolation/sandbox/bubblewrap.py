@@ -171,7 +171,7 @@ class BubblewrapSandbox(Sandbox):
         self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
     ) -> None:
         """Provide a run with what git does not track: environments, submodules and setup output."""
-        if not mounts.is_provisioned(tree, sandboxed=True):
+        if not self._is_provisioned(tree, sandboxed=True):
             self._set_object_alternates(tree)
             method: Literal["mounts", "copies"] = "mounts" if self.supports_overlays else "copies"
             provisions = mounts.provision_files(
@@ -184,7 +184,7 @@ class BubblewrapSandbox(Sandbox):
             )
             if prepared is not None and not self.supports_overlays:
                 mounts.copy_caches(prepared, tree)
-            mounts.write_provisions(tree, provisions)
+            mounts.write_provisions(tree, self._mask_secrets(tree, provisions))
 
     def provision_layered(self, tree: Worktree, lower: Worktree) -> None:
         """Provide a run that is layered over the checkout `lower` with the same mounts."""
@@ -198,9 +198,8 @@ class BubblewrapSandbox(Sandbox):
             for path, target in provisions.links.items()
             if run_dirs.is_path_free(tree.tree, path)
         }
-        mounts.write_provisions(
-            tree, structs.replace(provisions, mounts=free_paths, links=links, lower=lower)
-        )
+        provisions = structs.replace(provisions, mounts=free_paths, links=links, lower=lower)
+        mounts.write_provisions(tree, self._mask_secrets(tree, provisions))
 
     def _set_object_alternates(self, tree: Worktree) -> None:
         objects = run_dirs.list_object_dirs(self.repository)
@@ -445,7 +444,7 @@ class BubblewrapSandbox(Sandbox):
         if mount_points:
             self._mount_overlay(table, tree, "tree", self.repo_root, mount_points)
         for path, real in provisions.links.items():
-            name = f"link-{path.replace('/', '-')}"
+            name = mounts.name_link_overlay(path)
             self._mount_overlay(table, tree, name, real, {os.path.join(self.repo_root, path): "."})
         git_dir, common_dir = self.repository.git_dir, self.repository.common_dir
         for name, path, mount_point in (
@@ -514,6 +513,8 @@ class BubblewrapSandbox(Sandbox):
     def _copy_untracked_file(self, tree: Worktree, path: str) -> None:
         """Copy a named file that git does not track from the user's working tree into the run."""
         relative_path = os.path.relpath(os.path.realpath(path), self.repo_root)
+        if os.path.realpath(path) in self.private_paths:
+            return
         if not relative_path.startswith("../") and all(
             run_dirs.is_path_free(layer, relative_path) for layer in mounts.list_tree_layers(tree)
         ):

@@ -127,7 +127,7 @@ class SeatbeltSandbox(CopyingSandbox):
         self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
     ) -> None:
         """Provide a run with its copies, and with caches of its own where tools must write."""
-        if mounts.is_provisioned(tree, sandboxed=False):
+        if self._is_provisioned(tree, sandboxed=False):
             return
         super().provision_worktree(tree, prepared, withheld)
         for name in host_tools.CACHE_DIRS:

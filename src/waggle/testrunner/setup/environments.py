@@ -118,6 +118,7 @@ class SetupError(FailedError):
         if self.blocker is not None:
             outcome = f"{outcome}, and {self.blocker.message}"
             next_step = f"Its output is in {log}. {self.blocker.next_step}"
+        next_step = f"{next_step}\n{sandbox.describe_masks()}".rstrip()
         summary = f"the setup command {command!r} {outcome}"
         super().__init__("failed", f"{summary}:\n{output}" if output else summary, next_step)
         self.summary = summary
@@ -228,7 +229,7 @@ class EnvironmentCache:
         """Gets each setup command when it starts."""
         self._planner = SetupPlanner(base_env.repository, setup_command, base_env.environ)
         sandbox_kind = f"{base_env.sandbox.name}-{base_env.sandbox.supports_overlays}"
-        self._sandbox = "\0".join((sandbox_kind, *base_env.sandbox.policy.env_key))
+        self._sandbox = "\0".join((sandbox_kind, *base_env.sandbox.env_key))
         self._shared_states = weakref.WeakValueDictionary[str, _SharedSetupState]()
 
     @property

@@ -18,6 +18,7 @@ from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.forge_tokens import list_token_paths
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.sandbox.refusal import NoSandboxError, RefusingSandbox
+from waggle.isolation.sandbox.secret_masks import list_env_file_names
 from waggle.isolation.sandbox.service_spec import Services
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.settings import allow_list, untrusted_tasks
@@ -178,16 +179,24 @@ def _resolve_passed_variables(checkout: Checkout, names: tuple[str, ...]) -> tup
             "without its value",
             "Export the variable in your shell, then pass --env NAME.",
         )
+    unset = list_unset_variables(checkout, names)
     for position, name in enumerate(names, 1):
-        if name not in checkout.environ:
+        if name in unset:
             label = name if re.fullmatch(r"[A-Z_]+|[a-z_]+", name) else f"--env number {position}"
             raise WaggleError(
                 "not_found",
                 f"nothing was started, because waggle cannot pass {label} to agents and tests: no "
-                "such variable is set",
+                "such variable is set in your shell or in an ignored .env file",
                 "Export the variable in your shell, or correct its name in --env.",
             )
     return (*names, *standing)
+
+
+def list_unset_variables(checkout: Checkout, names: tuple[str, ...]) -> list[str]:
+    """Return those of `names` that neither the shell nor an ignored `.env` file sets."""
+    unset = [name for name in names if name not in checkout.environ]
+    in_files = list_env_file_names(checkout.repository) if unset else set()
+    return [name for name in unset if name not in in_files]
 
 
 def _read_paths_from_env_var(checkout: Checkout, variable: str) -> list[str]:
