@@ -49,8 +49,14 @@ class Subject:
         self, script: str, name: str = "one", *, network: bool = True, broker: str | None = None
     ) -> subprocess.CompletedProcess[str]:
         """Run a shell script as an agent, or without `network` as a test."""
+        return self.run_in(self.check_out(name), script, network=network, broker=broker)
+
+    def run_in(
+        self, tree: Worktree, script: str, *, network: bool = True, broker: str | None = None
+    ) -> subprocess.CompletedProcess[str]:
+        """Run a shell script in the provisioned `tree`."""
         start = self.sandbox.wrap_command(
-            self.check_out(name),
+            tree,
             ("sh", "-s"),  # a script in an argument would have the project's path rewritten
             self.host.env,
             network=network,

@@ -221,7 +221,8 @@ class Race:
                 f"no agent was started, because {error.summary}",
                 error.next_step
                 if error.blocker
-                else f"Read the output in {error.log}, fix --setup, and run the race again.",
+                else f"Read the output in {error.log}, fix --setup, and run the race again.\n"
+                f"{self.test_env.sandbox.describe_masks()}".rstrip(),
             ) from error
 
     async def _run_baseline(self) -> None:

@@ -201,9 +201,9 @@ class AgentRun:
         await self.checkpointer.save_final(tree)  # a killed waggle has not saved the latest work
         await asyncio.to_thread(run_dirs.remove_run_dir, self.directory)
         self._warn(
-            "The kind of sandbox has changed since this agent started, so it continues from its "
-            "saved work in a new directory. That directory lacks any files that the agent created "
-            "and git ignores."
+            "The kind of sandbox, or its access to your secrets, has changed since this agent "
+            "started, so it continues from its saved work in a new directory. That directory lacks "
+            "any files that the agent created and git ignores."
         )
         return await self.get_or_create_worktree()
 

@@ -22,6 +22,10 @@ host_tools          the tools and caches that a sandbox exposes, as `catalog/too
 host_settings       the settings of those tools, with credentials only for the setup command
 variables           the environment variables that a program gets
 project_variables   adds those of the project's `[env]` table, inside the sandbox
+secret_files        finds the project's ignored `.env` files and keys
+secret_masks        gives runs masked `.env` files in their place, and no keys
+env_masking         the rule for which values of such a file stay
+placeholders        the made-up values that replace the others
 redaction           removes credentials from the text of settings
 scrubbing           overwrites the credentials that a setup command left behind
 withheld            what a sandbox withholds, and which of it may explain a failure

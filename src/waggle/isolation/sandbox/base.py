@@ -15,9 +15,10 @@ from msgspec import Struct, structs
 from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.user_dirs import get_home_dir
-from waggle.isolation.sandbox import host_tools
+from waggle.isolation.sandbox import host_tools, mounts
 from waggle.isolation.sandbox.host_settings import HostSettings
 from waggle.isolation.sandbox.policy import SandboxPolicy, deny_all_keys
+from waggle.isolation.sandbox.secret_masks import SecretMasks
 from waggle.isolation.worktree.run_dirs import Worktree, remove_run_dir
 
 BackendName = Literal["bubblewrap", "seatbelt", "container", "none"]
@@ -110,6 +111,7 @@ class Sandbox(abc.ABC):
         self.policy = policy
         self.environ = environ
         self.home = get_home_dir(environ)
+        self.masks = None if self.is_disabled else SecretMasks(repository)
 
     @property
     def settings(self) -> HostSettings:
@@ -118,9 +120,20 @@ class Sandbox(abc.ABC):
 
     @property
     def private_paths(self) -> tuple[str, ...]:
-        """Waggle's own directories, which no grant exposes: the store, keys and all runs."""
-        repository = self.repository
-        return (repository.common_dir, repository.git_dir, self.runs_dir, *self.policy.hidden)
+        """What no grant exposes: waggle's store and keys, all runs, and the project's secrets."""
+        own = (self.repository.common_dir, self.repository.git_dir, self.runs_dir)
+        originals = self.masks.list_originals(self.policy) if self.masks else ()
+        return (*own, *self.policy.hidden, *originals)
+
+    @property
+    def env_key(self) -> tuple[str, ...]:
+        """What its variables and masks add to the key of a reusable environment or result."""
+        masks_key = self.masks.compute_key(self.policy) if self.masks else ()
+        return (*self.policy.env_key, *masks_key)
+
+    def describe_masks(self) -> str:
+        """Return which secrets of the project a failed command lacked, and how to grant them."""
+        return self.masks.describe(self.policy) if self.masks else ""
 
     @property
     def socket_grants(self) -> tuple[str, ...]:
@@ -191,6 +204,16 @@ class Sandbox(abc.ABC):
     @abc.abstractmethod
     def hides_path(self, path: str) -> bool:
         """Return whether `path` exists, and programs see it only if it is made readable."""
+
+    def _is_provisioned(self, tree: Worktree, *, sandboxed: bool) -> bool:
+        """Return whether `tree` is provisioned. Raise SandboxChangedError if it cannot be used."""
+        is_provisioned = mounts.is_provisioned(tree, sandboxed=sandboxed)
+        if is_provisioned and self.masks:
+            self.masks.require_same_masks(tree, self.policy)
+        return is_provisioned
+
+    def _mask_secrets(self, tree: Worktree, provisions: mounts.Provisions) -> mounts.Provisions:
+        return self.masks.mask_files(tree, provisions, self.policy) if self.masks else provisions
 
     @abc.abstractmethod
     def provision_worktree(

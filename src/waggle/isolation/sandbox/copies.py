@@ -84,10 +84,13 @@ class CopyingSandbox(Sandbox):
         self, tree: Worktree, prepared: Worktree | None = None, withheld: Sequence[str] = ()
     ) -> None:
         """Copy into a run what git does not track: environments, submodules and setup output."""
-        if mounts.is_provisioned(tree, sandboxed=False):
+        if self._is_provisioned(tree, sandboxed=False):
             return
         run_dirs.write_alternates(tree, run_dirs.list_object_dirs(self.repository))
-        provisions = self._copier.provision_files(tree, prepared, withheld)
+        provisions = self._mask_secrets(
+            tree, self._copier.provision_files(tree, prepared, withheld)
+        )
+        self._copier.relocate_files(tree, provisions.secrets)
         _symlink_if_missing(
             os.path.join(sysconfig.get_path("scripts"), "waggle"), f"{tree.run_dir}/bin/waggle"
         )

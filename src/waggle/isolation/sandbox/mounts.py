@@ -168,6 +168,8 @@ class MountTable:
     def hide_path(self, path: str) -> None:
         """Cover `path` if the host's version of it is visible."""
         real = os.path.realpath(path)
+        if os.path.isfile(real) and not self.is_exposed(os.path.dirname(real)):
+            self._mounts.pop(real, None)  # a run may have its own version beneath
         if self.is_exposed(real) and os.path.exists(real):
             self.add_mount(real, Mount(option="--tmpfs") if os.path.isdir(real) else EMPTY_FILE)
 
@@ -298,6 +300,9 @@ class Provisions(Struct, frozen=True, kw_only=True):
     """
     copied: tuple[str, ...] = ()
     """The paths that were copied into the tree."""
+    secrets: tuple[str, ...] = ()
+    """The user's files that the run has masked, or does not have; see secret_masks.py."""
+    masks_key: tuple[str, ...] = ()
 
     def hides_user_version(self, path: str) -> bool:
         """Return whether the user's own version of `path` must stay hidden."""
@@ -377,6 +382,11 @@ def _list_untracked(git: Git, *extra_args: str) -> list[str]:
 def get_overlay_upper_dir(tree: Worktree, name: str) -> str:
     """Return the directory that holds a run's changes to the overlay `name`."""
     return os.path.join(tree.overlay_dir, name, "up")
+
+
+def name_link_overlay(link: str) -> str:
+    """Return the name of the overlay that shows the target of the provisioned symlink `link`."""
+    return f"link-{link.replace('/', '-')}"
 
 
 def iter_own_cache_dirs(

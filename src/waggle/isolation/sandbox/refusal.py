@@ -52,6 +52,7 @@ class RefusingSandbox(Sandbox):
         refusal: NoSandboxError | None = None,
     ) -> None:
         super().__init__(repository, runs_dir, policy, environ)
+        self.masks = None
         self._refusal = refusal or NoSandboxError(
             "environment",
             "cannot start a program here, because this command began with only calls to "

@@ -96,6 +96,12 @@ class RunCopier:
                 self._named_environments[prefix] = name
                 self._copy_and_relocate(tree, None, os.path.realpath(prefix), target, prefix)
 
+    def relocate_files(self, tree: Worktree, paths: Iterable[str]) -> None:
+        """Redirect the absolute paths in those of the files `paths` that a new run has."""
+        for path in paths:
+            if _is_plain_file(tree, full_path := os.path.join(tree.tree, path)):
+                relocation.rewrite_file(full_path, self.build_path_map(tree))
+
     def relocate_tracked_files(self, tree: Worktree) -> None:
         """Redirect the absolute paths in a test run's own files, such as a Makefile or go.mod.
 

@@ -48,8 +48,22 @@ EXCLUDE_TOOL_ARTIFACTS = tuple(f":(exclude,glob){glob}" for glob in TOOL_ARTIFAC
 _ADDED_LINES = dict(item for client in CLIENTS for item in client.files.added_lines.items())
 """Files that a client modifies without being asked, with a pattern for the line that it adds."""
 _PLACEHOLDER = b".waggle-placeholder"
+_KEPT_OUT_FILE = "kept-out"
 _CACHED_ROOT_PATTERN = rb"TREE(?s:.{4})\0\d+ \d+\n"
 """What precedes the id that `git write-tree` would print in an index (gitformat-index(5))."""
+
+
+def keep_out_of_candidates(tree: Worktree, paths: Sequence[str]) -> None:
+    """Never capture the untracked `paths` of `tree`, even if its agent makes git track them."""
+    if paths:
+        write_file(os.path.join(tree.run_dir, _KEPT_OUT_FILE), os.fsencode("\0".join(paths)))
+
+
+def _list_kept_out(tree: Worktree) -> list[str]:
+    try:
+        return os.fsdecode(read_file(os.path.join(tree.run_dir, _KEPT_OUT_FILE))).split("\0")
+    except FileNotFoundError:
+        return []
 
 
 def snapshot_work_tree(repository: Repository, base: str, run: Worktree | None = None) -> str:
@@ -68,6 +82,7 @@ def snapshot_work_tree(repository: Repository, base: str, run: Worktree | None =
             write_file(scratch.excludes, read_global_excludes(read_git_config(repository)))
         else:
             shutil.copyfile(run.excludes, scratch.excludes)
+            keep_out_of_candidates(scratch, _list_kept_out(run))
         return capture_tree(repository, scratch, repository.work_tree, trust_index=run is None)
 
 
@@ -89,13 +104,13 @@ def capture_tree(
         git.run("read-tree", tree.base)
     root = work_tree or tree.tree
     git_dir = repository.common_dir if work_tree else os.path.join(root, ".git")
-    project_copies = list(nested_repos.find_nested_worktrees(git_dir, root))
+    left_out = [*nested_repos.find_nested_worktrees(git_dir, root), *_list_kept_out(tree)]
     already_staged = [] if trust_index else stage_spelling_changes(git, root, tree.base)
-    if _flatten_nested_repos(git, root, project_copies):
+    if _flatten_nested_repos(git, root, left_out):
         pathspecs = (
             ".",
             *EXCLUDE_TOOL_ARTIFACTS,
-            *_build_exclude_pathspecs([*list_submodules(git), *project_copies, *already_staged]),
+            *_build_exclude_pathspecs([*list_submodules(git), *left_out, *already_staged]),
         )
         git.run_with_status(
             "add", "--all", "--sparse", "--ignore-errors", "--", *pathspecs, ok_statuses=(0, 1)
@@ -103,9 +118,9 @@ def capture_tree(
         for name in _ADDED_LINES:
             if os.path.lexists(os.path.join(git.work_tree or "", name)):
                 _unstage_client_added_line(git, tree.base, name)
-    if project_copies:  # an earlier capture may have seen one while it was being created
-        args = ("rm", "-r", "--quiet", "--cached", "--sparse", "--ignore-unmatch")
-        git.run(*args, "--", *(f":(literal){path}" for path in project_copies))
+    if left_out:  # an earlier capture may have seen a clone while it was being created
+        args = ("rm", "-r", "--quiet", "--cached", "--force", "--sparse", "--ignore-unmatch")
+        git.run(*args, "--", *(f":(literal){path}" for path in left_out))
     if _is_index_at_base(repository, tree):
         return get_tree_id(repository, tree.base)
     return write_index_tree(repository, git)
@@ -147,25 +162,23 @@ def _build_exclude_pathspecs(paths: Iterable[str]) -> list[str]:
     return [f":(exclude,literal){path}" for path in paths]
 
 
-def _flatten_nested_repos(git: Git, root: str, project_copies: list[str]) -> bool:
+def _flatten_nested_repos(git: Git, root: str, left_out: list[str]) -> bool:
     """Make git treat nested repositories as directories, and return whether any file changed.
 
     Git would record a nested repository as a submodule and keep only its commit ID. Once the index
     has a placeholder file in it, it is an ordinary directory and its configuration is never read.
-    `project_copies` are skipped, and any clones of the project are added to that list.
+    `left_out` are skipped, and any clones of the project are added to that list.
     """
     args = ("ls-files", "-z", "--modified", "--deleted", "--others", "--exclude-standard")
     flattened: set[bytes] = set()
     while True:
-        changed = git.run(*args, "--", ".", *_build_exclude_pathspecs(project_copies)).split(b"\0")[
-            :-1
-        ]
+        changed = git.run(*args, "--", ".", *_build_exclude_pathspecs(left_out)).split(b"\0")[:-1]
         nested = {path for path in changed if path.endswith(b"/")} - flattened
         clones = {
             path for path in nested if nested_repos.is_project_clone(git, root, os.fsdecode(path))
         }
         if clones:
-            project_copies += [os.fsdecode(path).rstrip("/") for path in clones]
+            left_out += [os.fsdecode(path).rstrip("/") for path in clones]
             continue
         if not nested:
             return bool(changed)

@@ -81,9 +81,7 @@ async def check_baseline(
     environments = suite_runner.environments
     await suite_runner.require_working_services(commit)
     tested = await suite_runner.run_baseline(commit)
-    hidden = await asyncio.to_thread(
-        describe_hidden_dependencies, environments.base_env.sandbox, commit
-    )
+    hidden = await asyncio.to_thread(_describe_withheld, suite_runner, commit)
     warnings = [hidden] if tested.suite.failing else []
     has_sign = dict.fromkeys(tested.suite.commands, False)
     diagnose = _diagnose_for_queue if excuses_failures else _diagnose_for_race
@@ -134,6 +132,13 @@ async def check_baseline(
         unexcused=frozenset(unexcused),
         start_error=_describe_unstarted_commands(suite_runner, tested, has_sign),
     )
+
+
+def _describe_withheld(suite_runner: SuiteRunner, commit: str) -> str:
+    """Return what the sandbox keeps from the tests of `commit` although the project has it."""
+    sandbox = suite_runner.environments.base_env.sandbox
+    parts = (describe_hidden_dependencies(sandbox, commit), sandbox.describe_masks())
+    return "\n".join(filter(None, parts))
 
 
 def _describe_blocker(blocker: Blocker, *, is_race: bool) -> str:

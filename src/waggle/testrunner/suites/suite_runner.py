@@ -79,7 +79,7 @@ class SuiteRunner:
         self.environments = environments
         self.settings = settings
         self.commands = settings.commands
-        self.env_key = environments.base_env.sandbox.policy.env_key
+        self.env_key = environments.base_env.sandbox.env_key
         self.directory = directory
         self.race_task: str | None = None
         """The race whose directory gets the logs, for `clean` to free. It stores no result."""

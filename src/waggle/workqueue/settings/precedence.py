@@ -38,6 +38,7 @@ from waggle.workqueue.settings.sandbox_access import (
     SandboxOptions,
     StartsPrograms,
     build_test_environment,
+    list_unset_variables,
 )
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 
@@ -184,7 +185,7 @@ def reuse_saved_options(
 
     Raise `not_found` if a variable is no longer set, because tests may skip themselves without it.
     """
-    unset = [name for name in saved.env if name not in checkout.environ]
+    unset = list_unset_variables(checkout, saved.env)
     if unset and requires_variables:
         raise WaggleError(
             "not_found",
