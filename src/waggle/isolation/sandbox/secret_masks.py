@@ -68,15 +68,20 @@ class SecretMasks:
         self, tree: Worktree, provisions: Provisions, policy: SandboxPolicy
     ) -> Provisions:
         """Replace the secret files that `provisions` gives to `tree`, in which nothing has run."""
-        files = _select_withheld(self._list_files(searches_again=True), policy)
+        # A layered run must be cheap, and gets the files that its lower checkout got.
+        files = _select_withheld(self._list_files(searches_again=provisions.lower is None), policy)
         if files:  # the run's commit can have a file of the same name
             rows = TreeGit(self._repository, tree).run("ls-files", "-z").split(b"\0")
             tracked = set(map(os.fsdecode, rows))
             files = [file for file in files if file.path not in tracked]
         paths = tuple(file.path for file in files)
+        # Such a file is mounted only if other copies have used up the budget. Its mask is a copy.
+        unmounted = tuple(path for path in provisions.mounts if path in paths)
         provisions = structs.replace(
             provisions,
-            mounts=tuple(path for path in provisions.mounts if path not in paths),
+            mounts=tuple(path for path in provisions.mounts if path not in unmounted),
+            copied=(*provisions.copied, *unmounted),
+            replaced=(*provisions.replaced, *(() if provisions.prepared else unmounted)),
             secrets=paths,
             masks_key=self.compute_key(policy),
         )

@@ -25,7 +25,7 @@ def test_symlinks_to_another_worktree_and_to_external_packages(
     other, external_venv = host.home / "work" / "other", host.home / "envs" / "project"
     host.git("worktree", "add", "-q", "-b", "other", str(other))
     host.write(
-        {"node_modules/dep/x": "dep\n", "vendor/lib/y": "lib\n", ".env": "KEY=1\n",
+        {"node_modules/dep/x": "dep\n", "vendor/lib/y": "lib\n", ".env": "PORT=1\n",
          "node_modules/.bin/installed": SCRIPT.format(top=other)}, other,
     )  # fmt: skip
     host.write(
@@ -42,7 +42,7 @@ def test_symlinks_to_another_worktree_and_to_external_packages(
         " echo mine > src/word; cat src/word"
     )
     outcome = host.run(script, sandboxed=sandboxed)
-    assert outcome.out == "dep\nlib\nKEY=1\nhome = /usr/bin\nmine\n", outcome
+    assert outcome.out == "dep\nlib\nPORT=1\nhome = /usr/bin\nmine\n", outcome
     assert not (other / "node_modules" / "z").exists(), "a run's writes do not reach the original"
     listed = host.git("ls-tree", "-r", "--name-only", outcome.tree).splitlines()
     assert listed == [".gitignore", "a.txt", "src/word"], "the symlink is not part of the candidate"
