@@ -8,6 +8,7 @@ from __future__ import annotations
 import csv
 import shutil
 import time
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -23,6 +24,9 @@ WORDING = (
     ".outcome", ".summary", ".verdict.reason", ".why",
 )  # fmt: skip
 """The endings of the fields that have waggle's own sentences, which any version may reword."""
+
+FIELDS_OF_A_DROPPED_REMOTE = (".has_remote", ".last_sync", ".spread.remotes", "status.remotes")
+"""The endings of the fields that change for the store that pushed its log unasked."""
 
 
 @pytest.fixture
@@ -71,6 +75,10 @@ def test_everything_that_the_old_version_showed_is_still_shown(open_store, monke
         outcome = store.waggle(*command["args"], "--json", cwd=store.root / command["clone"])
         assert outcome.status == command["status"], outcome
         differences += find_differences(command["output"], outcome.object, command["args"][0])
+    if name == "queue":
+        differences = [
+            item for item in differences if not item[0].endswith(FIELDS_OF_A_DROPPED_REMOTE)
+        ]
     assert differences == []
     for clone in {command["clone"] for command in store.shown["commands"]}:
         assert store.json("verify", cwd=store.root / clone)["verified"]
@@ -93,6 +101,42 @@ def test_a_killed_queue_continues_and_lands(open_store, source):
     assert store.git("show", "main:cherries.txt", cwd=store.origin) == "first half\nsecond half"
     assert store.json("task", "list")["tasks"] == []
     assert store.json("cost")["total"]["cost_microusd"] == 4 * 300_000
+
+
+def test_a_log_that_was_pushed_unasked_stays_here_until_a_remote_is_chosen(open_store):
+    store = open_store("queue")
+    pushed = store.list_origin_refs()
+    store.work("--land")
+    assert store.waggle("sync").status != 0
+    assert store.list_origin_refs() == pushed
+    assert read_settings(store.repo_root)["remotes"] == []
+
+    store.json("sync", "origin")
+    log = f"refs/waggle/main/{store.json('status')['replica']}"
+    assert store.list_origin_refs()[log] == store.git("rev-parse", log) != pushed[log]
+
+
+@pytest.mark.parametrize(
+    ("name", "clone"), [("devices", "one"), ("devices", "two"), ("service", "one")]
+)
+def test_a_kept_remote_is_stored_once_and_does_not_follow_origin(open_store, name, clone):
+    store = open_store(name)
+    store.repo_root = store.root / clone
+    store.json("status")
+    settings = read_settings(store.repo_root)
+    assert settings["remotes"] == ["origin"]
+    store.json("sync")
+    assert read_settings(store.repo_root) == settings
+
+    store.origin = store.root / "public.git"
+    store.git("init", "-q", "--bare", str(store.origin))
+    store.git("remote", "set-url", "origin", str(store.origin))
+    assert store.waggle("sync").status != 0
+    assert store.list_origin_refs() == {}
+
+
+def read_settings(clone: Path) -> dict[str, object]:
+    return tomllib.loads((clone / ".git" / "waggle" / "config.toml").read_text())
 
 
 def test_a_workers_saved_settings_still_serve_other_commands(open_store):
@@ -177,6 +221,24 @@ def test_a_ledger_on_origin_stays_there(open_store):
     # Without the log, only the ledger tells this clone what the old version has run.
     assert store.run_service("trips", cwd=fresh)["rome"] == "receipt for fly to rome"
     assert store.take_calls() == REMAINING_SAGA_CALLS
+
+
+def test_a_local_only_store_pushes_nothing_and_keeps_its_ledger(open_store):
+    store = open_store("local_only")
+
+    def deploy(key: str) -> tuple[int, str]:
+        arguments = {"deploy-2": ["3"]}.get(key, [])
+        outcome = store.waggle("once", key, "--", "effect", key, *arguments)
+        return outcome.status, outcome.out
+
+    assert deploy("deploy-1") == (0, "deploy-1 has run\n")
+    assert deploy("deploy-2")[0] == 124  # in doubt
+    assert deploy("deploy-3") == deploy("deploy-3") == (0, "deploy-3 has run\n")
+    store.work()
+    assert store.waggle("sync").status != 0
+    assert store.take_calls() == ["deploy-3", "write apples", "review apples"]
+    assert store.list_origin_refs() == {}
+    assert "local_only" not in read_settings(store.repo_root)
 
 
 def test_a_goal_is_met_in_its_second_round(open_store):
