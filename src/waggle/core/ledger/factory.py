@@ -45,10 +45,10 @@ def open_ledger(space: LocalSpace, address: str = "", *, may_search: bool = True
 
 
 def _open_address(space: LocalSpace, address: str, accepted_location: str | None) -> Ledger:
+    settings = _load_ledger_settings(space)
     if address.startswith(ETCD_SCHEMES):
         from waggle.core.ledger.etcd_backend import EtcdLedger
 
-        settings = _load_ledger_settings(space)
         return EtcdLedger(_add_project_to_address(space, address), space.name, settings)
     if address in {os.curdir, LOCAL_ADDRESS}:
         return placement.open_local_ledger(space)
@@ -281,8 +281,9 @@ def _merge_diverged_values(key: str, first: bytes, second: bytes) -> bytes:
 
 
 def _save_found_address(space: LocalSpace, ledger: GitLedger) -> None:
-    """Store the address of `ledger`, unless there is one or it is only for this process."""
-    is_temporary = ledger.address == os.environ.get("WAGGLE_REMOTE")
+    """Store the address of `ledger`, unless there is one or it is the URL in WAGGLE_REMOTE."""
+    # That URL may hold a token. This device's copy still keeps it from using another ledger.
+    is_temporary = bool(space.remote_variable) and not ledger.find_url()
     if not (is_temporary or _load_ledger_settings(space).get("at")):
         _save_address(space, ledger)
 
@@ -297,4 +298,5 @@ def _save_address(space: LocalSpace, ledger: Ledger) -> None:
 
 def _load_ledger_settings(space: LocalSpace) -> Mapping[str, str]:
     """Read the ledger settings from disk, because another process may have moved the ledger."""
-    return config.load_config(space.store_dir).ledger
+    # This also upgrades an old store first, which would take a new ledger for a choice of remote.
+    return space.read_sync_settings().ledger

@@ -88,7 +88,7 @@ def find_ledger(
     local = open_local_ledger(space)
     names = list(space.objects.git.list_remotes())
     usual = _open_each(space, _list_usual_remotes(space), on_found)
-    is_alone = not (names or usual or space.config.remotes)
+    is_alone = not (names or usual)
     if is_alone and local.exists_locally():
         return local
     others = _open_each(space, [resolve_address(space, name) for name in names], on_found)

@@ -60,7 +60,7 @@ def follow(device: Device, command: str) -> None:
     COMMANDS[name](device.space, *operands)
 
 
-@pytest.mark.parametrize("names", [["origin"], ["team"]], ids=" ".join)
+@pytest.mark.parametrize("names", [["origin"], ["team"], ["team", "upstream"]], ids=" ".join)
 @pytest.mark.parametrize("is_lone", [False, True])
 def test_clone_with_a_remote_waits_for_a_place(
     devices: Devices, system: ExternalSystem, names: list[str], *, is_lone: bool
@@ -75,6 +75,7 @@ def test_clone_with_a_remote_waits_for_a_place(
     assert system.run_effect(device).state == "done"
     stored = load_config(device.space.store_dir)
     assert stored.ledger["at"] == (LOCAL_ADDRESS if is_lone else names[0])
+    assert not stored.remotes
     assert list_refs(devices.url) == ([] if is_lone else ["refs/waggle-ledger/main"])
 
 

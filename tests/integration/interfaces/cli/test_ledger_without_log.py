@@ -1,0 +1,87 @@
+"""Sharing the ledger does not share the log, and what relies on the log then waits for it."""
+
+import re
+import shlex
+
+import pytest
+from tests.support.api.invoices import Clerk
+
+import waggle
+from waggle.core.log.journal.config import load_config
+
+LEDGER_REF = "refs/waggle-ledger/main"
+
+
+@pytest.fixture(autouse=True)
+def hub(workspace):
+    """Return the project's `origin`, which nobody has chosen for anything."""
+    workspace.git("clone", "-q", "--bare", ".", "../hub.git")
+    path = workspace.directory / "hub.git"
+    workspace.git("remote", "add", "origin", str(path))
+    workspace.json("init")
+    return path
+
+
+def list_pushed_refs(workspace, hub):
+    refs = workspace.git("for-each-ref", "--format=%(refname)", cwd=hub).split()
+    return [ref for ref in refs if "waggle" in ref]
+
+
+def list_commands(text):
+    return re.findall(r"`(.*?)`", text)
+
+
+@pytest.mark.parametrize("way", ["share the log", "take the ledger"])
+def test_effect_on_an_answer_waits_until_both_or_neither_are_shared(workspace, hub, way):
+    with waggle.open(workspace.repo_root) as space:
+        clerk = Clerk(space)
+        step = clerk.decide("Pay it?", "yes")
+        with pytest.raises(waggle.NotRunError) as raised:
+            space.after(step).once("pay", clerk.pay, 1)
+        assert list_commands(raised.value.next_step)[0] == "space.ledger.init()"
+        assert str(hub) in space.ledger.init().note
+        space.once("plain", clerk.pay, 2)
+        with pytest.raises(waggle.NotRunError), space.after(step).saga("trip") as saga:
+            saga.step("book", lambda: clerk.pay(3))
+        with pytest.raises(waggle.NotRunError) as raised:
+            space.after(step).once("pay", clerk.pay, 1)
+        assert list_pushed_refs(workspace, hub) == [LEDGER_REF]
+
+        share, take = list_commands(raised.value.next_step)
+        eval(share if way == "share the log" else take, {"space": space})  # noqa: S307
+        space.after(step).once("pay", clerk.pay, 1)
+        assert clerk.paid == [2, 1]
+
+
+def test_effect_in_the_queue_names_each_command_that_it_waits_for(workspace, hub):
+    deployed = workspace.directory / "deployed"
+    offer = f'[deploy]\nrun = ["touch", "{deployed}"]\napprove = false\n'
+    (workspace.repo_root / ".git/waggle/effects.toml").write_text(offer)
+    workspace.json("task", "add", "Deploy", "--assignee", "deploy")
+    work = ("work", "--agent", "true", "--test", "true")
+    for pushed in ([], [LEDGER_REF]):
+        assert workspace.waggle(*work).status == 10
+        assert (list_pushed_refs(workspace, hub), deployed.exists()) == (pushed, False)
+        (item,) = workspace.json("status")["attention"]
+        workspace.json(*shlex.split(list_commands(item["summary"])[0])[1:])
+    assert workspace.waggle(*work).status == 0
+    assert deployed.exists()
+
+
+def test_url_in_the_variable_is_not_stored_and_its_loss_gives_no_other_ledger(workspace, hub):
+    workspace.git("remote", "remove", "origin")
+    env = {"WAGGLE_REMOTE": str(hub)}
+    assert workspace.waggle("once", "first", "--", "true", env=env).status == 125
+    workspace.json("ledger", "init", env=env)
+    assert workspace.waggle("once", "first", "--", "true", env=env).status == 0
+    assert not load_config(str(workspace.repo_root / ".git/waggle")).ledger
+    assert workspace.waggle("once", "second", "--", "true").status == 125
+
+
+def test_new_ledger_of_an_old_store_is_no_choice_of_remote(workspace, hub):
+    with workspace.space() as space:
+        space.journal.db.execute("DELETE FROM meta WHERE name = 'remotes are explicit'")
+    with waggle.open(workspace.repo_root) as space:
+        space.ledger.init("origin")
+    assert workspace.expect_error("sync")[1]["code"] == "environment"
+    assert list_pushed_refs(workspace, hub) == [LEDGER_REF]
