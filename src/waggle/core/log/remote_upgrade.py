@@ -64,7 +64,10 @@ def upgrade_remote_settings(space: UsedStore, settings: Config) -> Config:
 def _write_upgrade(space: UsedStore, settings: Config) -> None:
     """Write into the settings where the log goes, and tell the user if it no longer leaves."""
     notice = ""
-    if config.LOCAL_ONLY in settings.unknown and config.remove_local_only(space.store_dir):
+    was_local_only = config.LOCAL_ONLY in settings.unknown and config.remove_local_only(
+        space.store_dir, has_local_effects=_has_local_effects(space)
+    )
+    if was_local_only:
         notice = (
             "waggle has removed `local_only` from .git/waggle/config.toml, and turned any settings "
             "for remotes and live sync into comments. The log stays on this device, as it now does "
@@ -134,6 +137,18 @@ def _has_ledger_or_lease(space: UsedStore, remote: Remote, space_name: str) -> b
     if space.config.ledger.get("at", remote.name) not in {remote.name, remote.location}:
         return False  # the ledger was moved, and a copy is a leftover
     return refs.get(format_private_ref("ledger", space_name, remote.cache_key)) is not None
+
+
+def _has_local_effects(space: UsedStore) -> bool:
+    """Return whether effects have run with a ledger in this repository.
+
+    A worker creates such a ledger too, only to reserve its tasks, and nobody has relied on that.
+    """
+    return any(
+        space.objects.refs.get(format_private_ref("ledger", name, "here"))
+        and os.path.isdir(local_files.EFFECT_RUNS.get_dir(space.store_dir, name))
+        for name in list_space_names(space)
+    )
 
 
 def _has_forge(space: UsedStore) -> bool:

@@ -85,3 +85,14 @@ def test_new_ledger_of_an_old_store_is_no_choice_of_remote(workspace, hub):
         space.ledger.init("origin")
     assert workspace.expect_error("sync")[1]["code"] == "environment"
     assert list_pushed_refs(workspace, hub) == [LEDGER_REF]
+
+
+@pytest.mark.parametrize("has_effects", [True, False])
+def test_ledger_that_local_only_kept_here_stays_if_it_has_effects(workspace, hub, *, has_effects):
+    workspace.git("remote", "remove", "origin")
+    workspace.waggle("once" if has_effects else "lock", "first", "--", "true")
+    workspace.git("remote", "add", "origin", str(hub))
+    config = workspace.repo_root / ".git/waggle/config.toml"
+    config.write_text(f"local_only = true\n{config.read_text()}")
+    assert workspace.waggle("once", "second", "--", "true").status == (0 if has_effects else 125)
+    assert list_pushed_refs(workspace, hub) == []

@@ -224,7 +224,8 @@ def update_config(store_dir: str, **changes: Any) -> None:  # noqa: ANN401 - set
     path = local_files.CONFIG.get_path(store_dir)
     if not os.path.exists(path):
         save_config(store_dir, msgspec.structs.replace(Config(), **changes))
-        return
+        if "ledger" not in changes:  # a new file has no such table
+            return
     import tomlkit
 
     document = tomlkit.parse(decode_text(read_file(path)))
@@ -255,10 +256,11 @@ def remove_outdated_comments(store_dir: str) -> None:
         write_private_file(path, updated)
 
 
-def remove_local_only(store_dir: str) -> bool:
+def remove_local_only(store_dir: str, *, has_local_effects: bool) -> bool:
     """Remove `local_only` from the file, and return whether it was on.
 
-    If it was, the settings that it switched off become comments, so that they stay off.
+    If it was, the settings that it switched off become comments, so that they stay off. It
+    also kept the ledger in this repository, which stays in use if it `has_local_effects`.
     """
     import tomlkit
 
@@ -267,6 +269,8 @@ def remove_local_only(store_dir: str) -> bool:
     settings = document.unwrap()
     was_on = settings.get(LOCAL_ONLY, False) is not False
     document.pop(LOCAL_ONLY, None)
+    if was_on and has_local_effects:
+        document["ledger"] = {"at": "this repository", **settings.get("ledger", {})}
     disabled = {name: settings[name] for name in ("remotes", "live") if settings.get(name)}
     comments = ""
     if was_on and disabled:
