@@ -27,6 +27,9 @@ import waggle
 from waggle.core.log.journal import config, operator_key
 from waggle.forge.http_transport import HttpTransport
 from waggle.interfaces.cli.qr_code import format_qr_code
+from waggle.isolation.clients import CLIENTS_BY_NAME
+from waggle.isolation.clients.output.token_counts import TokenCounts
+from waggle.isolation.clients.pricing import Pricing, find_listed_model, price_run
 from waggle.isolation.sandbox.network import hosts
 from waggle.isolation.sandbox.network.connector import Connector
 from waggle.isolation.sandbox.network.server import ProxyServer
@@ -147,6 +150,13 @@ def check_allow_list() -> None:
         require_text("xn--bcher-kva.invalid:80 is not on", client.getresponse().read().decode())
 
 
+def check_prices() -> None:
+    """Use genai-prices, for the model with which Codex is counted if nothing names one."""
+    pricing = Pricing(listed=find_listed_model(CLIENTS_BY_NAME["codex"].default_model or ""))
+    if not price_run(pricing, None, 1000, TokenCounts(900, 100, cache_read=500)).microusd:
+        sys.exit("the default model of Codex has no price")
+
+
 def check_mcp() -> None:
     """Use msgspec's schemas and validation."""
     client = {"name": "smoke", "version": "1"}
@@ -222,6 +232,7 @@ def main() -> None:
             check_store()
             check_schema()
             check_allow_list()
+            check_prices()
             check_mcp()
             check_web(check_race())
             check_daemon_without_zenoh()

@@ -5,7 +5,6 @@ If the item's first action is an instruction, its function returns another one t
 
 from __future__ import annotations
 
-import socket
 import sys
 from contextlib import suppress
 from unittest import mock
@@ -293,22 +292,6 @@ def log_agent_out(workspace):
             workspace.waggle("work", "--test", TEST, *options)
 
     return log_in
-
-
-def leave_endpoint_uncounted(workspace):
-    listener = socket.create_server(("127.0.0.1", 0))  # without a task, nothing is sent to it
-    agent = f"anthropic:m --base-url http://127.0.0.1:{listener.getsockname()[1]}"
-    workspace.env["ANTHROPIC_API_KEY"] = "key"
-    options = ("--budget", "1", "--no-reviewer", "--agent")
-    worker = start_service(workspace, "budget", *options, agent)
-
-    def name_price():
-        worker.process.terminate()
-        worker.finish()
-        with listener:
-            workspace.waggle("work", "--test", TEST, *options, f"{agent} --price 1/2")
-
-    return name_price
 
 
 def let_agent_fall_silent(workspace):

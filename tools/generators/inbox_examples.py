@@ -455,11 +455,6 @@ def _iter_worker_examples() -> Iterator[Example]:
     yield _build_example(
         "agent", "An agent's login has expired.", queue=replace(_QUEUE, resting=[logged_out])
     )
-    yield _build_example(
-        "budget",
-        "A worker with `--budget` uses a model whose price it does not know.",
-        workers=[_build_note(WorkerPlans(uncounted=("openai:MODEL",)))],
-    )
     silent = AgentShape(
         replica=_SERVER, name="claude", state="lapsed", since=None, back=False, level=0, phi=None,
         seen=format_epoch_ms(_NOW_MS - _HOUR_MS), until=None, lease=0, session=None, model=None,

@@ -11,7 +11,8 @@ command_lines   from an agent's name or command line to its process
 acp             the same for agents that use the Agent Client Protocol
 client_config   the user's settings for a client, and what those refer to
 acp_client      the program that drives an ACP agent
-budget          what the agents have spent, and whose cost cannot be counted
+agent_prices    how each agent is priced, and whose cost cannot be counted
+budget          what the agents have spent, and the share of the rest that one gets
 call_function   runs a Python function as an agent
 settings_files  the names of the files with a race's settings
 extensions      what this package adds to the core

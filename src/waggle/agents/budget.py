@@ -1,77 +1,181 @@
-"""What the agents have spent, as it counts against a budget.
+"""What the agents have spent, and the share of the rest that an agent gets.
 
 The window to which the daily budget applies is in agents/records/budget_windows.py.
 
-A client may report its cost only when it exits, so a run that is in progress, has crashed or was
-killed has tokens but no price. The budget must not treat such a run as free, so it estimates one.
-The estimate is never stored or shown as a cost.
+A client that reports its cost only when it exits may be killed before, with a model that has no
+list price. The budget must not treat such a run as free, so it estimates a price. That estimate is
+never stored or shown as a cost.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from fnmatch import fnmatchcase
-from itertools import chain
+from collections.abc import Iterable, Sequence
+from typing import Literal
+
+from msgspec import Struct
 
 from waggle.agents import command_lines
+from waggle.agents.records.charges import HeldShare, read_budget_day, sum_carried_costs
 from waggle.agents.records.query_costs import list_query_usage
 from waggle.agents.records.runs import Usage, list_run_usage
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_dollars, format_local_time
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.isolation.clients import get_client
-from waggle.isolation.clients.endpoints.requests import find_server
-from waggle.isolation.clients.endpoints.spec import ANTHROPIC, GOOGLE, OLLAMA
-from waggle.isolation.clients.providers import ALL_HOSTS, CLOUD_HOSTS, HOSTS_BY_KEY_PREFIX
+from waggle.isolation.clients.pricing import SpendingLimits
 
-_VENDOR_HOSTS = (*ALL_HOSTS, *chain.from_iterable(CLOUD_HOSTS.values()), "ollama.com")
-"""`{}` stands for any region or resource."""
-_OLLAMA_CLOUD_SUFFIXES = (":cloud", "-cloud")
-"""A local Ollama forwards the requests for such a model to ollama.com."""
+REVIEW_PARTS = 10
+"""Authors leave one of this many parts of a budget, so that their work can still be reviewed."""
+SMALLEST_SHARE_PARTS = 50
+"""A share is at least one of this many parts of a budget, or else all that is free."""
 
 
-def is_free(agent: str) -> bool:
-    """Return whether `agent` is known to cost nothing. One that reports no cost may have one."""
-    endpoint = command_lines.resolve_agent_spec(agent).endpoint
-    price = endpoint.price if endpoint else None
-    return price is not None and price.input == price.output == 0
+class BudgetUsedError(WaggleError):
+    """A budget does not let an agent start or go on."""
 
 
-def is_uncounted(agent: str, environ: Mapping[str, str]) -> bool:
-    """Return whether `agent` is an endpoint that a vendor bills, at a price that is unknown here.
+class ShareRequest(Struct, frozen=True, kw_only=True):
+    """Who asks for a share."""
 
-    Any other server without a price may be the user's own, and cost nothing.
-    """
-    endpoint = command_lines.resolve_agent_spec(agent).endpoint
-    if endpoint is None or endpoint.can_count_cost:
-        return False
-    if endpoint.provider in (ANTHROPIC, GOOGLE):  # another address is a gateway to them
-        return True
-    if endpoint.provider == OLLAMA and endpoint.model.endswith(_OLLAMA_CLOUD_SUFFIXES):
-        return True
-    try:
-        host = find_server(endpoint, environ).host
-    except WaggleError:  # nothing will be sent, and the call reports why
-        return False
-    if host in HOSTS_BY_KEY_PREFIX["OPENROUTER"]:  # it reports its cost to `openai:` too
-        return False
-    return any(fnmatchcase(host, pattern.format("*")) for pattern in _VENDOR_HOSTS)
+    agent: str
+    """Its command line, as the log records it."""
+    task: str | None
+    is_author: bool = True
+    """False for a reviewer, a judge or a planner, which may use the part that authors leave."""
+    jobs: int = 1
+    """How many agents its race or worker runs at a time."""
+    unlogged: int = 0
+    """What it has spent that the log does not have yet, in millionths of a dollar."""
+
+
+class BudgetState(Struct, frozen=True, kw_only=True):
+    """One budget at some instant, in millionths of a dollar."""
+
+    kind: Literal["day", "task", "table"]
+    limit: int
+    spent: int
+    held: int = 0
+    """The shares of other running agents."""
+    usual: int = 0
+    """What a run of the agent that asks has cost on average."""
+
+    def compute_remainder(self, *, is_author: bool) -> int:
+        """Return what is left for an author or for a reviewer, including the shares of others."""
+        has_reviews = self.kind != "table"
+        reserve = self.limit // REVIEW_PARTS if is_author and has_reviews else 0
+        return self.limit - reserve - self.spent
+
+    def compute_share(self, *, is_author: bool, jobs: int) -> int:
+        """Return the next share, or 0 if nothing is free.
+
+        It leaves a part for agents in other processes. It is never tiny unless it is all that is
+        free, so an agent that is stopped at each share soon reaches the end of the budget.
+        """
+        free = max(0, self.compute_remainder(is_author=is_author) - self.held)
+        smallest = self.limit // (SMALLEST_SHARE_PARTS if is_author else REVIEW_PARTS)
+        # An agent that reports only at its end cannot be stopped, so it reserves its usual cost.
+        return min(free, max(free // (jobs + 1), smallest, self.usual, 1))
+
+
+def read_budgets(
+    view: ViewSnapshot,
+    limits: SpendingLimits,
+    request: ShareRequest,
+    now_ms: int,
+    held: Sequence[HeldShare] = (),
+) -> list[BudgetState]:
+    """Return the state of each of `limits` that applies to `request`, given the `held` shares."""
+
+    def read_state(
+        kind: Literal["day", "task", "table"], limit: int, since_ms: int, task: str | None
+    ) -> BudgetState:
+        usages = _list_trusted_usage(view, since_ms, task)
+        own = [
+            usage.cost_microusd
+            for usage in usages
+            if usage.cost_microusd
+            and (usage.command, not usage.is_query) == (request.agent, request.is_author)
+        ]
+        return BudgetState(
+            kind=kind,
+            limit=limit,
+            spent=_sum_budget_use(view, usages, since_ms) + request.unlogged,
+            held=sum(share.microusd for share in held if task in {None, share.task}),
+            usual=sum(own) // max(1, len(own)),
+        )
+
+    states = []
+    if limits.task is not None and request.task:
+        states.append(read_state("task", limits.task, 0, request.task))
+    if limits.table is not None:
+        states.append(read_state("table", limits.table, 0, None))
+    if limits.day is not None:
+        states.append(read_state("day", limits.day, read_budget_day(view, now_ms).since_ms, None))
+    return states
+
+
+def has_remainder(
+    view: ViewSnapshot, limits: SpendingLimits, request: ShareRequest, now_ms: int
+) -> bool:
+    """Return whether `request` would get a share, at the latest when other agents have ended."""
+    states = read_budgets(view, limits, request, now_ms)
+    return all(state.compute_remainder(is_author=request.is_author) > 0 for state in states)
+
+
+def grant_share(
+    view: ViewSnapshot,
+    limits: SpendingLimits,
+    request: ShareRequest,
+    held: Sequence[HeldShare],
+    now_ms: int,
+) -> int:
+    """Return the share for `request`, or 0 if others hold the rest. Raise if there is no rest."""
+    states = read_budgets(view, limits, request, now_ms, held)
+    for state in states:
+        if state.compute_remainder(is_author=request.is_author) <= 0:
+            raise _build_used_error(state, read_budget_day(view, now_ms).window.end_ms)
+    shares = (
+        state.compute_share(is_author=request.is_author, jobs=request.jobs) for state in states
+    )
+    return min(shares)
+
+
+def _build_used_error(state: BudgetState, day_end_ms: int) -> BudgetUsedError:
+    if state.kind == "day":
+        name = "the daily budget"
+        next_step = "To continue now, raise `budget.night` in .waggle.toml and commit that."
+        if state.limit:
+            # The text is stored and read on later days, so it always names the day.
+            renewal = format_local_time(day_end_ms, now_ms=0)
+            next_step = f"It starts again at {renewal}. To continue sooner, raise the budget."
+    elif state.kind == "task":
+        name = "the task's budget"
+        next_step = "To continue, raise `budget.task` in .waggle.toml and commit that."
+    else:
+        name = "the table's budget"
+        next_step = "To continue, run the command again with a higher `--budget`."
+    message = f"{name} of {format_dollars(state.limit)} is used up"
+    if state.spent < state.limit:
+        message += ", apart from what is kept for reviews"
+    return BudgetUsedError("limit", message, next_step)
 
 
 def compute_budget_use(view: ViewSnapshot, *, since_ms: int = 0, task: str | None = None) -> int:
     """Return what trusted devices spent since `since_ms` or on `task`, in microdollars."""
+    return _sum_budget_use(view, _list_trusted_usage(view, since_ms, task), since_ms)
 
-    def list_usage(since_ms: int, task: str | None) -> list[Usage]:
-        usages = [
-            *list_run_usage(view.db, since_ms, task),
-            *list_query_usage(view.db, since_ms, task),
-        ]
-        return [usage for usage in usages if view.trusts(usage.replica)]
 
-    usages = list_usage(since_ms, task)
+def _list_trusted_usage(view: ViewSnapshot, since_ms: int, task: str | None) -> list[Usage]:
+    usages = [*list_run_usage(view.db, since_ms, task), *list_query_usage(view.db, since_ms, task)]
+    return [usage for usage in usages if view.trusts(usage.replica)]
+
+
+def _sum_budget_use(view: ViewSnapshot, usages: Sequence[Usage], since_ms: int) -> int:
     unpriced = [usage for usage in usages if _count_unpriced_tokens(usage)]
-    estimate = estimate_microusd(unpriced, list_usage(0, None)) if unpriced else 0
-    return sum(usage.cost_microusd or 0 for usage in usages) + estimate
+    estimate = estimate_microusd(unpriced, _list_trusted_usage(view, 0, None)) if unpriced else 0
+    carried = sum_carried_costs(view, since_ms) if since_ms else 0
+    return max(0, sum(usage.cost_microusd or 0 for usage in usages) - carried) + estimate
 
 
 def estimate_microusd(unpriced: Sequence[Usage], history: Iterable[Usage]) -> int:
@@ -86,45 +190,18 @@ def estimate_microusd(unpriced: Sequence[Usage], history: Iterable[Usage]) -> in
     return sum(
         count * costs[command] // tokens[command]
         if tokens[command]
-        else count * get_client(_find_client(command)).assumed_microusd_per_token
+        else count * _find_assumed_rate(command)
         for command, count in unpriced_tokens.items()
     )
-
-
-def describe_unlimited_agents(
-    agents: Iterable[str], limiting_option: str = "--until"
-) -> str | None:
-    """Return a warning that names the `agents` that never report a cost, if there are any."""
-    commands = map(command_lines.resolve_agent_spec, agents)
-    uncounted = [command for command in commands if not _can_count_cost(command)]
-    if not uncounted:
-        return None
-    names = ", ".join(dict.fromkeys(command.name for command in uncounted))
-    warning = (
-        f"The budget does not limit what these agents spend, because they report no cost: {names}. "
-        f"To limit them, use {limiting_option} or their provider's spending limit."
-    )
-    if any(command.endpoint for command in uncounted):
-        warning += (
-            " To make the budget count a model that waggle calls directly, add `--price "
-            "INPUT/OUTPUT`, in dollars per million tokens, after the model's name in its --agent "
-            "value."
-        )
-    return warning
-
-
-def _can_count_cost(command: command_lines.AgentCommand) -> bool:
-    if command.endpoint:
-        return command.endpoint.can_count_cost
-    return command.output_format is not None and get_client(command.client).reports_cost
 
 
 def _count_unpriced_tokens(usage: Usage) -> int:
     return usage.unpriced_tokens if usage.cost_microusd else usage.tokens or 0
 
 
-def _find_client(command: str) -> str | None:
+def _find_assumed_rate(spec: str) -> int:
     try:
-        return command_lines.resolve_logged_spec(command).client
+        command = command_lines.resolve_logged_spec(spec)
     except WaggleError:  # another device logged an invalid command line
-        return None
+        return 0
+    return 0 if command.price else get_client(command.client).assumed_microusd_per_token

@@ -39,6 +39,7 @@ from waggle.isolation.clients.base import PROMPT_PLACEHOLDER, SESSION_PLACEHOLDE
 from waggle.isolation.clients.endpoints import replies
 from waggle.isolation.clients.endpoints.spec import PROVIDERS, ModelEndpoint, parse_endpoint
 from waggle.isolation.clients.output.transcript_parser import OutputFormat
+from waggle.isolation.clients.pricing import PRICE_FORMAT, TokenPrice, parse_price
 
 ARGUMENT_BYTES_MAX = 131_071
 """The longest argument that Linux accepts (MAX_ARG_STRLEN minus the terminating NUL)."""
@@ -83,6 +84,8 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the command uses the Agent Client Protocol."""
     endpoint: ModelEndpoint | None = None
     """The model that is called in place of a program. `argv` then starts with its provider."""
+    price: TokenPrice | None = None
+    """The value of `--price`, which a client does not get among its arguments."""
 
     @property
     def judges_unasked(self) -> bool:
@@ -132,7 +135,8 @@ def resolve_agent_spec(spec: str) -> AgentCommand:
     `spec` is a client's name ("claude"), `[NAME=]CLIENT:MODEL [OPTIONS]` with a client or an
     endpoint's provider, or a command line. It is split as a POSIX shell would split it, but without
     expansion. A client's name followed by arguments but no colon ("claude --version") is a command
-    line and runs as given. `NAME=COMMAND` names a command line; otherwise it is named after its
+    line and runs as given, unless they are only `--price`.
+    `NAME=COMMAND` names a command line; otherwise it is named after its
     program or script. The name does not affect the agent's family.
 
     Raises `invalid` for an empty command, unclosed quotes, a NUL, a missing model, or a model that
@@ -149,11 +153,38 @@ def resolve_agent_spec(spec: str) -> AgentCommand:
     name, is_acp, line = split_agent_spec(spec)
     argv = _split_command_line(spec, line)
     prefix, colon, _ = argv[0].partition(":")
-    if colon and not is_acp and prefix in CLIENTS_BY_NAME:
-        return _build_preset(spec, name, argv)
     if colon and not is_acp and prefix in PROVIDERS:
         return _build_endpoint_command(name, argv)
-    return _build_plain_command(name, argv, is_acp=is_acp)
+    is_client_name = not is_acp and prefix in CLIENTS_BY_NAME
+    command = _build_plain_command(name, argv, is_acp=is_acp)
+    if not (is_client_name or is_acp or find_configured_client(command)):
+        return command  # a script may have an option `--price` of its own
+    argv, price = _remove_price(spec, argv)
+    if is_client_name and (colon or (price and len(argv) == 1)):
+        command = _build_preset(spec, name, argv)
+    else:
+        command = _build_plain_command(name, argv, is_acp=is_acp)
+    return msgspec.structs.replace(command, price=price)
+
+
+def _remove_price(spec: str, argv: tuple[str, ...]) -> tuple[tuple[str, ...], TokenPrice | None]:
+    """Return a client's `argv` without `--price`, which is waggle's option, and that price."""
+    kept, price = [argv[0]], None
+    remaining = iter(argv[1:])
+    for arg in remaining:
+        option, equals, value = arg.partition("=")
+        if option != "--price":
+            kept.append(arg)
+            continue
+        try:
+            price = parse_price(value if equals else next(remaining, ""))
+        except ValueError:
+            raise WaggleError(
+                "invalid",
+                f"--agent {spec!r}: --price takes {PRICE_FORMAT}",
+                "Correct the agent, and run the command again. Nothing was started.",
+            ) from None
+    return tuple(kept), price
 
 
 def _refuse_user_client(spec: str) -> None:
@@ -189,6 +220,7 @@ def _build_endpoint_command(name: str, argv: tuple[str, ...]) -> AgentCommand:
         # One server has unrelated models, and their limits and errors are their own.
         vendor=argv[0][:NAME_CHARS_MAX],
         endpoint=endpoint,
+        price=endpoint.price,
     )
 
 

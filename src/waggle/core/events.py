@@ -41,6 +41,8 @@ class RowProgress(Model, frozen=True, kw_only=True):
     """How many rows have stayed open."""
     cost_microusd: int
     """What all runs of the table are known to have cost."""
+    unpriced: int = 0
+    """How many answers that cost leaves out, because their own is not known."""
     elapsed_ms: int
     """How long the run has taken so far, in milliseconds."""
     left_ms: int | None

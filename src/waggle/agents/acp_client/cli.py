@@ -70,7 +70,7 @@ async def run_agent(args: argparse.Namespace, prompt: str) -> int:
         await asyncio.wait({turn_task}, timeout=CANCEL_TIMEOUT_S)
     stop_task.cancel()
     if agent.tokens:
-        emit_event(type="spent", tokens=agent.tokens)
+        emit_event(type="spent", tokens=agent.tokens, **agent.token_kinds)
     end_event, status = None, 128 + signal.SIGTERM if stopped.is_set() else 0
     if not turn_task.done():
         turn_task.cancel()

@@ -54,6 +54,8 @@ class Connection:
         self.last_message = ""
         self.cost = 0.0
         """The most recently reported cost of the whole session, in dollars."""
+        self.token_kinds: dict[str, int] = {}
+        """How many of the turn's tokens are `output` and `cached`, if the agent says so."""
         self.tokens = 0
         self._message: list[str] = []
         self._message_chars = 0

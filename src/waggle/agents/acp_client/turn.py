@@ -170,6 +170,9 @@ async def run_turn(agent: Connection, session: str | None, prompt: str) -> dict[
         agent.tokens = (
             int(coerce_count_or_price(get_field(response, "usage", "totalTokens"))) or agent.tokens
         )
+        for kind, field in (("output", "outputTokens"), ("cached", "cachedReadTokens")):
+            if count := int(coerce_count_or_price(get_field(response, "usage", field))):
+                agent.token_kinds[kind] = count
     if error_reply := agent.pop_error_reply():
         raise AgentError(error_reply)
     agent.flush_message()

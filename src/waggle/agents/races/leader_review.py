@@ -12,6 +12,7 @@ from waggle.agents.races.race import Race
 from waggle.agents.races.race_status import select_runs
 from waggle.agents.reviews import reviewer as single_review
 from waggle.agents.reviews.pair_review import PairReviewer
+from waggle.agents.runs.query import Payer
 from waggle.agents.runs.task_text import list_answer_files
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
@@ -58,7 +59,7 @@ async def grade_leader(
         single_review.load_task_text(space, task),
         tempfile.mkdtemp(prefix="review-", dir=reviewer.directory),
         space.get_run_path(task.id, reviewer.get_log_name(leader.id)),
-        lambda answer: answer.record_cost(space, reviewer.by, "reviewer", task.id),
+        Payer(space, reviewer.by, "reviewer", task.id),
         verdict=leader.verdict,
         flags=read_flags(space.read_snapshot(), leader.id),
         attachments=list_answer_files(space, task),

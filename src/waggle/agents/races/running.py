@@ -11,7 +11,7 @@ from waggle.agents.records import runs
 from waggle.agents.records.runs import OpenRun
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_dollars, format_duration
+from waggle.base.utils.text import format_cost, format_duration
 from waggle.core.events import WorkPhase
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.space import LocalSpace
@@ -119,10 +119,10 @@ def _is_alive(space: LocalSpace, run: OpenRun, events: list[LoggedEvent]) -> boo
     )
 
 
-def format_usage(tokens: int | None, cost_microusd: int | None) -> str:
-    """Return the cost, or else the tokens, or "" if the client reports neither."""
+def format_usage(tokens: int | None, cost_microusd: int | None, unpriced: int = 0) -> str:
+    """Return the cost without so many `unpriced` runs, or else the tokens, or else ""."""
     if cost_microusd:
-        return format_dollars(cost_microusd)
+        return format_cost(cost_microusd, unpriced)
     return f"{tokens:,} tokens" if tokens else ""
 
 

@@ -11,5 +11,5 @@ denials          the hosts that a worker's programs could not reach
 costs            what agents cost
 query_costs      the costs and failures of planning and judging queries
 budget_windows   the rule by which all devices agree on the window of the daily budget
-charges          the windows that runs and queries were charged to
+charges          the windows, shares and list prices of runs and queries
 """

@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from waggle.base.utils.clock import DRIFT_MS_MAX
 from waggle.base.utils.local_time import find_last_time, find_next_time
-from waggle.core.log.format.entry import Body, Millis
+from waggle.core.log.format.entry import Body, Millis, Name
 
 WINDOW_START = time(12)
 _HOUR_MS = 3_600_000
@@ -45,6 +45,8 @@ class ChargedBody(Body, frozen=True, kw_only=True, omit_defaults=True):
 
     window: BudgetWindow | None = None
     """The window of the daily budget that was in force for its writer."""
+    priced_as: Name | None = None
+    """The model whose list price gave the cost, if the agent did not report it."""
 
 
 class BudgetDay(Struct, frozen=True):

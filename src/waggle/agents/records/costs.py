@@ -1,19 +1,22 @@
 """The cost of work, summed from the usage that clients report for their runs.
 
-Some clients report no price, for example those on a monthly subscription. Unknown is not zero: such
-runs are counted next to each sum, and no price is estimated for them.
+Some runs have no price, for example those of a script. Unknown is not zero: such runs are counted
+next to each sum, and `format_cost` says so.
 """
 
 from __future__ import annotations
 
+import sqlite3
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 
 import msgspec
 from msgspec import Struct
 
+from waggle.agents.records.query_costs import list_query_usage
 from waggle.agents.records.runs import Usage, list_run_usage
 from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_cost
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state import tasks
 from waggle.core.votes import candidates, checks
@@ -36,7 +39,7 @@ class Cost(Model, frozen=True, kw_only=True):
     runs: int
     """The number of runs."""
     unpriced: int
-    """The runs and queries whose client reports no price. No sum includes their cost."""
+    """The runs and queries whose cost is not known. No sum includes their cost."""
     cost_microusd: int | None
     """In millionths of a dollar. None if no run has a price."""
     tokens: int | None
@@ -76,6 +79,14 @@ def sum_costs(usages: Iterable[Usage], accepted_ids: Collection[str]) -> Cost:
         tokens=sum(tokens) if tokens else None,
         accepted=len({usage.candidate for usage in usages}.intersection(accepted_ids)),
     )
+
+
+def describe_spending(db: sqlite3.Connection, task: str) -> str:
+    """Return what the attempts and reviews of `task` have cost, or "" if that is known for none."""
+    total = sum_costs([*list_run_usage(db, task=task), *list_query_usage(db, task=task)], ())
+    if total.cost_microusd is None:
+        return ""
+    return format_cost(total.cost_microusd, total.unpriced)
 
 
 def rank_agents_by_price(view: ViewSnapshot, labels: Iterable[str] = ()) -> list[AgentPrice]:

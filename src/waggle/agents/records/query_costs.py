@@ -35,7 +35,7 @@ class AskEnd(ChargedBody, frozen=True, kw_only=True, omit_defaults=True):
     tokens: Count | None = None
     """How many tokens the query used, if the client reports that."""
     cost_microusd: Count | None = None
-    """The cost that the client reports, in millionths of a dollar."""
+    """The cost in millionths of a dollar, if the client reports it or its tokens have a price."""
     outage: Annotated[str, Meta(max_length=64)] = ""
     """The kind of error, such as `limit`, if the client reported that it is unavailable."""
     until: Millis | None = None
@@ -145,6 +145,8 @@ class AgentUsage(Struct, frozen=True):
     command: str
     tokens: int | None
     cost_microusd: int | None
+    unpriced: int = 0
+    """How many of them that cost leaves out."""
 
 
 def sum_usage_by_agent(db: sqlite3.Connection, task: str | None = None) -> list[AgentUsage]:
@@ -153,13 +155,18 @@ def sum_usage_by_agent(db: sqlite3.Connection, task: str | None = None) -> list[
     # Unlike `sum`, `total` cannot overflow on the values of an untrusted device.
     rows = db.execute(
         f"""SELECT command, iif(count(tokens), total(tokens), NULL),
-          iif(count(cost_microusd), total(cost_microusd), NULL)
+          iif(count(cost_microusd), total(cost_microusd), NULL), count(*) - count(cost_microusd)
         FROM ask_end WHERE {condition} GROUP BY command""",
         values,
     )
-    usages = [AgentUsage(command, *map(_round_total, totals)) for command, *totals in rows]
-    runs = list_run_usage(db, task=task)
-    return usages + [AgentUsage(run.command, run.tokens, run.cost_microusd) for run in runs]
+    usages = [
+        AgentUsage(command, _round_total(tokens), _round_total(cost), unpriced)
+        for command, tokens, cost, unpriced in rows
+    ]
+    for run in list_run_usage(db, task=task):
+        unpriced = int(run.cost_microusd is None)
+        usages.append(AgentUsage(run.command, run.tokens, run.cost_microusd, unpriced))
+    return usages
 
 
 def _round_total(total: float | None) -> int | None:

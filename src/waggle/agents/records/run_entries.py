@@ -10,6 +10,9 @@ from waggle.agents.records.budget_windows import ChargedBody
 from waggle.core.events import EndStatus
 from waggle.core.log.format.entry import Body, Count, ExitStatus, Id, Name, Oid, TextHash
 
+BUDGET_PAUSE = "budget"
+"""The `error_kind` of a run that a budget has paused, which says nothing about its agent."""
+
 
 class RunPlan(Body, frozen=True, kw_only=True, omit_defaults=True):
     """A planned attempt by one agent at a task, with the command line that runs it."""
@@ -67,7 +70,8 @@ class RunEnd(ChargedBody, frozen=True, kw_only=True, omit_defaults=True):
     status: EndStatus
     """`done`: with a candidate. `empty`: without changes. `crashed`: by a signal or an error.
     `timeout`: past its time limit. `limit` and `held`: with work that exceeds a limit or may
-    contain a secret. `stopped`: by the operator. `paused`: its client could not continue.
+    contain a secret. `stopped`: by the operator. `paused`: its client could not continue, or a
+    budget was used up.
     """
     exit: ExitStatus | None = None
     """The exit status of the agent's process, if there is one."""
@@ -82,7 +86,7 @@ class RunEnd(ChargedBody, frozen=True, kw_only=True, omit_defaults=True):
     tokens: Count | None = None
     """How many tokens the whole run has used, if the client reports that."""
     cost_microusd: Count | None = None
-    """The cost that the client reports, in millionths of a dollar."""
+    """The cost in millionths of a dollar, if the client reports it or its tokens have a price."""
     model: Name | None = None
     """The model that did the work, as the client names it."""
     session: Name | None = None
@@ -111,9 +115,11 @@ class RunUsage(ChargedBody, frozen=True, kw_only=True, omit_defaults=True):
     tokens: Count | None = None
     """How many tokens the whole run has used, if the client reports that."""
     cost_microusd: Count | None = None
-    """The cost that the client reports, in millionths of a dollar."""
+    """The cost in millionths of a dollar, if the client reports it or its tokens have a price."""
     unpriced_tokens: Count = 0
     """The tokens that the cost does not cover, because the client has not priced them."""
+    share_microusd: Count = 0
+    """How much more its share of the budget lets the run spend, in millionths of a dollar."""
 
 
 class RunPhase(Body, frozen=True, kw_only=True, omit_defaults=True):

@@ -404,17 +404,16 @@ def list_run_usage(
     return [Usage(*row) for row in rows]
 
 
-def list_run_prices(db: sqlite3.Connection, since_ms: int) -> list[int]:
-    """Return only the known prices of `list_run_usage`, in millionths of a dollar and unordered."""
+def list_run_prices(db: sqlite3.Connection, since_ms: int) -> list[int | None]:
+    """Return only the prices of `list_run_usage`, in millionths of a dollar and unordered."""
     rows = db.execute(
-        """SELECT max(coalesce(e.cost_microusd, 0), coalesce(u.cost_microusd, 0))
+        """SELECT max(coalesce(e.cost_microusd, u.cost_microusd),
+          coalesce(u.cost_microusd, e.cost_microusd))
         FROM run_end e LEFT JOIN run_usage u USING (task, replica, slot)
-        CROSS JOIN run_plan USING (task, replica, slot)
-        WHERE coalesce(e.cost_microusd, u.cost_microusd) IS NOT NULL AND (e.at >= ?1 OR u.at >= ?1)
+        CROSS JOIN run_plan USING (task, replica, slot) WHERE e.at >= ?1 OR u.at >= ?1
         UNION ALL SELECT u.cost_microusd
         FROM run_usage u LEFT JOIN run_end e USING (task, replica, slot)
-        CROSS JOIN run_plan USING (task, replica, slot)
-        WHERE u.cost_microusd IS NOT NULL AND u.at >= ?1 AND e.at IS NULL""",
+        CROSS JOIN run_plan USING (task, replica, slot) WHERE u.at >= ?1 AND e.at IS NULL""",
         (make_timestamp(since_ms),),
     )
     return [price for (price,) in rows]

@@ -14,7 +14,7 @@ from waggle.agents import command_lines
 from waggle.agents.reviews import reviewer
 from waggle.agents.reviews.judge_material import load_judge_material
 from waggle.agents.runs.availability import is_outage
-from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
+from waggle.agents.runs.query import ClientAnswer, Payer, describe_access, query_agent
 from waggle.agents.runs.run_context import prepare_for_agents
 from waggle.agents.runs.submission import format_exit_status
 from waggle.base.errors import WaggleError
@@ -167,7 +167,7 @@ class BallotCollector(Struct, frozen=True, kw_only=True):
             timeout_s=reviewer.REVIEW_TIMEOUT_S,
             run_label="vote",
             find_mark=find_vote_mark,
-            on_answer=lambda reply: reply.record_cost(space, self.by, "judge", self.task),
+            payer=Payer(space, self.by, "judge", self.task),
             attachments=material.attachments,
         )
 

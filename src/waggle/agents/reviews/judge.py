@@ -7,14 +7,14 @@ not see which candidates, or how many, returned each value.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 
 from msgspec import Struct
 
 from waggle.agents.reviews.final_decision import ask_for_final_decision
 from waggle.agents.reviews.reviewer import describe_output
-from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
+from waggle.agents.runs.query import Payer, describe_access, query_agent
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import escape_invisible
 from waggle.core.log.format.entry import Agent
@@ -66,13 +66,13 @@ async def ask_judge(  # noqa: PLR0913 - the arguments are independent
     question: Question,
     directory: str,
     log_path: str,
-    on_answer: Callable[[ClientAnswer], object],
+    payer: Payer,
     *,
     attachments: Sequence[str] = (),
 ) -> Judgment:
     """Ask an agent to answer `question` in a temporary checkout of `base`.
 
-    The values are shown in their given order. `on_answer` receives the answer even if it is
+    The values are shown in their given order. `payer` records the cost even if the answer is
     unusable or the judge is interrupted. Raises `failed` if the agent reaches no decision.
     `attachments` are the files that `prompt` names.
     """
@@ -93,7 +93,7 @@ async def ask_judge(  # noqa: PLR0913 - the arguments are independent
         run_label="judge",
         attachments=attachments,
         find_mark=_find_number_mark,
-        on_answer=on_answer,
+        payer=payer,
     )
     answer = await ask_for_final_decision(ask, judge_prompt, log_path)
     command, summary = answer.command, answer.summary

@@ -20,7 +20,7 @@ from waggle.agents import command_lines
 from waggle.agents.reviews import reviewer as single_review
 from waggle.agents.reviews.final_decision import ask_for_final_decision
 from waggle.agents.reviews.prompt_diff import DIFF_CHARS_MAX, load_prompt_diff
-from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
+from waggle.agents.runs.query import ClientAnswer, Payer, describe_access, query_agent
 from waggle.agents.runs.task_text import list_answer_files
 from waggle.base.git.locate import Repository
 from waggle.base.utils.text import sanitize_line
@@ -216,7 +216,7 @@ async def _ask_for_choice(
         run_label="review",
         find_mark=find_choice_mark,
         attachments=list_answer_files(space, task),
-        on_answer=lambda answer: answer.record_cost(space, reviewer.by, "reviewer", task.id),
+        payer=Payer(space, reviewer.by, "reviewer", task.id),
     )
     answer = await ask_for_final_decision(ask, prompt, log_path)
     parsed = parse_pair_answer(answer.final_message, [item.name for item in pair])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import zlib
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 
 from msgspec import Struct
@@ -24,7 +24,7 @@ from waggle.agents.reviews.instruction_files import list_changed_instructions
 from waggle.agents.reviews.prompt_diff import load_prompt_diff
 from waggle.agents.runs.answer_budget import ANSWERS_CHARS_MAX
 from waggle.agents.runs.prompt_parts import fence_as_data, format_answers
-from waggle.agents.runs.query import ClientAnswer, describe_access, query_agent
+from waggle.agents.runs.query import ClientAnswer, Payer, describe_access, query_agent
 from waggle.agents.runs.rebases import apply_change
 from waggle.agents.runs.submission import format_exit_status
 from waggle.agents.runs.task_text import load_prompt_with_answers
@@ -279,7 +279,7 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
     prompt: str,
     directory: str,
     log_path: str,
-    on_answer: Callable[[ClientAnswer], object],
+    payer: Payer,
     *,
     verdict: Verdict,
     flags: Sequence[str] = (),
@@ -289,7 +289,7 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
 ) -> ReviewerVote:
     """Have the agent `spec` review `change`, a base and a commit, made for the task `prompt`.
 
-    `on_answer` receives the answer, with its cost, however the reviewer exits. Raise
+    `payer` records the cost, however the reviewer exits. Raise
     NoDecisionError if it reaches no decision. `approved` is the version that was approved before a
     rebase. `attachments` are the files that `prompt` names. `flags` are the candidate's warnings.
     `earlier_rejection` is the review that rejected an earlier attempt at the task.
@@ -317,7 +317,7 @@ async def review_candidate(  # noqa: PLR0913 - the arguments are independent
         change_base=change[0],
         attachments=attachments,
         find_mark=find_review_mark,
-        on_answer=on_answer,
+        payer=payer,
     )
     answer = await ask_for_final_decision(ask, request, log_path)
     command, process_end = answer.command, answer.process_end

@@ -16,6 +16,8 @@ time_limits         how long an agent and its model may take
 checkpointer        takes checkpoints during a run and a final one at its end
 manual_checkpoints  the checkpoints that an agent asks for
 conversation        resumes its conversation and follows its output
+budget_shares       the share of the budget that it holds
+spending            prices what it has used, while it runs and at its end
 steering            notices messages, stops and edits of its task while it runs
 session_files       what a client writes only to its home directory
 sessions            saves their conversations so that they can be resumed

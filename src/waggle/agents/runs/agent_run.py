@@ -9,10 +9,13 @@ from types import MappingProxyType
 
 import msgspec
 
-from waggle.agents import command_lines
+from waggle.agents import agent_prices, command_lines
+from waggle.agents.budget import BudgetUsedError, ShareRequest
 from waggle.agents.records.charges import build_charged_draft
+from waggle.agents.records.run_entries import BUDGET_PAUSE
 from waggle.agents.records.runs import Run, RunEnd
 from waggle.agents.runs import agent_edits, reports, schema_options, sessions
+from waggle.agents.runs.budget_shares import BudgetShare
 from waggle.agents.runs.checkpointer import Checkpointer
 from waggle.agents.runs.conversation import Conversation
 from waggle.agents.runs.denied_hosts import DeniedHosts
@@ -23,7 +26,8 @@ from waggle.agents.runs.launcher import build_program_start_and_stdin, build_run
 from waggle.agents.runs.memory_note import SharedMemory, find_shared_memory
 from waggle.agents.runs.run_context import RunContext, RunOptions, build_agent_identity
 from waggle.agents.runs.sessions import EarlierWork, get_session_dir
-from waggle.agents.runs.steering import RunBriefing, Steering
+from waggle.agents.runs.spending import excuse_cost_limit
+from waggle.agents.runs.steering import RunBriefing, Steering, is_run_stopped
 from waggle.agents.runs.submission import (
     NOTE_CHARS_MAX,
     Publish,
@@ -36,6 +40,8 @@ from waggle.base.utils.waiting import finish_despite_cancellation
 from waggle.core.events import EndStatus, Event, EventName
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
+from waggle.isolation.clients.files import ClientWarning
+from waggle.isolation.clients.pricing import RunPrice
 from waggle.isolation.sandbox import mounts, process
 from waggle.isolation.sandbox.base import ProgramStart
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
@@ -85,6 +91,8 @@ class AgentRun:
     """Whether the agent has finished with edits to shared files, and with nothing else."""
     shared_file_losses: tuple[str, ...] = ()
     """Why some of its edits to shared files are not kept."""
+    _limit_args: tuple[str, ...] = ()
+    """The arguments with which the client's latest start was told its share of the budget."""
 
     def __init__(  # noqa: PLR0913 - the arguments are independent
         self,
@@ -128,7 +136,12 @@ class AgentRun:
         """Where a command line's standard output is kept apart from its standard error, or ""."""
         self.schema = schema_options.select_schema(self.command, get_reply_schema(task))
         """The schema of its reply, as long as the client gets it in an option."""
-        self.conversation = Conversation(space, run, self.by, self.command, self.log_path, earlier)
+        request = ShareRequest(agent=run.command, task=task.id, jobs=options.jobs)
+        self.share = BudgetShare(space, run_context.test_env.budget, request)
+        model = agent_prices.find_agent_model(self.command, run_context.test_env.environ)
+        self.conversation = Conversation(
+            space, run, self.by, self.command, self.log_path, earlier, self.share, model
+        )
         sandbox = run_context.test_env.sandbox
         self.checkpointer = Checkpointer(
             space, task.id, self.base, run.label, self.by, self._emit_checkpoint, sandbox
@@ -245,13 +258,24 @@ class AgentRun:
     async def _run_agent(self, tree: Worktree) -> ProcessEnd:
         """Run the agent until it ends by itself or is stopped, and resume it with any news.
 
-        Start over if its client refuses the schema, or cannot resume the conversation.
+        Start over if its client refuses the schema, or cannot resume the conversation. Resume it
+        with a new share if it has used one up. Raise BudgetUsedError if there is none.
         """
         restart = False
         while True:
             self._is_redirected = False
-            process_end = await self._run_with_services(tree, restart=restart)
+            try:
+                await self._take_share()
+                if self.is_stopped:
+                    return msgspec.structs.replace(SUCCESS, duration_ms=self._spent_ms)
+                process_end = await self._run_with_services(tree, restart=restart)
+            finally:
+                self.share.release()
             self._spent_ms += process_end.duration_ms
+            if self.conversation.is_over_share and not (self.is_stopped or process_end.timed_out):
+                restart = False
+                process.remove_pid_file(self.outcome_path)
+                continue
             was_ended = self.is_stopped or self._is_redirected or process_end.timed_out
             has_failed = bool(process_end.exit) and not was_ended
             if has_failed and self._has_refused_schema():
@@ -275,6 +299,26 @@ class AgentRun:
             elif self.is_stopped or not (self._is_redirected or has_late_news):
                 return msgspec.structs.replace(process_end, duration_ms=self._spent_ms)
             process.remove_pid_file(self.outcome_path)
+
+    async def _take_share(self) -> None:
+        """Take a share of the budget, unless a person stops the run while it waits for one."""
+
+        def is_wanted() -> bool:
+            self.is_stopped |= is_run_stopped(self.space, self.run)
+            return not self.is_stopped
+
+        await self.share.take(self.run_context.test_env.environ, is_wanted)
+
+    def _apply_share(self, outcome: ProcessEnd, *, has_succeeded: bool) -> ProcessEnd:
+        """Settle whether the client's start has ended at its share, and return how it ended."""
+        conversation = self.conversation
+        if has_succeeded:
+            conversation.is_over_share = False
+        elif self._limit_args and conversation.reader.has_reached_cost_limit:
+            finished = excuse_cost_limit(conversation.reader, outcome)
+            conversation.is_over_share = finished is None
+            return finished or outcome
+        return outcome
 
     def _has_refused_schema(self) -> bool:
         """Return whether a client that has failed did so because of the option for its schema.
@@ -326,6 +370,7 @@ class AgentRun:
         except command_lines.PromptTooLongError:
             self._exceeds_argument_limit = True
             raise
+        self.share.count_from(self.conversation.compute_price().microusd)
         self.conversation.mark_restart()
         self.steering.record_offer(briefing, self.log_path)
         self._emit_new_sandbox_warnings()
@@ -359,9 +404,15 @@ class AgentRun:
                 outcome = await process.wait_for_process(
                     agent_process, limit_s, self.pid_file, self.log_path
                 )
-            if process.has_succeeded_by_itself(agent_process):  # perhaps before the watcher looked
+            has_succeeded = process.has_succeeded_by_itself(agent_process)
+            if has_succeeded:  # perhaps before the watcher looked
                 self.steering.record_delivery(briefing)
-            if self._is_redirected or (self.is_stopped and not self.submits_when_stopped):
+            if self._limit_args and not has_succeeded:  # only its last output says why it ended
+                exited.set()
+                await asyncio.wait({output_task})
+            outcome = self._apply_share(outcome, has_succeeded=has_succeeded)
+            is_interrupted = self._is_redirected or self.conversation.is_over_share
+            if is_interrupted or (self.is_stopped and not self.submits_when_stopped):
                 return outcome  # The run is not over, so a worker that takes it over resumes it.
             if not self.is_stopped:
                 services.raise_for_failure(self.log_path, was_stopped=outcome.timed_out)
@@ -408,11 +459,12 @@ class AgentRun:
             tree, briefing, restart=restart, own_home=test_env.sandbox.capabilities.has_own_home
         )
         home = test_env.sandbox.get_home_dir(tree)
+        self._limit_args = self.share.limit_args
         return build_program_start_and_stdin(
             test_env,
             self.run_context.logins,
             tree,
-            self.command,
+            msgspec.structs.replace(self.command, argv=(*self.command.argv, *self._limit_args)),
             self.task,
             prompt=prompt + self._setup_note,
             session=self.conversation.session_id,
@@ -453,6 +505,10 @@ class AgentRun:
             question_note = reports.format_question_note(self.task.id, self._question)
             note = f"{note}\n{question_note}" if status in {"held", "limit"} else question_note
         note = note if candidate else self._denied.append_to_note(note)
+        price = self.conversation.compute_price()
+        if request_error == BUDGET_PAUSE and not os.path.exists(self.log_path):
+            price = RunPrice(0)  # its agent has never started
+        self._announce_list_price(price.priced_as)
         body = RunEnd(
             task=self.task.id,
             slot=self.run.slot,
@@ -461,9 +517,12 @@ class AgentRun:
             duration_ms=process_end.duration_ms if process_end else 0,
             candidate=candidate,
             note=command_lines.abbreviate_home(note)[:NOTE_CHARS_MAX],
-            until=summary.error.until_ms if summary.error else None,
+            until=summary.error.until_ms
+            if summary.error and request_error != BUDGET_PAUSE
+            else None,
             tokens=self.conversation.tokens,
-            cost_microusd=self.conversation.cost_microusd,
+            cost_microusd=price.microusd,
+            priced_as=price.priced_as,
             model=summary.model,
             session=summary.session,
             text_hash=self.steering.text_hash,
@@ -485,10 +544,24 @@ class AgentRun:
             is_shared_only=self.is_shared_only,
         )
 
+    def _pause_for_budget(self, error: BudgetUsedError) -> None:
+        """End the run so that it continues when there is budget again."""
+        end = ProcessEnd(exit=0, timed_out=False, duration_ms=self._spent_ms)
+        note = f"{error.message}. {error.next_step}"
+        self._record_run_end("paused", end, note, request_error=BUDGET_PAUSE)
+
+    def _announce_list_price(self, label: str | None) -> None:
+        """Name the list price that was used, unless the command did so before the agent started."""
+        spec, environ = self.run.command, self.run_context.test_env.environ
+        if label and label != agent_prices.find_expected_list_price(spec, environ):
+            notice = ClientWarning(agent_prices.describe_list_price(spec, label))
+            self.run_context.logins.add_warnings([notice])
+            self._emit_new_sandbox_warnings()
+
     def _emit_activity(self, activity: str) -> None:
         passed, total = self.conversation.reader.pass_count or (None, None)
         fails = total - passed if total is not None and passed is not None else None
-        tokens, cost = self.conversation.tokens, self.conversation.cost_microusd
+        tokens, cost = self.conversation.tokens, self.conversation.compute_price().microusd
         self._emit(
             "doing", message=activity, tests=total, fails=fails, tokens=tokens, cost_microusd=cost
         )

@@ -6,6 +6,7 @@ import asyncio
 import os
 from collections.abc import Collection
 
+from waggle.agents.budget import BudgetUsedError
 from waggle.agents.records.runs import Run
 from waggle.agents.runs import (
     author_reports,
@@ -75,6 +76,8 @@ class AttemptRunner(AgentRun):
         except NotSavedError:  # keep the directory so that a resumed race can try again
             uncaptured_files.mark_unsaved(self.directory)
             raise
+        except BudgetUsedError as error:
+            self._keep_for_later_budget(tree, error)
         except WaggleError as error:
             # A terminal sends Ctrl-C to both git and the race.
             was_git_killed = isinstance(error, GitFailedError) and error.status < 0
@@ -92,6 +95,13 @@ class AttemptRunner(AgentRun):
         process.remove_pid_file(self.outcome_path)
         if self.stdout_path:
             split_output.remove_streams(self.stdout_path)
+
+    def _keep_for_later_budget(self, tree: Worktree, error: BudgetUsedError) -> None:
+        self.keep_reason = "the agent can be resumed"
+        if self.conversation.tokens is None:  # an earlier process may have run it
+            self.conversation.reader = self.conversation.build_reader_from_log()
+        self.conversation.finish(0, tree.home)
+        self._pause_for_budget(error)
 
     async def _collect_work_and_end_run(self, tree: Worktree, process_end: ProcessEnd) -> None:
         summary = self.conversation.finish(process_end.exit, tree.home)

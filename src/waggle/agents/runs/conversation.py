@@ -10,23 +10,26 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
+from waggle.agents.agent_prices import AgentModel, price_transcript
 from waggle.agents.command_lines import AgentCommand
 from waggle.agents.records.charges import build_charged_draft
 from waggle.agents.records.runs import Run, RunUsage
+from waggle.agents.runs.budget_shares import BudgetShare
 from waggle.agents.runs.session_files import read_session_files
 from waggle.agents.runs.sessions import EarlierWork, subtract_billed
+from waggle.agents.runs.spending import SPENDING_POLL_S, peek_at_usage
 from waggle.agents.runs.steering import RunBriefing
 from waggle.base.errors import WaggleError
 from waggle.base.utils.waiting import wait_at_most
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import LocalSpace
-from waggle.isolation.clients import get_client
 from waggle.isolation.clients.output.client_errors import ClientFailure
 from waggle.isolation.clients.output.transcript_parser import (
     RESTART_LINE,
     TranscriptReader,
     TranscriptSummary,
 )
+from waggle.isolation.clients.pricing import RunPrice
 from waggle.isolation.sandbox import capped_log, process
 from waggle.isolation.worktree.run_dirs import Worktree
 
@@ -47,7 +50,15 @@ class Conversation:
         command: AgentCommand,
         log_path: str,
         earlier: EarlierWork | None,
+        share: BudgetShare,
+        model: AgentModel,
     ) -> None:
+        self._share = share
+        self._model = model
+        self._peek: TranscriptReader | None = None
+        """The usage in the session files of the running client, when they were last read."""
+        self.is_over_share = False
+        """Whether the client's latest start was ended because the budget does not cover more."""
         self._space = space
         self._by = by
         self._command = command
@@ -59,18 +70,28 @@ class Conversation:
         self._billed = TranscriptSummary()
         """The part of the reader's totals that earlier runs of the conversation recorded."""
         self._logged_usage = RunUsage(task=run.task, slot=run.slot)
+        self._usage_due = self._peek_due = 0.0
         self._tokens_at_start: int | None = None
         """The tokens that this conversation had used when the client started."""
 
     @property
     def tokens(self) -> int | None:
         """The tokens that this run has used, including before it was resumed."""
-        return subtract_billed(self.reader.summary.tokens, self._billed.tokens)
+        return subtract_billed(self._get_usage_reader().summary.tokens, self._billed.tokens)
 
-    @property
-    def cost_microusd(self) -> int | None:
-        """The cost of this run, including before it was resumed."""
-        return subtract_billed(self.reader.summary.cost_microusd, self._billed.cost_microusd)
+    def compute_price(self) -> RunPrice:
+        """Return the cost of this run, including before it was resumed."""
+        reader, billed = self._get_usage_reader(), self._billed.cost_microusd
+        reported = subtract_billed(reader.summary.cost_microusd, billed)
+        if billed and not reported:  # the reader has only the cost that it started from
+            reported = None
+        own = TranscriptSummary(tokens=self.tokens, cost_microusd=reported)
+        return price_transcript(self._command, self._model, reader, own)
+
+    def _get_usage_reader(self) -> TranscriptReader:
+        if self._peek and (self._peek.summary.tokens or 0) > (self.reader.summary.tokens or 0):
+            return self._peek
+        return self.reader
 
     def prepare(
         self, tree: Worktree, briefing: RunBriefing, *, restart: bool, own_home: bool
@@ -129,22 +150,38 @@ class Conversation:
         read_session_files(self.reader, self._command.client, home)
         return self.reader.summary
 
-    def _log_usage(self) -> bool:
+    def _log_usage(self, price: RunPrice, *, has_exited: bool = False) -> bool:
         """Log the run's usage if it has changed, so that it counts even if the run never ends."""
-        client = get_client(self._command.client)
-        prices_only_totals = client.assumed_microusd_per_token and not self._command.acp
         body = replace(
             self._logged_usage,
             tokens=self.tokens or None,
-            cost_microusd=self.cost_microusd,
-            unpriced_tokens=self.reader.usage.tokens.outside_totals if prices_only_totals else 0,
+            cost_microusd=price.microusd,
+            priced_as=price.priced_as,
+            unpriced_tokens=price.unpriced_tokens,
+            share_microusd=0 if has_exited else self._share.compute_rest(price.microusd),
         )
         if body == self._logged_usage:
             return False
         with contextlib.suppress(WaggleError):  # on a full disk, supervising the agent matters more
             self._space.append(build_charged_draft(self._space, body), self._by)
             self._logged_usage = body
+            self._share.note_logged(price.microusd)
         return True
+
+    async def _watch_spending(self, agent_process: asyncio.subprocess.Process, home: str) -> None:
+        """Log the running client's usage if that is due, and stop the client at its share."""
+        now = asyncio.get_running_loop().time()
+        if now >= self._peek_due:
+            interval_s = SPENDING_POLL_S if self._share.is_limited else USAGE_INTERVAL_S
+            self._peek_due = now + interval_s
+            self._peek = await asyncio.to_thread(peek_at_usage, self.reader, self._command, home)
+        price = await asyncio.to_thread(self.compute_price)  # the list of prices is slow to load
+        if now >= self._usage_due and self._log_usage(price):
+            self._usage_due = now + USAGE_INTERVAL_S
+        is_ending = self.reader.has_final_usage or agent_process.returncode is not None
+        if not (is_ending or self._share.covers(price.microusd)):
+            self.is_over_share = True
+            await process.stop_process(agent_process)
 
     def has_failed_to_resume(self) -> bool:
         """Return whether a client that has failed was unable to resume the conversation.
@@ -174,7 +211,8 @@ class Conversation:
         limit, so it is stopped after `silence_s`. `home` is its home directory.
         """
         last_activity, stop_reason, clock = None, None, asyncio.get_running_loop().time
-        waiting_since, usage_due = clock(), clock()
+        waiting_since = self._usage_due = self._peek_due = clock()
+        self.is_over_share = False
         with open(self._log_path, "rb") as file:  # noqa: ASYNC230 - a local file that was just written
             file.seek(offset)
             while True:
@@ -188,8 +226,8 @@ class Conversation:
                     on_warning(warning)
                 if has_exited:
                     break
-                if clock() >= usage_due and self._log_usage():
-                    usage_due = clock() + USAGE_INTERVAL_S
+                if self._command.output_format:
+                    await self._watch_spending(agent_process, home)
                 if not self._is_waiting_for_model():
                     waiting_since = clock()
                 elif clock() - waiting_since > silence_s and agent_process.returncode is None:
@@ -201,7 +239,8 @@ class Conversation:
         client = self._command.client
         for warning in await asyncio.to_thread(read_session_files, self.reader, client, home):
             on_warning(warning)
-        self._log_usage()
+        self._peek = None
+        self._log_usage(await asyncio.to_thread(self.compute_price), has_exited=True)
 
     def _explain_silence(self, silence_s: float) -> ClientFailure:
         """Return why a client is stopped after waiting for its model, as a reason to pause."""

@@ -6,6 +6,7 @@ import asyncio
 import os
 
 from waggle.agents import command_lines
+from waggle.agents.budget import BudgetUsedError
 from waggle.agents.records.runs import Run, list_agent_runs
 from waggle.agents.runs import run_answers
 from waggle.agents.runs.attempt import AttemptRunner
@@ -27,6 +28,14 @@ class EndpointAttempt(AttemptRunner):
 
     async def answer_question(self) -> None:
         """Run the attempt to its end, in place of `execute`."""
+        try:
+            await self._answer_within_budget()
+        except BudgetUsedError as error:
+            self._pause_for_budget(error)
+        finally:
+            self.share.release()
+
+    async def _answer_within_budget(self) -> None:
         os.makedirs(os.path.dirname(self.log_path), exist_ok=True)
         self.conversation.reader = self.conversation.build_reader_from_log()
         self.is_stopped |= is_run_stopped(self.space, self.run)
@@ -35,6 +44,8 @@ class EndpointAttempt(AttemptRunner):
         failure = None
         # A kill may have come between the answer and the end of the run.
         if not run_answers.find_published_answer(self):
+            if not self.is_stopped:
+                await self._take_share()
             try:
                 async with asyncio.timeout(self.options.timeout_s):
                     failure = await self._ask_until_current()

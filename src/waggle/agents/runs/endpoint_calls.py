@@ -253,7 +253,9 @@ class _RequestSender:
         if replies.is_from_ollama(endpoint, completion):
             context_size = await self._read_context_size()
         whole_prompt = f"{endpoint.system or ''} {call.prompt}".lstrip()
-        reply = replies.read_completion(endpoint, whole_prompt, completion, context_size)
+        reply = replies.read_completion(
+            endpoint, whole_prompt, completion, context_size, server.base_url
+        )
         return ExchangeOutcome(reply=reply, is_served=True)
 
     def _read_refusal(self, response: ServerResponse) -> ExchangeOutcome:
@@ -262,7 +264,9 @@ class _RequestSender:
         failure = replies.read_failure(
             endpoint, self._server, response.status, response.headers, response.body, now_ms
         )
-        self.refusals.append(replies.build_failed_reply(endpoint, failure, response.body))
+        self.refusals.append(
+            replies.build_failed_reply(endpoint, failure, response.body, self._server.base_url)
+        )
         asked_wait_s = None
         if failure.until_ms is not None:
             asked_wait_s = (failure.until_ms - now_ms) / 1000

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from waggle.agents.records import runs
+from waggle.agents.records.run_entries import BUDGET_PAUSE
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_local_time
@@ -97,6 +98,8 @@ def _iter_query_reports(view: ViewSnapshot) -> Iterator[_AgentReport]:
 def _iter_run_reports(view: ViewSnapshot) -> Iterator[_AgentReport]:
     for run in runs.list_trusted_worker_runs(view):
         at_ms, agent = timestamp_to_millis(run.ended_at), run.name.partition(".")[0]
+        if run.error_kind == BUDGET_PAUSE:
+            continue
         if run.status == "paused":
             yield _AgentReport(at_ms, run.replica, agent, run.note, run.error_kind, run.until or 0)
         elif run.status not in {None, "stopped"}:

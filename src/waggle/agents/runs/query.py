@@ -13,13 +13,16 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
+from waggle.agents.budget import ShareRequest
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.records.charges import build_charged_draft
 from waggle.agents.records.query_costs import AskEnd
 from waggle.agents.runs import answer_copies, sandbox_hints
 from waggle.agents.runs.availability import find_outage
+from waggle.agents.runs.budget_shares import BudgetShare
 from waggle.agents.runs.client_sandbox import create_login_manager, wrap_client_command
 from waggle.agents.runs.session_files import read_session_files
+from waggle.agents.runs.spending import QueryMeter
 from waggle.agents.runs.streams import read_stream
 from waggle.base.git.locate import QUERY_MARKER_NAME
 from waggle.base.utils.files import remove_if_present, write_file
@@ -81,19 +84,44 @@ class ClientAnswer(Struct, frozen=True, kw_only=True):
         """The client's error, if it is one for which an agent is paused."""
         return find_outage(self.summary.error)
 
-    def record_cost(self, space: LocalSpace, by: Agent, name: str, task: str | None = None) -> None:
-        """Append the entry for this query's cost and outage. `name` is the agent's role."""
-        outage = self.outage
+
+class Payer(Struct, frozen=True):
+    """Where the cost of a query is recorded, and so which budgets it counts against."""
+
+    space: LocalSpace
+    by: Agent
+    role: str
+    """What the agent is asked as, such as `reviewer`."""
+    task: str | None = None
+
+    def record_cost(self, answer: ClientAnswer) -> None:
+        """Append the entry for the cost and outage of `answer`."""
+        outage = answer.outage
         body = AskEnd(
-            command=command_lines.abbreviate_home(self.spec),
-            name=name,
-            task=task,
-            tokens=self.summary.tokens,
-            cost_microusd=self.summary.cost_microusd,
+            command=command_lines.abbreviate_home(answer.spec),
+            name=self.role,
+            task=self.task,
+            tokens=answer.summary.tokens,
+            cost_microusd=answer.summary.cost_microusd,
+            priced_as=answer.summary.priced_as,
             outage=outage.kind if outage else "",
             until=outage.until_ms if outage else None,
         )
-        space.append(build_charged_draft(space, body), by)
+        self.space.append(build_charged_draft(self.space, body), self.by)
+
+
+class _Question(Struct, frozen=True, kw_only=True):
+    """The arguments of `query_agent` that only a program needs."""
+
+    base: str
+    directory: str
+    run_label: str
+    answer_file: str | None
+    answer_template: str
+    find_mark: FindMark
+    role: Role
+    change_base: str | None
+    on_warning: Callable[[str], object]
 
 
 async def query_agent(  # noqa: PLR0913 - the arguments are independent
@@ -104,6 +132,7 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
     directory: str,
     log_path: str,
     *,
+    payer: Payer,
     timeout_s: float,
     run_label: str,
     answer_file: str | None = None,
@@ -119,41 +148,85 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
 
     Its output goes to `log_path`. `run_label` becomes WAGGLE_RUN. `answer_file` is a file at the
     root of the checkout to which it can write its answer. It starts as `answer_template` and counts
-    only once the agent saves it. `on_answer` receives the answer of every agent that started, even
-    if it fails or this call is cancelled, so that its cost is always counted. `on_warning` is told
+    only once the agent saves it. For every agent that started, even if it fails or this call is
+    cancelled, `payer` records the cost and `on_answer` receives the answer. `on_warning` is told
     which of the client's settings do not apply, and which hosts it was denied. `attachments` are
     the files with long answers that `prompt` names, of which the agent gets copies. `find_mark`
     recognizes the marker that `prompt` asks for. `role` decides how far the project's services are
     confined. An endpoint gets no checkout, and the time limit of `test_env` if that has one.
+
+    Raise BudgetUsedError if a budget of `test_env` keeps the agent from starting or finishing.
     """
-    command = command_lines.resolve_agent_spec(spec)
-    if command.endpoint:
-        _remove_unused_directory(directory)
-        answer = await _query_endpoint(test_env, spec, prompt, attachments, log_path, timeout_s)
+    logged_spec = command_lines.abbreviate_home(spec)
+    request = ShareRequest(agent=logged_spec, task=payer.task, is_author=False)
+    share = BudgetShare(payer.space, test_env.budget, request)
+
+    def finish(answer: ClientAnswer) -> None:
+        payer.record_cost(answer)
         on_answer(answer)
+
+    question = _Question(
+        base=base,
+        directory=directory,
+        run_label=run_label,
+        answer_file=answer_file,
+        answer_template=answer_template,
+        find_mark=find_mark,
+        role=role,
+        change_base=change_base,
+        on_warning=on_warning,
+    )
+    try:
+        await share.take(test_env.environ)
+        if not command_lines.is_endpoint(spec):
+            meter = QueryMeter(share, spec, test_env.environ, _get_stdout_path(log_path))
+            return await _query_program(
+                test_env, question, meter, prompt, attachments, log_path, timeout_s, finish
+            )
+        answer = await _query_endpoint(test_env, spec, prompt, attachments, log_path, timeout_s)
+        finish(answer)
         return answer
-    tree = await _check_out(test_env, directory, base, change_base)
+    finally:
+        share.release()
+        _remove_unused_directory(directory)
+
+
+async def _query_program(
+    test_env: TestEnvironment,
+    question: _Question,
+    meter: QueryMeter,
+    prompt: str,
+    attachments: Sequence[str],
+    log_path: str,
+    timeout_s: float,
+    on_answer: Callable[[ClientAnswer], object],
+) -> ClientAnswer:
+    directory, on_warning = question.directory, question.on_warning
+    tree = await _check_out(test_env, directory, question.base, question.change_base)
     logins = create_login_manager(test_env)
     ended, gateway = asyncio.Event(), NetworkGateway()
     login_task = asyncio.create_task(logins.sync_periodically(ended))
-    services = ServiceRun(role, test_env.warn)
+    services = ServiceRun(question.role, test_env.warn)
     stdout_path, pid_file = _get_stdout_path(log_path), f"{directory}.process"
     try:
-        _reset_output_files(log_path, tree.tree, answer_file, answer_template)
+        _reset_output_files(log_path, tree.tree, question.answer_file, question.answer_template)
         build_start = partial(_build_start_and_stdin, test_env, logins, (gateway, services), tree)
-        start, stdin = await asyncio.to_thread(build_start, command, prompt, attachments, run_label)
+        start, stdin = await asyncio.to_thread(
+            build_start, meter.command, prompt, attachments, question.run_label
+        )
         for warning in logins.take_access_warnings():
             on_warning(warning.text)
         agent_process = await process.start_program(start, stdin, log_path, pid_file, stdout_path)
         process_end = ProcessEnd(exit=1, timed_out=False, duration_ms=0)
         try:
-            process_end = await _wait_for_exit(agent_process, timeout_s, pid_file, log_path)
+            async with meter.watch(agent_process, tree.home):
+                process_end = await _wait_for_exit(agent_process, timeout_s, pid_file, log_path)
             services.raise_for_failure(log_path, was_stopped=process_end.timed_out)
         finally:
             answer = _read_answer(
-                spec, tree.home, stdout_path, process_end, find_mark, on_warning, test_env.now_ms()
+                meter, tree.home, stdout_path, process_end, question, test_env.now_ms()
             )
-            answer = _prefer_answer_file(answer, tree.tree, answer_file)
+            answer = _prefer_answer_file(answer, tree.tree, question.answer_file)
             on_answer(answer)
     finally:
         split_output.remove_streams(stdout_path)
@@ -164,7 +237,8 @@ async def query_agent(  # noqa: PLR0913 - the arguments are independent
         await asyncio.to_thread(run_dirs.remove_run_dir, directory)
         await login_task
     answer = await _report_refusals(test_env, answer, gateway, log_path, on_warning)
-    _explain_failure(test_env, tree, answer, log_path, find_mark)
+    meter.raise_if_stopped()
+    _explain_failure(test_env, tree, answer, log_path, question.find_mark)
     return answer
 
 
@@ -216,7 +290,7 @@ async def _report_refusals(
 
 
 def _remove_unused_directory(directory: str) -> None:
-    with contextlib.suppress(FileNotFoundError):  # some callers have made it, and it is empty
+    with contextlib.suppress(OSError):  # some callers have made it, and it is empty
         os.rmdir(directory)
 
 
@@ -341,15 +415,14 @@ def _build_start_and_stdin(
 
 
 def _read_answer(
-    spec: str,
+    meter: QueryMeter,
     home: str,
     stdout_path: str,
     process_end: ProcessEnd,
-    find_mark: FindMark,
-    on_warning: Callable[[str], object],
+    question: _Question,
     now_ms: int,
 ) -> ClientAnswer:
-    command = command_lines.resolve_agent_spec(spec)
+    command = meter.command
     reader = _create_reader(command, now_ms)
     stderr = apply_erasures(read_stream(split_output.get_stderr_path(stdout_path)))
     # The order of the streams is lost. Their errors are past only if the agent has succeeded.
@@ -363,9 +436,10 @@ def _read_answer(
         reader.feed_notices(stderr)
     reader.finish(process_end.exit)
     for warning in read_session_files(reader, command.client, home):
-        on_warning(warning)
+        question.on_warning(warning)
+    process_end = meter.settle(reader, process_end)
     reply = reader.read_reply(read_stream(stdout_path), is_ollama_run=command.is_ollama_run)
-    answer = build_answer(spec, reader.summary, reply, process_end, find_mark)
+    answer = build_answer(meter.spec, reader.summary, reply, process_end, question.find_mark)
     if reply.is_plain:
         return replace(
             answer, stderr=strip_terminal_controls(truncate_middle(stderr, MESSAGE_CHARS_MAX))

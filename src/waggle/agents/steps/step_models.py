@@ -94,6 +94,7 @@ class ModelTurn:
             task=self._task.id,
             tokens=reply.tokens,
             cost_microusd=reply.cost_microusd,
+            priced_as=reply.priced_as,
         )
         return space.prepare(build_charged_draft(space, body), by)
 

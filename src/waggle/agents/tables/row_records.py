@@ -63,6 +63,8 @@ class RowRecord(Struct, frozen=True, array_like=True, gc=False):
     """The least limit on its samples with which the rule goes on by itself."""
     unusable: tuple[UnusableReply, ...]
     cost_microusd: int
+    unpriced: int = 0
+    """How many answers that cost leaves out."""
     dispute: str = ""
     """Why its approval may be against another person's decision."""
     has_self_agreement: bool = False
@@ -96,6 +98,7 @@ def read_row_record(space: LocalSpace, reader: AnswerReader, step: str) -> RowRe
         attempts_needed=_count_attempts_needed(decision, uncounted.rejected_people),
         unusable=uncounted.unusable,
         cost_microusd=sum(usage.cost_microusd or 0 for usage in usages),
+        unpriced=sum(usage.unpriced for usage in usages),
         dispute=decision.conflict if decision.approved_ms else "",
         has_self_agreement=bool(find_self_agreeing_model(decision.tally, decision.chosen)),
         has_ignored_order=bool(explain_ignored_order(space, task, decision)),
@@ -188,6 +191,8 @@ class RowRecords:
         self._is_saved = True
         self.added_cost_microusd = 0
         """By how much the cost of all records has grown. The caller may reset it."""
+        self.added_unpriced = 0
+        """The same for the number of answers that it leaves out."""
 
     @property
     def has_unread(self) -> bool:
@@ -233,6 +238,7 @@ class RowRecords:
             return
         self.by_step[step] = record
         self.added_cost_microusd += record.cost_microusd - (before.cost_microusd if before else 0)
+        self.added_unpriced += record.unpriced - (before.unpriced if before else 0)
         self._is_saved = self._is_saved and record == before
 
     def save(self) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Sequence
 from operator import attrgetter
 
@@ -21,7 +22,8 @@ def sum_usages(usages: Iterable[AgentUsage]) -> AgentUsage:
     usages = list(usages)
     tokens = [usage.tokens for usage in usages if usage.tokens is not None]
     costs = [usage.cost_microusd for usage in usages if usage.cost_microusd is not None]
-    return AgentUsage("", sum(tokens) if tokens else None, sum(costs) if costs else None)
+    unpriced = sum(usage.unpriced for usage in usages)
+    return AgentUsage("", sum(tokens) if tokens else None, sum(costs) if costs else None, unpriced)
 
 
 def measure_run(before: Sequence[AgentUsage], after: Sequence[AgentUsage], rows: int) -> RunCost:
@@ -33,9 +35,12 @@ def measure_run(before: Sequence[AgentUsage], after: Sequence[AgentUsage], rows:
         new = sum_usages(usages)
         if new != old:  # an agent that was not asked must not turn an unknown price into zero
             tokens = _subtract(new.tokens, old.tokens)
-            added.append(AgentUsage("", tokens, _subtract(new.cost_microusd, old.cost_microusd)))
+            cost = _subtract(new.cost_microusd, old.cost_microusd)
+            added.append(AgentUsage("", tokens, cost, new.unpriced - old.unpriced))
     total = sum_usages(added)
-    return RunCost(rows=rows, tokens=total.tokens, cost_microusd=total.cost_microusd)
+    return RunCost(
+        rows=rows, tokens=total.tokens, cost_microusd=total.cost_microusd, unpriced=total.unpriced
+    )
 
 
 def _subtract(total: int | None, earlier: int | None) -> int | None:
@@ -62,6 +67,7 @@ def estimate_remaining(
         rows=rows,
         tokens=total.tokens,
         cost_microusd=total.cost_microusd,
+        unpriced=total.unpriced,
         measured_rows=len(votes),
         unmeasured_known_rows=known_rows - measured_known,
     )
@@ -73,4 +79,4 @@ def _scale_usages(measured: RowUsages, rows: int) -> AgentUsage:
         None if value is None else round(value * rows / len(measured))
         for value in (total.tokens, total.cost_microusd)
     )
-    return AgentUsage("", tokens, cost)
+    return AgentUsage("", tokens, cost, math.ceil(total.unpriced * rows / len(measured)))

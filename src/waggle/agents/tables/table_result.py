@@ -68,6 +68,8 @@ class AgentScore(Model, frozen=True, kw_only=True):
     """The tokens that were used, or None if they were not reported."""
     cost_microusd: int | None
     """In millionths of a dollar, or None if it reports no price."""
+    unpriced: int = 0
+    """How many answers that cost leaves out, because their own is not known."""
     unusable: int = 0
     """On how many of the scored rows its first sample was cut off, refused or unreadable."""
     unusable_replies: int = 0
@@ -147,6 +149,8 @@ class RunCost(Model, frozen=True, kw_only=True):
     """The tokens that were used, or None if they were not reported."""
     cost_microusd: int | None
     """Without the agents that report no price, or None if none has reported one."""
+    unpriced: int = 0
+    """How many answers that cost leaves out, because their own is not known."""
 
 
 class CostEstimate(Model, frozen=True, kw_only=True):
@@ -158,6 +162,8 @@ class CostEstimate(Model, frozen=True, kw_only=True):
     """The tokens that they would use, or None if that is unknown."""
     cost_microusd: int | None
     """What they would cost, in millionths of a dollar, or None if that is unknown."""
+    unpriced: int = 0
+    """How many answers that cost leaves out, because their own is not known."""
     measured_rows: int
     """The number of rows on which the estimate is based."""
     unmeasured_known_rows: int
@@ -202,6 +208,8 @@ class TableSummary(Model, frozen=True, kw_only=True):
     """The tokens that were used, or None if they were not reported."""
     cost_microusd: int | None
     """What all runs of the table have cost, without the agents that report no price."""
+    unpriced: int = 0
+    """How many answers that cost leaves out, because their own is not known."""
     is_complete: bool
     """Whether each row within the limit is decided, approved or known, without a problem."""
     stopped: str = ""

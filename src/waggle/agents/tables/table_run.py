@@ -82,8 +82,8 @@ class TableHooks(Struct, frozen=True, kw_only=True):
     run_programs: RunPrograms
     warn: Callable[[str], object]
     on_progress: Callable[[RowProgress], object]
-    uncounted: Sequence[str] = ()
-    """The agents whose vendor would bill what the budget cannot count."""
+    require_countable: Callable[[Sequence[str]], None] = lambda _names: None
+    """Raises an error if the budget cannot count one of the agents with these names."""
     out: str = ""
     """The real path of the output, or else of the current directory."""
     replaced_outputs: Sequence[str] = ()
@@ -111,7 +111,7 @@ class TableRun:
             left_out = update_left_out(self._earlier, before.names, before.outcomes)
             self._listing = replace(self._listing, left_out=left_out)
         self._usages = sum_usage_by_agent(space.view.db)
-        self._records.added_cost_microusd = 0
+        self._records.added_cost_microusd = self._records.added_unpriced = 0
         has_programs = any(map(is_program, plan.agents.values()))
         self._jobs = plan.request.jobs or (DEFAULT_PROGRAM_JOBS if has_programs else DEFAULT_JOBS)
         self._problems: dict[str, str] = {}
@@ -233,6 +233,8 @@ class TableRun:
         if indexes:
             self._warn_about_scores(standing)
         order = standing.names if is_scoring else standing.order
+        if indexes:
+            self._hooks.require_countable(order)
         row_round = RowRound(
             plan=self._plan,
             listing=self._listing,
@@ -260,7 +262,6 @@ class TableRun:
                 return
             self._warn_early_about_near_misses()
             try:
-                self._require_countable_cost(row_round)
                 await self._ask_row(row_round, index)
             except WaggleError as error:  # the rows in progress are paid for, so they may finish
                 self._error = self._error or error
@@ -463,7 +464,7 @@ class TableRun:
         """Name the endpoints whose price has had no tokens to count in their reply to `task`."""
         for usage in sum_usage_by_agent(self._hooks.space.view.db, task):
             agent = resolve_logged_spec(usage.command)
-            if usage.cost_microusd is None and agent.endpoint and agent.endpoint.can_count_cost:
+            if usage.tokens is None and usage.cost_microusd is None and agent.endpoint:
                 self._warn_once(
                     f"{agent.name} did not report how many tokens a reply used, so the budget "
                     "does not count that reply, and you may spend more than the budget. To cap "
@@ -478,19 +479,6 @@ class TableRun:
         if self._row_cost_microusd is None:
             return False
         return self._spent_microusd + (len(self._running) + 1) * self._row_cost_microusd <= budget
-
-    def _require_countable_cost(self, row_round: RowRound) -> None:
-        left_out = self._listing.agents.keys() - row_round.order
-        if names := [name for name in self._hooks.uncounted if name not in left_out]:
-            raise WaggleError(
-                "usage",
-                "the budget cannot be enforced, because waggle does not know the price of "
-                f"{', '.join(names)}; no model was asked",
-                "Add `--price INPUT/OUTPUT`, in dollars per million tokens, inside the quoted "
-                "--agent or --judge value of each such model, or `--price 0/0` if it is free. Or "
-                "omit "
-                "--budget.",
-            )
 
     def _stop_at_budget(self) -> None:
         budget = self._plan.request.budget_microusd
@@ -535,7 +523,9 @@ class TableRun:
         while True:
             await asyncio.sleep(PROGRESS_INTERVAL_S)
             self._refresh_records()  # the view remembers only so many changes
-            self._hooks.on_progress(self._progress.build(self._now_ms(), self._spent_microusd))
+            progress = self._progress.build(self._now_ms(), self._spent_microusd)
+            unpriced = sum(usage.unpriced for usage in self._usages) + self._records.added_unpriced
+            self._hooks.on_progress(replace(progress, unpriced=unpriced))
 
 
 def _describe_agent_error(name: str, error: WaggleError) -> str:

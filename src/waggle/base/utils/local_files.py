@@ -117,6 +117,9 @@ VIEWS = LocalFile(
     "view/", "The current state, as each waggle version computes it from the logs", Loss.NOTHING
 )
 LOCKS = LocalFile("{}.lock", "Locks by which processes take turns", Loss.COORDINATION)
+BUDGET_SHARES = LocalFile(
+    "budget-shares/{}/", "The shares of the budget that running agents hold", Loss.COORDINATION
+)
 
 # --- sync ----------------------------------------------------------------------------------------
 

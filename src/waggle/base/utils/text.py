@@ -297,6 +297,15 @@ def format_dollars(microusd: int) -> str:
     return f"${dollars:,.2f}"
 
 
+def format_cost(microusd: int, unpriced: int) -> str:
+    """Format a sum of costs, and say so if it leaves out `unpriced` runs or calls."""
+    if not unpriced:
+        return format_dollars(microusd)
+    return (
+        f"{format_dollars(microusd)} (not counting {format_count(unpriced, 'run')} of unknown cost)"
+    )
+
+
 def format_duration(seconds: float) -> str:
     """Format a duration, such as `40 s`, `1:30 min` or `2:05 h`."""
     rounded = round(seconds)

@@ -14,7 +14,7 @@ from rich.text import Text
 
 from waggle.agents.races.running import PHASE_LABELS, format_usage
 from waggle.base.utils.text import (
-    format_dollars,
+    format_cost,
     format_duration,
     replace_control_chars,
     sanitize_line,
@@ -234,7 +234,7 @@ def format_row_progress(progress: RowProgress) -> str:
     """Return the rows, the open rows, the cost and the time left."""
     parts = [f"{progress.done:,} of {progress.total:,} rows", f"{progress.open:,} open"]
     if progress.cost_microusd:
-        parts.append(format_dollars(progress.cost_microusd))
+        parts.append(format_cost(progress.cost_microusd, progress.unpriced))
     if progress.left_ms is not None:
         parts.append(f"about {format_duration(progress.left_ms / 1000)} left")
     return ", ".join(parts)

@@ -106,6 +106,7 @@ class Context:
     """Whether naming a remote chooses it for the log. An MCP tool or a button never does."""
     expands_file_arguments: bool = True
     """Whether a text such as `@FILE` names a file. What a person types into a web page does not."""
+    table_budget_microusd: int | None = None  # if the command runs for a row of a table
 
     def __init__(  # noqa: PLR0913 - each argument is an independent setting
         self,
@@ -163,9 +164,7 @@ class Context:
         self._request_digest = ""
         """A digest of the request; see format/line.py."""
         self._request_fields: tuple[str, ...] = ()
-        self._space: LocalSpace | None = None
-        self._space_is_borrowed = False
-        self._holds: ExitStack | None = None
+        self._forget_space()
         self._announce = functools.cache(lambda text: self.emit("notice", text))
         """Emits each notice once, although several threads may have a reason to give it."""
 
@@ -213,8 +212,9 @@ class Context:
         return child
 
     def _forget_space(self) -> None:
-        self._space, self._space_is_borrowed = None, False
-        self._holds = None
+        self._space: LocalSpace | None = None
+        self._space_is_borrowed = False
+        self._holds: ExitStack | None = None
 
     @contextmanager
     def _hold_snapshot(self) -> Iterator[None]:

@@ -9,6 +9,7 @@ from msgspec import Struct
 from waggle.agents.records.runs import PlannedRun
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
+from waggle.base.utils.text import format_cost
 from waggle.interfaces.web.diff_align import merge_spans
 
 
@@ -25,8 +26,8 @@ class ClientActivity(Struct, frozen=True, kw_only=True):
 
     name: str
     candidates: int
-    cost_microusd: int | None
-    """None if the client reports no cost."""
+    cost: str
+    """What its runs have cost, or "" if that is known for none."""
     bars: tuple[Bar, ...]
     note: str
 
@@ -70,7 +71,7 @@ def _summarize_client(
     return ClientActivity(
         name=name,
         candidates=sum(run.candidate is not None for run in runs),
-        cost_microusd=sum(costs) if costs else None,
+        cost=format_cost(sum(costs), len(runs) - len(costs)) if costs else "",
         bars=(*build_bars(paused, paused=True), *build_bars(running, paused=False)),
         note=pause_notes[-1] if pause_notes else "",
     )

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
-from waggle.base.utils.text import format_count, format_dollars, truncate_at_word
+from waggle.base.utils.text import format_cost, format_count, truncate_at_word
 from waggle.core.votes.briefing_text import format_line_counts
 from waggle.core.votes.finding_text import list_choices
 from waggle.workqueue.attention.inbox_rule import list_inbox_items, list_skipped_routines
@@ -106,7 +106,9 @@ def _is_plain_review(item: AttentionItem) -> bool:
     return item.kind == "review" and not item.is_race and not list_choices(item.finding)
 
 
-def describe_day(*, done: int, answers: int, goals_met: int, cost_microusd: int | None) -> str:
+def describe_day(
+    *, done: int, answers: int, goals_met: int, cost_microusd: int | None, unpriced: int
+) -> str:
     """Return what was achieved lately, and what it cost, as one line."""
     parts = []
     if done:
@@ -116,7 +118,7 @@ def describe_day(*, done: int, answers: int, goals_met: int, cost_microusd: int 
     if goals_met:
         parts.append(f"{format_count(goals_met, 'goal')} met")
     if cost_microusd:
-        parts.append(format_dollars(cost_microusd))
+        parts.append(format_cost(cost_microusd, unpriced))
     return ", ".join(parts) or "No task was finished"
 
 

@@ -118,6 +118,7 @@ def _collect_last_day(context: Context, request: PageRequest, now_ms: int) -> di
             answers=answers + task_lists.count_done_steps(db, recent),
             goals_met=sum(goal.state == "met" and goal.task in recent for goal in facts.goals),
             cost_microusd=facts.queue.cost_microusd if facts.queue else None,
+            unpriced=facts.queue.unpriced if facts.queue else 0,
         ),
         "finished": finished,
         "answered": list_latest_answers(context.space, RECENT_CANDIDATES, ANSWERED_MAX),

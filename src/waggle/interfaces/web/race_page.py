@@ -10,6 +10,7 @@ from waggle.agents.races import race_status
 from waggle.agents.races.event_log import read_events
 from waggle.agents.races.running import list_running_agents
 from waggle.agents.races.timeline import RaceTimeline, build_timeline
+from waggle.agents.records.costs import describe_spending
 from waggle.agents.records.runs import Run, list_runs
 from waggle.agents.runs.checkpointer import find_unfinished_work
 from waggle.base.errors import WaggleError
@@ -59,7 +60,7 @@ def build_race_page(context: Context, request: PageRequest) -> PageView:
                 for run in list_runs(context.space.refresh_view(), task.id)
                 if run.slot not in local_slots
             ],
-            "cost_microusd": sum(run.cost_microusd or 0 for run in local_runs) or None,
+            "cost": describe_spending(context.space.view.db, task.id),
             "outcome": outcome,
             "headline": headline,
             "legend": "" if timeline is None else timeline_chart.format_legend(timeline),

@@ -304,7 +304,7 @@ def _describe_models(table: TableSummary) -> dict[str, object]:
         "scores": [_describe_score(table, agent) for agent in table.agents],
         "classes": table_status.list_class_scores(table),
         "accuracy": table_status.describe_accuracy(table),
-        "usage": format_usage(table.tokens, table.cost_microusd),
+        "usage": format_usage(table.tokens, table.cost_microusd, table.unpriced),
     }
 
 
@@ -329,7 +329,7 @@ def _describe_score(table: TableSummary, agent: AgentScore) -> tuple[str, str, s
     """Return the name of `agent`, its score, and the notes on it."""
     part, whole = table_status.get_score(table, agent)
     score = f"{part:,} of {whole:,}" if whole else ""
-    usage = format_usage(agent.tokens, agent.cost_microusd)
+    usage = format_usage(agent.tokens, agent.cost_microusd, agent.unpriced)
     notes = [usage, *table_status.list_agent_notes(table, agent), agent.problem]
     return agent.name, score, " · ".join(filter(None, notes))
 

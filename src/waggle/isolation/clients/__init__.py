@@ -3,6 +3,7 @@
 base              the `Client` interface; declare one in a module and add it to `CLIENTS`
 files             the part of that interface that describes settings and logins
 providers         the hosts and API keys of the model providers, which clients share
+pricing           what a run or a call has cost
 allowed_commands  the commands that a client may run without a sandbox
 reply_schemas     a question's schema, as clients and model APIs take it
 strict_schemas    which of those a server can enforce

@@ -8,6 +8,7 @@ from waggle.isolation.clients import providers
 from waggle.isolation.clients.base import Client
 from waggle.isolation.clients.files import ClientFiles
 from waggle.isolation.clients.output.events import dollars_to_microusd
+from waggle.isolation.clients.output.token_counts import TokenCounts
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
     TranscriptReader,
@@ -36,12 +37,12 @@ def _parse_status(reader: TranscriptReader, text: str) -> None:
         reader.update_summary(model=match["model"])
         reader.record_session_id("folder")
         return
-    tokens = sum(
+    sent, received = (
         round(float(match[number]) * (1000 if match[thousands] else 1))
         for number, thousands in (("sent", "k"), ("got", "g"))
     )
     cost = dollars_to_microusd(float(match["cost"])) if match["cost"] else None
-    reader.record_step_usage(None, tokens, cost)
+    reader.record_step_usage(None, TokenCounts(sent, received), cost)
     reader.has_model_replied = True  # it prints this line after each reply
     reader.update_summary(error=None)
 
@@ -84,6 +85,9 @@ AIDER = Client(
         # The banner's last line counts too, so that the banner is not part of the first reply.
         reply_end=r"^Tokens: \S+ sent.*$|^Repo-map:.*$(?=(?s:.*)^Tokens: )",
     ),
+    reports_cost=False,  # it does only for the models that it knows
+    model_setting="AIDER_MODEL|model",
+    url_variables=("OPENAI_API_BASE",),
     cloud_selectors=providers.CLOUD_SELECTORS_BY_MODEL,
     files=ClientFiles(
         settings=(".aider.conf.yml", ".aider.model.settings.yml", ".aider.model.metadata.json"),

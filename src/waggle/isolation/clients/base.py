@@ -94,9 +94,23 @@ class Client(Struct, frozen=True, kw_only=True):
     output: OutputFormat = OutputFormat()
     read_session: Callable[[TranscriptReader, ReadFiles], None] = lambda _reader, _read_files: None
     """Records what the client does not print but writes to its home. It is called repeatedly."""
+    reports_tokens: bool = True
     reports_cost: bool = True
+    """Whether it reports a cost for every model. Otherwise waggle prices its tokens."""
+    cost_limit_flag: str = ""
+    """The option with the dollars after which one start of the client stops by itself."""
+    model_setting: str = ""
+    """Matches the names of the settings and variables that select its model."""
+    default_model: str | None = None
+    """The model that it uses if nothing selects one. The model that a run reports comes first."""
+    url_variables: tuple[str, ...] = ()
+    """The variables that can send its requests to another server."""
+    local_setting: str = "(?!)"
+    """Matches a line `NAME=VALUE` of its settings that selects a model on the user's machine."""
+    local_flag: str | None = None
+    """The option that does the same."""
     assumed_microusd_per_token: int = 0
-    """For a client that reports its cost only when it exits, the rate until one run has."""
+    """For a client that reports its cost only when it exits, the rate without any price."""
 
     files: ClientFiles = ClientFiles()
     find_login_limit: Callable[[ClientConfig], tuple[str, str] | None] = lambda _config: None

@@ -25,6 +25,7 @@ from waggle.isolation.clients.output.events import (
     strip_error_brackets,
     sum_tokens,
 )
+from waggle.isolation.clients.output.token_counts import TokenCounts
 from waggle.isolation.clients.output.transcript_parser import OutputFormat, TranscriptReader
 from waggle.isolation.onboarding.installer import MCP_SERVER_NAME, STDIO_SERVER, Preset
 from waggle.isolation.onboarding.jsonc import JsonEntry
@@ -80,7 +81,7 @@ def _parse_assistant_event(reader: TranscriptReader, event: ClientEvent) -> str 
     message = event["message"]
     usage = message.get("usage") or {}
     if message.get("id") and usage:
-        reader.record_step_usage(message["id"], sum_tokens(usage, *_USAGE_FIELDS))
+        reader.record_step_usage(message["id"], _count_tokens(usage, *_USAGE_FIELDS))
     activity = None
     for part in message["content"]:
         if part["type"] == "tool_use":
@@ -99,7 +100,7 @@ def _parse_assistant_event(reader: TranscriptReader, event: ClientEvent) -> str 
 
 
 _USAGE_FIELDS = (
-    "input_tokens", "cache_creation_input_tokens", "cache_read_input_tokens", "output_tokens",
+    "input_tokens", "output_tokens", "cache_read_input_tokens", "cache_creation_input_tokens",
 )  # fmt: skip
 _ERROR_KINDS: Mapping[str, ClientErrorKind] = {
     "authentication_failed": "login",
@@ -109,10 +110,16 @@ _ERROR_KINDS: Mapping[str, ClientErrorKind] = {
 }
 
 
-def _count_tokens_by_model(usage_by_model: ClientEvent) -> dict[str, int]:
+def _count_tokens(usage: ClientEvent, *names: str) -> TokenCounts:
+    """Read the fields `names` for uncached input, output, and cache reads and writes."""
+    uncached, output, read, written = (sum_tokens(usage, name) for name in names)
+    return TokenCounts(uncached + read + written, output, cache_read=read, cache_write=written)
+
+
+def _count_tokens_by_model(usage_by_model: ClientEvent) -> dict[str, TokenCounts]:
     """Return the tokens of each model in Claude Code's `modelUsage`."""
     names = "inputTokens", "outputTokens", "cacheReadInputTokens", "cacheCreationInputTokens"
-    return {model: sum_tokens(usage, *names) for model, usage in usage_by_model.items()}
+    return {model: _count_tokens(usage, *names) for model, usage in usage_by_model.items()}
 
 
 def _parse_result_event(reader: TranscriptReader, event: ClientEvent) -> None:
@@ -120,11 +127,13 @@ def _parse_result_event(reader: TranscriptReader, event: ClientEvent) -> None:
         reader.record_refusal(denial.get("tool_use_id"))
     tokens_by_model = _count_tokens_by_model(event.get("modelUsage") or {})
     if tokens_by_model:  # covers the whole conversation, including subagents
-        reader.update_summary(model=max(tokens_by_model, key=lambda name: tokens_by_model[name]))
-        reader.record_total_usage(tokens=sum(tokens_by_model.values()))
+        model = max(tokens_by_model, key=lambda name: tokens_by_model[name].total)
+        reader.update_summary(model=model)
+        reader.record_total_usage(tokens=sum(tokens_by_model.values(), TokenCounts()))
     if event.get("total_cost_usd") is not None:
         reader.record_total_usage(microusd=dollars_to_microusd(event["total_cost_usd"]))
     reader.has_final_usage = True
+    reader.has_reached_cost_limit = event.get("subtype") == "error_max_budget_usd"
     if event.get("structured_output") is not None:
         reader.reply.add_value(json.dumps(event["structured_output"], ensure_ascii=False))
     was_interrupted = str(event.get("terminal_reason")).startswith("aborted")
@@ -145,7 +154,7 @@ def _read_session(reader: TranscriptReader, read_files: ReadFiles) -> None:
     if not reader.has_final_usage:
         text = read_files(".claude/projects", f"{reader.summary.session}.jsonl")
         *_, state = (row for row in iter_records(text, "cost-state") if row["type"] == "cost-state")
-        tokens = sum(_count_tokens_by_model(state["modelUsage"]).values())
+        tokens = sum(_count_tokens_by_model(state["modelUsage"]).values(), TokenCounts())
         reader.record_recovered_usage(tokens, dollars_to_microusd(float(state["totalCostUSD"])))
 
 
@@ -212,6 +221,7 @@ CLAUDE = Client(
     output=OutputFormat(parse_event=parse_event, fatal_pattern="Claude AI usage limit reached"),
     read_session=_read_session,
     assumed_microusd_per_token=5,
+    cost_limit_flag="--max-budget-usd",
     hosts=providers.ANTHROPIC_HOSTS,
     telemetry_hosts=("*.datadoghq.com", "statsig.anthropic.com"),
     cloud_selectors={

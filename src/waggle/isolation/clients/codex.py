@@ -25,6 +25,7 @@ from waggle.isolation.clients.files import (
     Refresher,
 )
 from waggle.isolation.clients.output.events import ClientEvent, iter_records, join_texts, sum_tokens
+from waggle.isolation.clients.output.token_counts import TokenCounts
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
     TranscriptReader,
@@ -61,7 +62,7 @@ def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     elif kind == "turn.completed":
         reader.has_final_usage = True
         reader.update_summary(error=None)  # it recovered from any earlier error
-        reader.record_total_usage(sum_tokens(event["usage"], "input_tokens", "output_tokens"))
+        reader.record_total_usage(_count_tokens(event["usage"]))
     elif kind == "turn.failed":
         return reader.record_error(event["error"]["message"], None)
     elif kind == "error":
@@ -69,6 +70,15 @@ def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     elif kind.startswith("item."):
         return _parse_item(reader, kind, event["item"])
     return None
+
+
+def _count_tokens(usage: ClientEvent) -> TokenCounts:
+    return TokenCounts(
+        input=sum_tokens(usage, "input_tokens"),
+        output=sum_tokens(usage, "output_tokens"),
+        cache_read=sum_tokens(usage, "cached_input_tokens"),
+        cache_write=sum_tokens(usage, "cache_write_input_tokens"),
+    )
 
 
 def _parse_item(reader: TranscriptReader, kind: str, item: ClientEvent) -> str | None:
@@ -93,7 +103,7 @@ def _parse_item(reader: TranscriptReader, kind: str, item: ClientEvent) -> str |
 
 
 def _read_session(reader: TranscriptReader, read_files: ReadFiles) -> None:
-    """Record the model, and the usage of a run that ended before it printed it."""
+    """Record the model, and the usage so far. Codex prints that only when its turn ends."""
     text = read_files(".codex/sessions", f"{reader.summary.session}.jsonl")
     for record in iter_records(text, "turn_context"):
         if record["type"] == "turn_context":
@@ -101,7 +111,10 @@ def _read_session(reader: TranscriptReader, read_files: ReadFiles) -> None:
     if not reader.has_final_usage:
         infos = [record["payload"].get("info") for record in iter_records(text, "token_count")]
         *_, info = filter(None, infos)
-        reader.record_recovered_usage(int(info["total_token_usage"]["total_tokens"]))
+        usage = info["total_token_usage"]
+        tokens = _count_tokens(usage)
+        uncounted = max(0, sum_tokens(usage, "total_tokens") - tokens.total)
+        reader.record_recovered_usage(tokens + TokenCounts(input=uncounted))
 
 
 def _disable_catalog_download(config: ClientConfig, argv: Sequence[str]) -> Sequence[str]:
@@ -160,6 +173,11 @@ CODEX = Client(
     output=OutputFormat(parse_event=_parse_event),
     read_session=_read_session,
     reports_cost=False,
+    model_setting="model",
+    default_model="gpt-6.3-astra",
+    url_variables=("OPENAI_BASE_URL",),
+    local_setting="model_provider=(ollama|lmstudio)",
+    local_flag="--oss",
     hosts=providers.OPENAI_HOSTS,
     telemetry_hosts=("ab.chatgpt.com",),
     cloud_selectors={"aws": "model_provider=amazon-bedrock"},

@@ -13,7 +13,8 @@ from waggle.isolation.clients.files import (
     KeyringLogin,
     build_keyring_lookups,
 )
-from waggle.isolation.clients.output.events import ClientEvent, join_texts
+from waggle.isolation.clients.output.events import ClientEvent, iter_records, join_texts, sum_tokens
+from waggle.isolation.clients.output.token_counts import TokenCounts
 from waggle.isolation.clients.output.transcript_parser import OutputFormat, TranscriptReader
 from waggle.isolation.onboarding.installer import MCP_SERVER_NAME, STDIO_SERVER, Preset
 from waggle.isolation.onboarding.jsonc import JsonEntry
@@ -49,9 +50,15 @@ def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
 
 def _read_session(reader: TranscriptReader, read_files: ReadFiles) -> None:
     """Record the tokens, which Copilot does not print."""
-    text = read_files(f".copilot/session-state/{reader.summary.session}", "events.jsonl")
-    counts = re.findall(r'usage_record".*?"inputTokens":(\d+),"outputTokens":(\d+)', text)
-    reader.record_recovered_usage(sum(int(sent) + int(received) for sent, received in counts))
+    # It prints its session's ID only at the end. Until then, the run's home has no other session.
+    directory = f".copilot/session-state/{reader.summary.session or ''}".removesuffix("/")
+    tokens = TokenCounts()
+    for record in iter_records(read_files(directory, "events.jsonl"), "session.usage_record"):
+        if record["type"] == "session.usage_record":
+            usage = record["data"]["usage"]
+            names = "inputTokens", "outputTokens", "cacheReadTokens", "cacheWriteTokens"
+            tokens += TokenCounts(*(sum_tokens(usage, name) for name in names))
+    reader.record_recovered_usage(tokens)
 
 
 def _build_unsandboxed_args(tests: Sequence[str]) -> tuple[str, ...]:
@@ -82,6 +89,8 @@ COPILOT = Client(
     output=OutputFormat(parse_event=_parse_event),
     read_session=_read_session,
     reports_cost=False,
+    model_setting="COPILOT_MODEL|model",
+    url_variables=("COPILOT_PROVIDER_BASE_URL",),
     hosts=("*.githubcopilot.com", "api.github.com"),
     telemetry_hosts=(
         "collector.github.com", "copilot-telemetry.githubusercontent.com", "default.exp-tas.com",

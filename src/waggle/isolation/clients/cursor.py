@@ -39,6 +39,7 @@ CURSOR = Client(
         "and runs the commands that its settings allow."
     ),
     output=OutputFormat(parse_event=_parse_event),
+    reports_tokens=False,
     reports_cost=False,
     hosts=("*.cursor.sh", "*.cursorapi.com"),
     files=ClientFiles(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from waggle.base.utils.clock import NAME_CHARS_MAX
 from waggle.isolation.clients import allowed_commands, providers
 from waggle.isolation.clients.base import SESSION_PLACEHOLDER, AcpAgent, Client, ReadFiles
 from waggle.isolation.clients.files import (
@@ -20,10 +21,13 @@ from waggle.isolation.clients.output.events import (
     iter_records,
     join_texts,
     strip_error_brackets,
+    sum_tokens,
 )
+from waggle.isolation.clients.output.token_counts import TokenCounts
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
     TranscriptReader,
+    flatten_output,
 )
 from waggle.isolation.onboarding.installer import MCP_SERVER_NAME, STDIO_SERVER, Preset
 from waggle.isolation.onboarding.jsonc import JsonEntry
@@ -57,7 +61,7 @@ def _parse_result_event(reader: TranscriptReader, event: ClientEvent) -> str | N
     models = stats.get("models") or {}
     if models and stats.get("total_tokens"):
         reader.update_summary(model=max(models, key=lambda name: models[name]["total_tokens"]))
-        reader.record_step_usage(None, int(stats["total_tokens"]))
+        reader.record_step_usage(None, _count_tokens(stats, "total_tokens", "input_tokens"))
     if event.get("error"):
         return reader.record_error(strip_error_brackets(event["error"]["message"]), None)
     if event.get("status") == "success":
@@ -65,13 +69,24 @@ def _parse_result_event(reader: TranscriptReader, event: ClientEvent) -> str | N
     return None
 
 
+def _count_tokens(usage: ClientEvent, total_name: str, input_name: str) -> TokenCounts:
+    """Count all that is not input as output, since only the total includes the thinking."""
+    total = sum_tokens(usage, total_name)
+    sent = min(total, sum_tokens(usage, input_name)) or total
+    return TokenCounts(sent, total - sent, cache_read=sum_tokens(usage, "cached"))
+
+
 def _read_session(reader: TranscriptReader, read_files: ReadFiles) -> None:
-    """Record the usage of a run that ended before it printed it."""
+    """Record the model and the usage so far. Gemini prints those only when it ends."""
     if reader.summary.session and not reader.has_final_usage:
         text = read_files(".gemini/tmp", f"-{reader.summary.session[:8]}.jsonl")
         records = iter_records(text, "tokens")
-        steps = {record["id"]: record["tokens"] for record in records if record.get("tokens")}
-        reader.record_recovered_usage(sum(int(step["total"]) for step in steps.values()))
+        steps = {record["id"]: record for record in records if record.get("tokens")}
+        counts = (_count_tokens(step["tokens"], "total", "input") for step in steps.values())
+        reader.record_recovered_usage(sum(counts, TokenCounts()))
+        for step in steps.values():
+            if step.get("model"):
+                reader.update_summary(model=flatten_output(step["model"], NAME_CHARS_MAX))
 
 
 def build_allow_args(tests: Sequence[str]) -> tuple[str, ...]:
@@ -141,6 +156,9 @@ GEMINI = Client(
     ),
     read_session=_read_session,
     reports_cost=False,
+    model_setting="GEMINI_MODEL",
+    default_model="gemini-3.8-flash",
+    url_variables=("GOOGLE_GEMINI_BASE_URL",),
     hosts=providers.GOOGLE_HOSTS,
     telemetry_hosts=("play.googleapis.com",),
     cloud_selectors={

@@ -12,7 +12,8 @@ from waggle.base.utils.clock import NAME_CHARS_MAX
 from waggle.isolation.clients import providers
 from waggle.isolation.clients.base import PROMPT_PLACEHOLDER, Client, ReadFiles
 from waggle.isolation.clients.files import ClientFiles
-from waggle.isolation.clients.output.events import dollars_to_microusd, join_texts
+from waggle.isolation.clients.output.events import dollars_to_microusd, join_texts, sum_tokens
+from waggle.isolation.clients.output.token_counts import TokenCounts
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
     TranscriptReader,
@@ -42,7 +43,7 @@ def _parse_line(reader: TranscriptReader, text: str) -> str | None:
     if step[1] == "1":  # every start begins a new conversation
         reader.usage.close_conversation()
     reader.record_thinking()
-    reader.record_recovered_usage(0, dollars_to_microusd(float(step[2])))
+    reader.record_recovered_usage(TokenCounts(), dollars_to_microusd(float(step[2])))
     return f"takes step {step[1]}"
 
 
@@ -54,7 +55,11 @@ def _read_session(reader: TranscriptReader, read_files: ReadFiles) -> None:
     model = info["config"]["model"]["model_name"]
     reader.update_summary(model=flatten_output(model, NAME_CHARS_MAX))
     responses = filter(None, (message.get("extra", {}).get("response") for message in messages))
-    tokens = sum(int(response["usage"]["total_tokens"]) for response in responses)
+    tokens = TokenCounts()
+    for response in responses:
+        total = sum_tokens(response["usage"], "total_tokens")
+        output = min(total, sum_tokens(response["usage"], "completion_tokens"))
+        tokens += TokenCounts(total - output, output)
     cost = float(info["model_stats"]["instance_cost"])
     reader.record_recovered_usage(tokens, dollars_to_microusd(cost))
     if info["exit_status"] == "Submitted":
@@ -84,6 +89,9 @@ MINI_SWE_AGENT = Client(
         retry_pattern=r"^(?:Retrying .*? as it raised \w+: )?(?:litellm\.\w+: )+(.+)",
     ),
     read_session=_read_session,
+    reports_cost=False,  # it does only for the models that it knows
+    model_setting="MSWEA_MODEL_NAME",
+    url_variables=("OPENAI_API_BASE",),
     cloud_selectors={
         cloud: pattern.replace("model)", "model(_name)?)")
         for cloud, pattern in providers.CLOUD_SELECTORS_BY_MODEL.items()

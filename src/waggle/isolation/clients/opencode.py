@@ -14,6 +14,7 @@ from waggle.isolation.clients.output.events import (
     join_texts,
     sum_tokens,
 )
+from waggle.isolation.clients.output.token_counts import TokenCounts
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
     TranscriptReader,
@@ -43,8 +44,9 @@ def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     if kind == "step_finish":
         tokens = part["tokens"]
         cache = tokens.get("cache") or {}
-        total = sum_tokens(tokens, "input", "output", "reasoning") + sum_tokens(
-            cache, "read", "write"
+        total = TokenCounts(
+            input=sum_tokens(tokens, "input") + sum_tokens(cache, "read", "write"),
+            output=sum_tokens(tokens, "output", "reasoning"),
         )
         reader.record_step_usage(part["id"], total, dollars_to_microusd(part.get("cost") or 0))
     if kind == "error":

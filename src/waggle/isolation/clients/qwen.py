@@ -57,6 +57,8 @@ QWEN = Client(
     output=OutputFormat(parse_event=_parse_event, retry_pattern=gemini.RETRY_PATTERN),
     read_session=_read_session,
     reports_cost=False,
+    model_setting="OPENAI_MODEL",
+    url_variables=("OPENAI_BASE_URL",),
     hosts=(*providers.ALIBABA_HOSTS, "api.openai.com"),
     files=ClientFiles(
         login=gemini.build_oauth_login(".qwen/oauth_creds.json"),

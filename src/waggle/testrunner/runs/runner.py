@@ -23,6 +23,7 @@ from waggle.base.utils.parsing import InputLimitError
 from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.user_dirs import get_home_dir
 from waggle.core.state.tasks import WorkPaths
+from waggle.isolation.clients.pricing import SpendingLimits
 from waggle.isolation.sandbox import ignored_files, mounts, process
 from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.sandbox.network.gateway import NetworkGateway
@@ -154,6 +155,8 @@ class TestEnvironment(Struct, frozen=True, kw_only=True):
     """The unchanged commit, which is the user's own code. Programs may reach its mirrors."""
     on_denied: Callable[[Sequence[str]], None] = lambda _hosts: None
     """Gets the hosts that an agent or a setup was denied, in the thread of the event loop."""
+    budget: SpendingLimits = SpendingLimits()
+    """What the agents that run here may spend."""
 
     @property
     def home(self) -> str:

@@ -46,7 +46,6 @@ def list_device_items(
     )
     return [
         *(replace(item, blocks=startable) for item in _iter_start_obstacles(facts)),
-        *_iter_budget_items(facts),
         *(replace(item, device=facts.replica) for item in _iter_sync_items(facts)),
         *_iter_device_items(facts),
         *_iter_unresponsive_agents(facts),
@@ -113,25 +112,6 @@ def _find_agent_item(agent: ClientBackoff) -> AttentionItem | None:
     cause = join_sentences(cause, f"Reason: {agent.why}")
     item = build_item("agent", subject, f"Agent {name}", Reason(cause, (UserAction(label=action),)))
     return replace(item, since_ms=agent.since_ms, device=agent.device)
-
-
-def _iter_budget_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
-    """Yield the endpoints that a worker here pays without a limit, although it has a budget."""
-    for name in sorted({name for plans in facts.plans for name in plans.uncounted}):
-        cause = (
-            f"The worker's budget does not limit what {name} spends, because that agent reports no "
-            "cost."
-        )
-        restart = UserAction(
-            label=(
-                "To count its cost, start the worker again with --price INPUT/OUTPUT, in dollars "
-                "per million tokens, among that agent's own options. If the agent is free, use "
-                "--price 0/0"
-            )
-        )
-        subject = f"{facts.replica}/{name}"
-        item = build_item("budget", subject, f"Agent {name}", Reason(cause, (restart,)))
-        yield replace(item, device=facts.replica)
 
 
 # --- what stays on this device -------------------------------------------------------------------

@@ -20,7 +20,7 @@ from waggle.core.votes.verdicts import Verdict
 from waggle.workqueue.goals.goal_state import GoalStatus
 
 AttentionKind = Literal[
-    "paused", "blocked", "worker", "no worker", "agent", "budget", "sync", "forge",
+    "paused", "blocked", "worker", "no worker", "agent", "sync", "forge",
     "pull request", "goal", "routine", "question",
     "tie-break", "tie", "failed", "stopped", "review", "answer", "on hold", "answer conflict",
     "dependency", "effect", "in doubt", "stopped saga", "landing", "objection", "winner",
@@ -46,7 +46,6 @@ KINDS: dict[str, KindTraits] = {
     "worker": KindTraits("Worker blocked", is_problem=True, has_moving_time=True),
     "no worker": KindTraits("Worker lost", is_problem=True),
     "agent": KindTraits("Agent unavailable", is_problem=True),
-    "budget": KindTraits("Not in budget"),
     "sync": KindTraits("Sync failed", is_problem=True),
     "forge": KindTraits("Forge", is_problem=True),
     "pull request": KindTraits("Issue or pull request", has_moving_time=True),

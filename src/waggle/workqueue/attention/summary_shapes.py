@@ -78,7 +78,9 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     resting: list[ClientBackoff]
     """The clients that are backing off, and start no runs."""
     cost_microusd: int | None
-    """The cost of the last 24 hours, as far as clients report it."""
+    """The cost of the last 24 hours, as far as it is known."""
+    unpriced: int = 0
+    """How many runs and queries that cost leaves out, because their own is not known."""
     results: list[WaitingTask] = msgspec.field(default_factory=list)
     """What would land, in order."""
     verdicts: dict[str, int] = msgspec.field(default_factory=dict)

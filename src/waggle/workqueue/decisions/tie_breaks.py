@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from waggle.agents.reviews.judge import SEVERAL_CORRECT, Judgment, ask_judge
+from waggle.agents.runs.query import Payer
 from waggle.agents.runs.task_text import list_answer_files, load_prompt_with_answers
 from waggle.base.errors import WaggleError
 from waggle.base.utils.files import read_cache_file, write_cache_file
@@ -129,7 +130,7 @@ def have_judge_answer(
             Question(pending.question.call, tuple(sides)),
             tempfile.mkdtemp(prefix="judge-", dir=worktrees_dir),
             space.get_run_path(task.id, "judge.log"),
-            lambda answer: answer.record_cost(space, asker, "judge", task.id),
+            Payer(space, asker, "judge", task.id),
             attachments=list_answer_files(space, task),
         )
     )

@@ -43,8 +43,6 @@ class WorkerPlans(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Why it cannot advance some goals, by their questions."""
     routine_problems: dict[str, str] = {}
     """Why it cannot run some routines, by name."""
-    uncounted: tuple[str, ...] = ()
-    """The names of the endpoints that it asks, although its budget cannot count them."""
     is_exiting: bool = False
     """Whether it will do nothing more, so that only its problems count."""
 

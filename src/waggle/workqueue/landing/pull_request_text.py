@@ -13,13 +13,11 @@ from textwrap import indent
 
 from msgspec import Struct
 
-from waggle.agents.records.runs import list_run_usage
+from waggle.agents.records.costs import describe_spending
 from waggle.base.utils.inert_markdown import format_code_span, quote_as_text, render_inert_markdown
 from waggle.base.utils.markdown import escape_markdown
 from waggle.base.utils.text import (
     end_sentence,
-    format_count,
-    format_dollars,
     format_test_names,
     join_sentences,
     shorten_id,
@@ -389,14 +387,8 @@ def format_fact_list(facts: Iterable[str]) -> str:
 
 
 def describe_task_cost(space: LocalSpace, task: str) -> str:
-    """Return what all runs on `task` have cost, as far as their clients reported it."""
-    usages = list_run_usage(space.refresh_view(), task=task)
-    costs = [usage.cost_microusd for usage in usages if usage.cost_microusd is not None]
-    if not costs:
-        return "cost: not reported"
-    cost = f"cost: {format_dollars(sum(costs))} for {format_count(len(costs), 'run')}"
-    unpriced = len(usages) - len(costs)
-    return f"{cost}, and {unpriced} more without a reported cost" if unpriced else cost
+    """Return what all attempts and reviews of `task` have cost, as far as that is known."""
+    return f"cost: {describe_spending(space.refresh_view(), task) or 'not reported'}"
 
 
 def list_candidate_facts(

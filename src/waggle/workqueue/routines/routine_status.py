@@ -40,6 +40,8 @@ class PeriodStatus(Model, frozen=True, kw_only=True):
     """Whether a person has run it outside the schedule."""
     cost_microusd: int | None = None
     """What its agents have reported, in millionths of a dollar. None if none has."""
+    unpriced: int = 0
+    """How many runs and queries that cost leaves out, because their own is not known."""
 
 
 class RoutineStatus(Model, frozen=True, kw_only=True):
@@ -156,7 +158,8 @@ def _read_status(space: LocalSpace, onto: str, schedule: Schedule) -> RoutineSta
                 tasks=tuple(task.id for task in period.tasks),
                 open_tasks=tuple(task.id for task in period.list_open_tasks()),
                 is_manual=period.is_manual,
-                cost_microusd=spending.microusd_by_period.get(period.start_ms),
+                cost_microusd=spending.get_period_cost(period.start_ms).cost_microusd,
+                unpriced=spending.get_period_cost(period.start_ms).unpriced,
             )
             for period in periods
         ),

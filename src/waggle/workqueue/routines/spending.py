@@ -20,7 +20,10 @@ class Spending(Struct, frozen=True):
 
     recent: costs.Cost | None = None
     """None if no agent has run lately."""
-    microusd_by_period: Mapping[int, int | None] = {}
+    by_period: Mapping[int, costs.Cost] = {}
+
+    def get_period_cost(self, start_ms: int) -> costs.Cost:
+        return self.by_period.get(start_ms) or costs.sum_costs((), ())
 
 
 def read_spending(view: ViewSnapshot, name: str, *, recent_ms: int, oldest_ms: int) -> Spending:
@@ -32,7 +35,7 @@ def read_spending(view: ViewSnapshot, name: str, *, recent_ms: int, oldest_ms: i
     all_usages = (*list_run_usage(view.db, since_ms), *list_query_usage(view.db, since_ms))
     usages = [usage for usage in all_usages if usage.task in starts]
     by_period = {
-        start_ms: costs.sum_costs(group, ()).cost_microusd
+        start_ms: costs.sum_costs(group, ())
         for start_ms, group in group_by(usages, lambda usage: starts[usage.task]).items()
     }
     recent = [usage for usage in usages if timestamp_to_millis(usage.at) >= recent_ms]

@@ -84,6 +84,7 @@ def resolve_test_config(
         agent_timeout_s=options.timeout or project.agent_timeout or AGENT_TIMEOUT_S,
         ports=tuple(dict.fromkeys((*project.ports, *options.port))),
         env=project.env,
+        budget=project.budget.to_limits(),
         options=options,
         policy_commit=policy_commit,
     )
@@ -105,20 +106,22 @@ def build_idle_test_config(space: LocalSpace, options: WorkSettings, commit: str
     )
 
 
-def _read_project_policy(checkout: Checkout, commit: str | None) -> LoadedPolicy:
+def _read_project_policy(
+    checkout: Checkout, commit: str | None, *, needs_budget: bool = False
+) -> LoadedPolicy:
     commit = commit or find_head_commit(checkout)
     if not commit:
         return LoadedPolicy(policy=WorkPolicy())
-    return policy.read_policy(checkout.repository, commit)
+    return policy.read_policy(checkout.repository, commit, needs_budget=needs_budget)
 
 
 def warn_about_unused_settings(checkout: Checkout) -> None:
     """Name the settings in `.waggle.toml` that are unknown, uncommitted or not for races."""
-    committed = _read_project_policy(checkout, None)
+    committed = _read_project_policy(checkout, None, needs_budget=True)
     for warning in committed.warnings:
         checkout.warn(warning)
     defaults = WorkPolicy()
-    for name in ("agents", "budget"):
+    for name in ("agents",):
         if getattr(committed.policy, name) != getattr(defaults, name):
             message = (
                 f"This race ignores the setting `{name}` in {POLICY_FILE}, which applies only to "
@@ -254,7 +257,7 @@ def build_environment(
             starts_programs=starts_programs,
         ),
     )
-    test_env = replace(test_env, request_timeout_s=config.agent_timeout_s)
+    test_env = replace(test_env, request_timeout_s=config.agent_timeout_s, budget=config.budget)
     if not isinstance(options, WorkSettings):  # a race is for the current branch
         return test_env
     repository = checkout.repository

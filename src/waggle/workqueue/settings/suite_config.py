@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from waggle.isolation.clients.pricing import SpendingLimits
 from waggle.testrunner.runs.settings import TestSettings
 
 
@@ -37,6 +38,8 @@ class TestConfig(Struct, frozen=True, kw_only=True):
     ports: tuple[int, ...]
     env: dict[str, str] = {}
     """The project's `[env]` table."""
+    budget: SpendingLimits = SpendingLimits()
+    """The project's budgets."""
     options: TestOptions
     """The source of the sandbox's backend, paths, variables and added hosts."""
     policy_commit: str | None

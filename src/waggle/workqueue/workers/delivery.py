@@ -29,6 +29,7 @@ from waggle.agents.reviews.reviewer import (
     review_candidate,
 )
 from waggle.agents.runs.publish import WorkerReport, publish_commit
+from waggle.agents.runs.query import Payer
 from waggle.agents.runs.run_context import build_agent_identity
 from waggle.agents.runs.submission import DeliveryResult, Submission
 from waggle.agents.runs.task_text import list_answer_files
@@ -126,7 +127,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
                 load_task_text(space, task) + requests,
                 tempfile.mkdtemp(prefix="review-", dir=runner.directory),
                 space.get_run_path(task.id, get_log_name(reviewer, label)),
-                lambda answer: answer.record_cost(space, self.by, "reviewer", task.id),
+                Payer(space, self.by, "reviewer", task.id),
                 verdict=verdict,
                 flags=flags,
                 approved=approved,

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from waggle.agents.budget import is_uncounted
-from waggle.agents.command_lines import resolve_agent_spec
 from waggle.base.actions import Reason, format_reason
 from waggle.core.state.start_gate import find_start_block
 from waggle.workqueue.integration.worker_notes import TASK_PREFIX_CHARS, WorkerPlans
@@ -16,7 +14,6 @@ from waggle.workqueue.workers.start_conditions import StartConditions
 from waggle.workqueue.workers.task_sources import TaskSources
 from waggle.workqueue.workers.task_starter import TaskStarter
 from waggle.workqueue.workers.transfers import Transfers
-from waggle.workqueue.workers.worker_setup import WorkerOptions
 
 
 class PlanPublisher:
@@ -28,33 +25,23 @@ class PlanPublisher:
         sources: TaskSources,
         transfers: Transfers,
         check_attention: Callable[[], None],
-        environ: Mapping[str, str],
     ) -> None:
         self._starter = starter
         self._sources = sources
         self._transfers = transfers
         self._check_attention = check_attention
-        self._environ = environ
         self._plans = WorkerPlans()
         self._snapshot: Snapshot | None = None
         self._other_inputs: object = None
 
-    def publish(
-        self,
-        snapshot: Snapshot,
-        conditions: StartConditions,
-        block_reason: str,
-        reviewer: str | None,
-    ) -> None:
+    def publish(self, snapshot: Snapshot, conditions: StartConditions, block_reason: str) -> None:
         """Do so unless nothing has changed. `block_reason` is why no agent last started."""
         problems = self._add_problems(WorkerPlans(), snapshot)
         other_inputs = block_reason, conditions.has_baseline, problems
         if snapshot is self._snapshot and other_inputs == self._other_inputs:
             return
         self._snapshot, self._other_inputs = snapshot, other_inputs
-        plans = _build_plans(snapshot, conditions, self._starter, self._plans)
-        uncounted = _list_uncounted(conditions.options, reviewer, self._environ)
-        self._plans = replace(plans, uncounted=uncounted)
+        self._plans = _build_plans(snapshot, conditions, self._starter, self._plans)
         self._transfers.publish_plans(self._add_problems(self._plans, snapshot))
         self._check_attention()
 
@@ -101,16 +88,6 @@ def _find_onset_ms(obstacle: Reason | None, previous: WorkerPlans, now_ms: int) 
     if previous.obstacle_reason and previous.obstacle_reason.code == obstacle.code:
         return previous.obstacle_ms
     return now_ms
-
-
-def _list_uncounted(
-    options: WorkerOptions, reviewer: str | None, environ: Mapping[str, str]
-) -> tuple[str, ...]:
-    """Return the names of the worker's agents and `reviewer` that its budget cannot limit."""
-    if not (options.budget_microusd or options.task_microusd):  # a budget of zero stops them too
-        return ()
-    agents = filter(None, (*options.agents, reviewer))
-    return tuple(resolve_agent_spec(agent).name for agent in agents if is_uncounted(agent, environ))
 
 
 def _list_held_tasks(snapshot: Snapshot) -> list[str]:

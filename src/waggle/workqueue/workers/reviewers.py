@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from waggle.agents import command_lines
+from waggle.agents.budget import BudgetUsedError
 from waggle.agents.records.query_costs import FailedReview, ReviewFailure, list_outages
 from waggle.agents.reviews.reviewer import NoDecisionError, clean_reason, rank_reviewers
 from waggle.agents.runs.availability import OUTAGE_MS_MAX
@@ -94,6 +95,9 @@ class Reviewers:
         )
         if isinstance(error, NoDecisionError):
             reason, until_ms = f"{name} reached no decision. {error.observation}", error.until_ms
+        if isinstance(error, BudgetUsedError):  # with a time, it does not use up the agent's tries
+            reason = f"{name} did not review the change: {error.message}."
+            until_ms = self._space.runtime.now_ms()
         if self._space.scan_for_secrets(reason, place="reason"):
             reason = f"{name} reached no decision."
         failure = ReviewFailure(

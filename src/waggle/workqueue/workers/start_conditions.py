@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection
 from msgspec import Struct
 
 from waggle.agents import budget, command_lines
+from waggle.agents.agent_prices import is_free
 from waggle.agents.records.charges import read_budget_day
 from waggle.agents.records.runs import list_race_tasks
 from waggle.base.actions import Reason, TextInput, UserAction, format_reason
@@ -17,6 +18,7 @@ from waggle.core.state.assignees import find_start_obstacle
 from waggle.core.state.ignored_decisions import list_trust_actions
 from waggle.core.state.pauses import get_last_resume_ms
 from waggle.core.state.start_gate import find_start_block
+from waggle.isolation.clients.pricing import SpendingLimits
 from waggle.workqueue.integration.model import QueuedTask, QueueState
 from waggle.workqueue.scheduling.endpoint_turns import EndpointTurns
 from waggle.workqueue.scheduling.rounds import AttemptRound
@@ -216,13 +218,16 @@ class StartConditions(Struct, frozen=True):
         """Return since when spending counts against the daily budget that is in force now."""
         return read_budget_day(self.space.read_snapshot(), self.now_ms()).since_ms
 
+    def _has_remainder(self, limits: SpendingLimits, task: str | None, *, is_author: bool) -> bool:
+        if not limits.has_limit:
+            return True
+        request = budget.ShareRequest(agent="", task=task, is_author=is_author)
+        return budget.has_remainder(self.space.read_snapshot(), limits, request, self.now_ms())
+
     def is_budget_spent(self) -> bool:
-        """Return whether the agents' cost in the current window has reached the daily budget."""
-        limit = self.options.budget_microusd
-        if limit is None:
-            return False
-        since_ms = self.find_budget_start_ms()
-        return budget.compute_budget_use(self.space.read_snapshot(), since_ms=since_ms) >= limit
+        """Return whether the daily budget has nothing left for authors."""
+        limits = SpendingLimits(day=self.options.budget.day)
+        return not self._has_remainder(limits, None, is_author=True)
 
     def explain_spent_budget(self) -> str:
         """Return until when the daily budget is used up, or "" if it is not."""
@@ -232,10 +237,10 @@ class StartConditions(Struct, frozen=True):
         if not self.is_budget_spent():
             return None
         consequence = "starts no agents"
-        if any(map(budget.is_free, self.options.agents)):
+        if any(map(is_free, self.options.agents)):
             consequence = "starts only agents that cost nothing"
         text = f"The daily budget is used up, so this worker {consequence}."
-        if self.options.budget_microusd:  # a budget of zero does not come back
+        if self.options.budget.day:  # a budget of zero does not come back
             day = read_budget_day(self.space.read_snapshot(), self.now_ms())
             # The text is stored and read on later days, so it always names the day.
             text += f" The budget starts again at {format_local_time(day.window.end_ms, now_ms=0)}."
@@ -246,24 +251,27 @@ class StartConditions(Struct, frozen=True):
         return Reason(text, (restart, show), code="budget")
 
     def is_task_budget_spent(self, task: QueuedTask) -> bool:
-        """Return whether the cost of `task` has reached the budget for one task."""
-        limit = self.options.task_microusd
-        if limit is None:
-            return False
-        return budget.compute_budget_use(self.space.read_snapshot(), task=task.id) >= limit
+        """Return whether the budget for one task has nothing left for the authors of `task`."""
+        limits = SpendingLimits(task=self.options.budget.task)
+        return not self._has_remainder(limits, task.id, is_author=True)
 
     def may_pay_for(self, task: QueuedTask) -> bool:
-        """Return whether both budgets allow an author, a reviewer or a judge that costs money."""
-        return not (self.is_budget_spent() or self.is_task_budget_spent(task))
+        """Return whether both budgets allow an author that costs money."""
+        return self._has_remainder(self.options.budget, task.id, is_author=True)
+
+    def may_pay_judges(self, task: QueuedTask) -> bool:
+        """Return whether both budgets allow a reviewer or a judge that costs money."""
+        return self._has_remainder(self.options.budget, task.id, is_author=False)
 
     def is_over_budget(self, task: QueuedTask | None) -> bool:
         """Return whether a budget keeps all agents off `task`, or off a new one if it is None."""
-        if task is None:  # it may be a change, which no free agent can make
-            return self.is_budget_spent()
+        if task is None:  # it may be a change, which no endpoint can make
+            coders = [item for item in self.options.agents if not command_lines.is_endpoint(item)]
+            return self.is_budget_spent() and not any(map(is_free, coders))
         return not (self._has_free_agent(task) or self.may_pay_for(task))
 
     def _has_free_agent(self, task: QueuedTask) -> bool:
-        return any(map(budget.is_free, _filter_suitable_agents(task, self.options.agents)))
+        return any(map(is_free, _filter_suitable_agents(task, self.options.agents)))
 
     # --- agents ----------------------------------------------------------------------------------
 

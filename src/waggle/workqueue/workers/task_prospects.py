@@ -12,7 +12,7 @@ from functools import cached_property
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents import budget
+from waggle.agents.agent_prices import is_free
 from waggle.agents.reviews.answer_jury import Judges, may_decide
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import find_task
@@ -166,26 +166,27 @@ class TaskProspects(Struct, frozen=True, kw_only=True, dict=True):
         return self.find_review_turn(self.snapshot, scheduled.task) is not None
 
     def _has_free_step(self, task: str) -> bool:
-        """Return whether this worker can get `task` further without paying any agent."""
+        """Return whether this worker can get `task` further without paying an author."""
         snapshot = self.snapshot
         current = snapshot.tasks[task].round
         can_decide = current is not None and self.can_decide(current)
         if can_decide or self.find_review_turn(snapshot, task):
-            return self._is_judging_free(task)
+            return self.can_afford_judging(task)
         if snapshot.tasks[task].state != "ready":
             return False
         agents = self.conditions.list_allowed_agents(snapshot.queue.tasks[task], current)
-        return any(map(budget.is_free, agents))
+        return any(map(is_free, agents))
 
     def _is_judging_free(self, task: str) -> bool:
         """Return whether choosing or reviewing a result of `task` needs no agent that is paid."""
         if task in self.snapshot.queue.answers:
-            return all(map(budget.is_free, self.select_judges(task).values()))
-        return all(map(budget.is_free, self.attempts.delivery.reviewers.list_suitable([])))
+            return all(map(is_free, self.select_judges(task).values()))
+        reviewers = self.attempts.delivery.reviewers.list_suitable([])
+        return all(map(is_free, reviewers))
 
     def can_afford_judging(self, task: str) -> bool:
         """Return whether the budgets allow a result of `task` to be chosen or reviewed."""
-        may_pay = self.conditions.may_pay_for(self.snapshot.queue.tasks[task])
+        may_pay = self.conditions.may_pay_judges(self.snapshot.queue.tasks[task])
         return may_pay or self._is_judging_free(task)
 
     def _can_advance_round(self, scheduled: ScheduledTask, current: AttemptRound) -> bool:

@@ -13,7 +13,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from waggle.agents import command_lines
-from waggle.agents.budget import is_free
+from waggle.agents.agent_prices import is_free
 from waggle.agents.logins.credentials import LoginManager
 from waggle.agents.races.resume import build_resume_prompt_and_work
 from waggle.agents.races.run_planning import build_next_run_plan
@@ -260,7 +260,7 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         directory = os.path.join(self.options.directory, plan.task[:TASK_DIR_CHARS])
         return RunOptions(
             directory=directory,
-            jobs=1,
+            jobs=self.options.jobs,
             checkpoint_s=self.options.checkpoint_s,
             timeout_s=limit,
             silence_s=self.options.silence_s,
@@ -294,13 +294,14 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
     def _record_stop(self, attempt: AttemptRunner, note: str, submitted: list[Submission]) -> None:
         """End a run without an outcome. Its work is checkpointed, so any worker can continue."""
         note = command_lines.abbreviate_home(note)[:NOTE_CHARS_MAX]
+        price = attempt.conversation.compute_price()
         end = RunEnd(
             task=attempt.task.id,
             slot=attempt.run.slot,
             status="stopped",
             note="" if self.space.scan_for_secrets(note, place="note") else note,
             tokens=attempt.conversation.tokens,
-            cost_microusd=attempt.conversation.cost_microusd,
+            cost_microusd=price.microusd,
             finished=finished_runs.describe_finished_work(attempt, submitted),
         )
         self.space.append(build_charged_draft(self.space, end), attempt.by)

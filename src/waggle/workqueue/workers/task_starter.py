@@ -10,7 +10,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from waggle.agents import budget
+from waggle.agents.agent_prices import is_free
 from waggle.agents.command_lines import expand_home
 from waggle.core.log.space import Draft
 from waggle.core.state.tasks import find_task
@@ -226,7 +226,7 @@ class TaskStarter:
                 agent="",
                 base=start.commit if start else snapshot.target.commit,
                 resting_agents=prospects.resting_agents,
-                may_pay_judges=self._worker.conditions.may_pay_for(task),
+                may_pay_judges=self._worker.conditions.may_pay_judges(task),
             )
             self._running.start(attempts, [plan], claim)
         else:
@@ -334,7 +334,7 @@ class TaskStarter:
             usable -= {plan.agent for plan in self._running.list_plans(scheduled.task).values()}
         task = prospects.snapshot.queue.tasks[scheduled.task]
         if not conditions.may_pay_for(task):
-            usable = set(filter(budget.is_free, usable))
+            usable = set(filter(is_free, usable))
         allowed = conditions.list_allowed_agents(task, scheduled.round)
         agents = [agent for agent in allowed if agent in usable]
         plans = (attempt.plan for attempt in self._running.list_working())

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 
-from waggle.agents import budget
+from waggle.agents.agent_prices import is_free
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.base.errors import WaggleError
 from waggle.base.utils.keep_awake import postpone_sleep
@@ -96,7 +96,7 @@ class Worker:
         self._snapshots = SnapshotSource(context)
         self._states = StateRecorder()
         self._plans = PlanPublisher(
-            self._starter, self._sources, self.transfers, context.check_attention, context.environ
+            self._starter, self._sources, self.transfers, context.check_attention
         )
         self._exit_barrier = SyncBarrier(self.transfers)
         self._announced_ends = 0
@@ -136,8 +136,7 @@ class Worker:
         """Start and stop what `snapshot` calls for."""
         self.running.forget_finished_tasks(snapshot)
         self.running.raise_fatal_error()
-        reviewer = self.attempts.delivery.reviewers.named
-        self._plans.publish(snapshot, self.conditions, self._waits.block_reason, reviewer)
+        self._plans.publish(snapshot, self.conditions, self._waits.block_reason)
         await self._remove_old_environments(snapshot)
         needs_tests = self.options.land or not self._has_finished_its_tasks(snapshot)
         if needs_tests and self.options.has_policy:
@@ -528,7 +527,7 @@ class Worker:
         log_waiting_tasks(snapshot, now_ms, blocker, self.conditions.may_take_task)
         if self._waits.report_block(reason, self.conditions.find_budget_start_ms() if spent else 0):
             self.wakeup.set()  # a test of the branch may be waiting for those agents
-        if obstacle or (spent and not any(map(budget.is_free, self.options.agents))):
+        if obstacle or (spent and not any(map(is_free, self.options.agents))):
             return
         await self._starter.start_agents(snapshot)
 

@@ -197,6 +197,7 @@ class WorkerFactory:
         target_commit: str,
     ) -> WorkerConfig:
         arguments = self._arguments
+        test_env = replace(test_env, budget=effective_policy.budget.to_limits())
         tests = build_queue_tests(
             self._space,
             test_env,
@@ -214,8 +215,7 @@ class WorkerFactory:
             onto=arguments.settings.onto,
             tests=tests.branch_commands,
             jobs=arguments.jobs or len(effective_policy.agents) or 1,
-            budget_microusd=_to_microusd(effective_policy.budget.night),
-            task_microusd=_to_microusd(effective_policy.budget.task),
+            budget=test_env.budget,
             has_policy=config.has_policy,
         )
         reviewers = Reviewers(
@@ -271,7 +271,3 @@ def _list_network_warnings(sandbox: Sandbox) -> list[str]:
     return list(
         filter(None, [describe_partial_enforcement(sandbox), *list_service_warnings(sandbox)])
     )
-
-
-def _to_microusd(dollars: float | None) -> int | None:
-    return None if dollars is None else int(dollars * 1_000_000)

@@ -15,6 +15,7 @@ from waggle.base.utils.sqlite import hold_lock
 from waggle.core.events import EventName
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.fields import WORKER_NAME_PREFIX
+from waggle.isolation.clients.pricing import SpendingLimits
 from waggle.workqueue.effects.service import EffectContext
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -53,10 +54,8 @@ class WorkerOptions(Struct, frozen=True, kw_only=True):
     """Whether agents start even if the target's tests have never started here."""
     land: bool = False
     """Whether the target moves whenever the branch passes."""
-    budget_microusd: int | None = None
-    """The daily spending limit across all devices, based on the costs that clients report."""
-    task_microusd: int | None = None
-    """The spending limit for all attempts at one task."""
+    budget: SpendingLimits = SpendingLimits()
+    """The limits for a day across all devices, and for all attempts at one task."""
     has_policy: bool = True
     """False until the target has had a valid policy. No agent, test or landing starts before."""
 

@@ -69,7 +69,6 @@ INSTRUCTION_CASES = [
     (causes.break_settings, "worker"),
     (causes.kill_worker, "no worker"),
     (causes.log_agent_out, "agent"),
-    (causes.leave_endpoint_uncounted, "budget"),
     (forge_causes.revoke_forge_token, "forge"),
     (forge_causes.fail_revision_of_pull_request, "pull request"),
     (forge_causes.protect_target, "landing"),

@@ -95,13 +95,6 @@ def test_a_paused_agent_needs_a_person_unless_its_pause_ends_by_itself(
     assert list_kinds(facts) == (["agent"] if is_listed else [])
 
 
-def test_an_uncounted_endpoint_is_listed_once_and_blocks_no_task():
-    facts = with_worker(FACTS, uncounted=("openai:m", "openai:m"))
-    [item] = list_attention_items(facts)
-    assert (item.kind, item.device, item.blocks) == ("budget", HERE, 0)
-    assert map_actors(facts)[A] == "worker"
-
-
 @pytest.mark.parametrize(("trouble", "kinds"), [("offline", []), ("denied", ["sync"]), (None, [])])
 def test_a_failed_sync_needs_a_person_unless_it_is_transient(trouble, kinds):
     remotes = {"origin": RemoteStatus(tried_ms=1, trouble=trouble)}

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from waggle.agents.command_lines import refuse_endpoints
 from waggle.agents.races.run_planning import anchor_command_paths
 from waggle.agents.runs.answer_copies import refer_to_copies
-from waggle.agents.runs.query import ClientAnswer, query_agent
+from waggle.agents.runs.query import ClientAnswer, Payer, query_agent
 from waggle.base.errors import FailedError, WaggleError
 from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils import local_files
@@ -24,6 +24,7 @@ from waggle.core.events import Event
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.init_result import DraftedSettings, Initialised
+from waggle.interfaces.commands.price_checks import check_prices
 from waggle.interfaces.diagnostics import draft_feedback, draft_rounds, drafts
 from waggle.interfaces.diagnostics.draft_rounds import DraftRound
 from waggle.interfaces.diagnostics.settings import BaselineTrial
@@ -75,6 +76,7 @@ class SettingsDrafter:
         options = collect_test_options(context.cwd, request, TestOptions)
         self.config = resolve_test_config(context.checkout, context.space, options)
         self.test_env = build_environment(context.checkout, context.space, self.config)
+        check_prices(context, [agent], self.test_env.budget)
         sandbox = self.test_env.sandbox
         if not sandbox.capabilities.runs_unattended:
             raise WaggleError(
@@ -238,24 +240,29 @@ class SettingsDrafter:
         copies = self._copy_logs(current.trial.logs if current else ())
         round_prompt = drafts.build_round_prompt(rounds, draft_env, self.rounds_max)
         feedback = refer_to_copies(round_prompt, copies)
-        answer = self.context.run_async(
-            query_agent(
-                draft_env or self.test_env,
-                self.base,
-                self.agent,
-                prompt + feedback,
-                tempfile.mkdtemp(prefix="draft-", dir=self.context.worktrees_dir),
-                self.log_path,
-                timeout_s=self.config.agent_timeout_s,
-                run_label="draft",
-                answer_file=POLICY_FILE,
-                answer_template=self._get_current_draft(rounds),
-                attachments=list(copies.values()),
-                role="agent",
-                on_answer=self._record_answer,
-                on_warning=self.context.checkout.warn,
+        # The agent's own draft must not change its budget.
+        test_env = replace(draft_env or self.test_env, budget=self.test_env.budget)
+        # After a write to the context's own space, an error would say that the command took effect.
+        with closing(self.context.open_space()) as space:
+            answer = self.context.run_async(
+                query_agent(
+                    test_env,
+                    self.base,
+                    self.agent,
+                    prompt + feedback,
+                    tempfile.mkdtemp(prefix="draft-", dir=self.context.worktrees_dir),
+                    self.log_path,
+                    payer=Payer(space, self.context.agent, "draft"),
+                    timeout_s=self.config.agent_timeout_s,
+                    run_label="draft",
+                    answer_file=POLICY_FILE,
+                    answer_template=self._get_current_draft(rounds),
+                    attachments=list(copies.values()),
+                    role="agent",
+                    on_answer=self._record_answer,
+                    on_warning=self.context.checkout.warn,
+                )
             )
-        )
         end = answer.process_end
         if end.exit or end.timed_out:
             problem = "timed out" if end.timed_out else f"exited with status {end.exit}"
@@ -267,12 +274,9 @@ class SettingsDrafter:
         return answer
 
     def _record_answer(self, answer: ClientAnswer) -> None:
-        """Save the draft and the cost, even of an agent that crashed or was interrupted."""
+        """Save the draft, even of an agent that crashed or was interrupted."""
         draft = drafts.extract_draft(answer)
         is_finished = answer.is_from_file or not answer.process_end.exit
         is_first = not os.path.exists(self.draft_path)
         if draft is not None and is_finished and (is_first or draft_rounds.has_settings(draft)):
             write_private_file(self.draft_path, draft)
-        # After a write to the context's own space, an error would say that the command took effect.
-        with closing(self.context.open_space()) as space:
-            answer.record_cost(space, self.context.agent, "draft")

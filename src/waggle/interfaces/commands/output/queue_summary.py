@@ -17,8 +17,8 @@ from waggle.agents.records import runs
 from waggle.agents.runs.paused_agents import list_paused_agents
 from waggle.base.utils.grouping import group_pairs
 from waggle.base.utils.text import (
+    format_cost,
     format_count,
-    format_dollars,
     format_test_names,
     format_truncated_list,
     join_sentences,
@@ -101,6 +101,7 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
     def select_by_state(state: str) -> list[WaitingTask]:
         return [task for task in tasks if cached.tasks[task.task].state == state]
 
+    cost_microusd, unpriced = _sum_recent_costs(view.db, now_ms)
     return QueueSummary(
         seen=format_time(cached.at_ms),
         onto=cached.onto,
@@ -124,7 +125,8 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
         for_you=select_by_state("review"),
         resting=list_paused_agents(view, now_ms),
         unreviewed=list_unreviewed_changes(context.space, cached.results, now_ms - DAY_MS),
-        cost_microusd=_sum_recent_costs(view.db, now_ms),
+        cost_microusd=cost_microusd,
+        unpriced=unpriced,
         results=results,
         verdicts=verdict_text.count_labels(task.verdict for task in results),
         already_failing=cached.already_failing,
@@ -159,14 +161,16 @@ def _count_queue_stages(
     return count_stages(read_queue_stages(space, own_states).values())
 
 
-def _sum_recent_costs(db: sqlite3.Connection, now_ms: int) -> int | None:
+def _sum_recent_costs(db: sqlite3.Connection, now_ms: int) -> tuple[int | None, int]:
+    """Return the known cost of the last day, and how many runs and queries it leaves out."""
     # Import lazily: most clones have no workers, and `status` should start quickly there.
     from waggle.agents.records import query_costs
 
     queries = query_costs.list_query_usage(db, now_ms - DAY_MS)
     prices = runs.list_run_prices(db, now_ms - DAY_MS)
-    prices += [query.cost_microusd for query in queries if query.cost_microusd is not None]
-    return sum(prices) if prices else None
+    prices += [query.cost_microusd for query in queries]
+    known = [price for price in prices if price is not None]
+    return sum(known) if known else None, len(prices) - len(known)
 
 
 def _build_waiting_task_models(
@@ -244,7 +248,8 @@ def _describe_totals(summary: QueueSummary) -> str:
         tasks = format_count(sum(counts.values()), "task")
         totals = f"{tasks} as of {summary.seen}: {verdict_text.format_counts(counts)}."
     if summary.cost_microusd:
-        totals += f" Agents cost {format_dollars(summary.cost_microusd)} in the last 24 hours."
+        cost = format_cost(summary.cost_microusd, summary.unpriced)
+        totals += f" Agents cost {cost} in the last 24 hours."
     return totals
 
 

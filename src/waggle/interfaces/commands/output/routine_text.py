@@ -8,8 +8,8 @@ from itertools import takewhile
 
 from waggle.base.utils.text import (
     count_columns,
+    format_cost,
     format_count,
-    format_dollars,
     sanitize_line,
     shorten_id,
 )
@@ -69,8 +69,7 @@ def describe_cost(routine: RoutineStatus) -> str:
     """Return what `routine` has cost lately, or "" if no agent has reported a price."""
     if routine.cost is None or routine.cost.cost_microusd is None:
         return ""
-    bound = "at least " if routine.cost.unpriced else ""
-    return f"{bound}{format_dollars(routine.cost.cost_microusd)} in {COST_DAYS} days"
+    return f"{format_cost(routine.cost.cost_microusd, routine.cost.unpriced)} in {COST_DAYS} days"
 
 
 def list_notes(routine: RoutineStatus) -> list[str]:

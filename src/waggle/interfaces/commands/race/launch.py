@@ -58,7 +58,8 @@ class RaceEnvironment(Struct, frozen=True, kw_only=True):
 def resolve_race_config(context: Context, request: RaceRequest) -> TestConfig:
     """Return the test environment for `request`. The race's task has the commands."""
     options = collect_test_options(context.cwd, request, TestOptions)
-    return resolve_test_config(context.checkout, context.space, replace(options, setup=None))
+    config = resolve_test_config(context.checkout, context.space, replace(options, setup=None))
+    return replace(config, budget=replace(config.budget, table=context.table_budget_microusd))
 
 
 def build_race_environment(

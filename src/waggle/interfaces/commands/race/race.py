@@ -29,6 +29,7 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.operation import operation
+from waggle.interfaces.commands.price_checks import check_prices
 from waggle.interfaces.commands.race.launch import (
     build_race_environment,
     resolve_race_config,
@@ -258,6 +259,7 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | Ta
     config = resolve_race_config(context, request)
     environment = build_race_environment(context, config, request, known_task)
     warn_about_unused_settings(context.checkout)
+    check_prices(context, (*request.agent, request.judge), environment.test_env.budget)
     task = resumed_task or create_race(context, request)
     save_request(context, task, request)
     commands = (*task.body.tests, *config.settings.slow_commands)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from waggle.agents.agent_prices import require_countable
 from waggle.agents.command_lines import abbreviate_home
 from waggle.agents.races import run_planning
 from waggle.agents.races.preflight import ProgramSearch, check_agent_programs
@@ -41,12 +42,19 @@ async def race_step(
             context.agent = CALLER
             bind_stop_future(context, stopped)
             if programs:
+                _require_countable(context, options, programs)
                 _plan_runs(context, task, programs)
             request = replace(options, resume=True, task=task.id, attempts=attempts)
             result: RaceResult = context.execute(race, request)
             return result
 
     return _list_problems(await CancellableThread().run_job(run_race))
+
+
+def _require_countable(context: Context, options: RaceRequest, programs: Sequence[str]) -> None:
+    from waggle.interfaces.commands.race.launch import resolve_race_config  # as the race is loaded
+
+    require_countable(programs, resolve_race_config(context, options).budget, context.environ)
 
 
 def _list_problems(result: RaceResult) -> list[str]:

@@ -11,8 +11,7 @@ from functools import partial
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.agents.budget import describe_unlimited_agents, is_uncounted
-from waggle.agents.command_lines import resolve_agent_spec
+from waggle.agents.agent_prices import describe_list_prices, require_countable
 from waggle.agents.races.preflight import list_endpoint_warnings
 from waggle.agents.steps.step_agents import is_program
 from waggle.agents.steps.step_request import StepRequest
@@ -52,6 +51,7 @@ from waggle.interfaces.commands.race.table_labels import (
 )
 from waggle.interfaces.commands.race.table_output import format_labels_option
 from waggle.interfaces.commands.table_lookup import find_output_writers
+from waggle.isolation.clients.pricing import SpendingLimits
 
 RACE_WARNINGS_MAX = 5
 """A failing judge or program would otherwise be reported for each row."""
@@ -88,7 +88,6 @@ class TableJob:
         self._options = select_program_options(options)
         self._warned: set[str] = set()
         self._race_warnings = 0
-        self._uncounted: list[str] = []
         context.may_use_personal_store = True
         self.plan = self._build_plan(request, options.sheet)
         self.name = self.plan.listing.name
@@ -178,20 +177,23 @@ class TableJob:
             require_runnable_agent(context, [self._options.judge])
         for warning in list_endpoint_warnings(specs, context.environ):
             self._warn(warning)
+        payees = [*specs, self._options.judge] if self._options.judge else specs
+        for notice in describe_list_prices(payees, context.environ):
+            self._warn(notice)
         if self.plan.request.budget_microusd is None:
             return
-        payees = [*specs, self._options.judge] if self._options.judge else specs
-        billed = [spec for spec in payees if is_uncounted(spec, context.environ)]
-        self._uncounted = [resolve_agent_spec(spec).name for spec in billed]
-        others = [spec for spec in payees if spec not in billed]
-        if unlimited := describe_unlimited_agents(others, limiting_option="--limit"):
-            self._warn(unlimited)
         if len(specs) < len(self.plan.agents):
             self._warn(
                 "The budget does not cover the Python functions among your agents, because waggle "
                 "cannot see what they spend. To limit their cost, limit the number of rows with "
                 "`--limit`."
             )
+
+    def _require_countable(self, names: Sequence[str]) -> None:
+        agents = (*map(self.plan.agents.get, names), self._options.judge)
+        specs = [agent for agent in agents if isinstance(agent, str)]
+        limits = SpendingLimits(table=self.plan.request.budget_microusd)
+        require_countable(specs, limits, self._context.environ)
 
     def _warn(self, message: str) -> None:
         if message not in self._warned:  # each row's race would repeat it
@@ -233,7 +235,7 @@ class TableJob:
                 run_programs=self._race_row,
                 warn=self._warn,
                 on_progress=self._report_progress,
-                uncounted=self._uncounted,
+                require_countable=self._require_countable,
                 out=self._output.real_path,
                 replaced_outputs=writers.list_replaced_outputs(self.name),
             )
@@ -262,6 +264,7 @@ class TableJob:
         context = self._context.create_child(self.name)
         context.key = None  # it names the table, and is no key for the writes to it
         context.on_event = self._forward_warning
+        context.table_budget_microusd = self.plan.request.budget_microusd
         return context
 
     def _forward_warning(self, event: Event) -> None:

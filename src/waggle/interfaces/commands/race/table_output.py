@@ -134,7 +134,7 @@ def _format_agent(table: TableSummary, agent: AgentScore) -> str:
     details = []
     if whole:
         details.append(f"{table_status.format_share(part, whole):>5} ({part:,} of {whole:,})")
-    details.append(format_usage(agent.tokens, agent.cost_microusd))
+    details.append(format_usage(agent.tokens, agent.cost_microusd, agent.unpriced))
     details += table_status.list_agent_notes(table, agent)
     return ", ".join(filter(None, details))
 
@@ -142,19 +142,15 @@ def _format_agent(table: TableSummary, agent: AgentScore) -> str:
 def _describe_costs(table: TableSummary) -> Iterator[str]:
     """Yield the sentences about what this run and all runs of `table` have cost."""
     if run := table.this_run:
-        if usage := format_usage(run.tokens, run.cost_microusd):
+        if usage := format_usage(run.tokens, run.cost_microusd, run.unpriced):
             yield f"This run cost {usage}."
         elif run.rows:
             yield "No model reported any cost or tokens in this run."
         else:
             yield "This run asked no model."
-    if total := format_usage(table.tokens, table.cost_microusd):
+    if total := format_usage(table.tokens, table.cost_microusd, table.unpriced):
         yield f"All runs of this table together have cost {total}."
-    if not any(agent.tokens and agent.cost_microusd is None for agent in table.agents):
-        return
-    if table.cost_microusd:
-        yield "Dollar amounts leave out the models that report no price, so they may be too low."
-    elif table.cost_microusd is None:
+    if table.tokens and table.cost_microusd is None:
         yield "The models report no price, so waggle can count only tokens."
 
 
@@ -166,7 +162,7 @@ def _describe_remaining_cost(estimate: CostEstimate) -> str:
     )
     text = (
         f"Asking about the remaining {format_count(estimate.rows, 'different row')} would cost "
-        f"about {format_usage(tokens, cost)}, judging by "
+        f"about {format_usage(tokens, cost, estimate.unpriced)}, judging by "
         f"{format_count(estimate.measured_rows, 'answered row')}."
     )
     if estimate.unmeasured_known_rows:

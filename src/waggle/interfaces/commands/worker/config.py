@@ -10,13 +10,15 @@ from typing import Annotated
 import msgspec
 from msgspec import Struct
 
-from waggle.agents import budget, command_lines
+from waggle.agents import command_lines
+from waggle.agents.agent_prices import require_countable
 from waggle.agents.races.preflight import list_endpoint_warnings
 from waggle.agents.runs.time_limits import SILENCE_TIMEOUT_S
 from waggle.base.errors import InvalidError, WaggleError
 from waggle.core.ledger.requests import load_task_offers
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import opt
+from waggle.interfaces.commands.price_checks import check_prices
 from waggle.interfaces.commands.race.broker_launcher import BrokerLauncher
 from waggle.interfaces.commands.sandbox_options import (
     AGENT_HELP,
@@ -131,8 +133,8 @@ class WorkRequest(Struct, frozen=True, kw_only=True):
     budget: Annotated[
         float | None,
         opt(
-            "start no more paid agents once all devices together have spent this many dollars in "
-            "a day, counted from noon to noon",
+            "stop paid agents once all devices together have spent this many dollars in a day, "
+            "counted from noon to noon",
             "USD",
             minimum=0,
         ),
@@ -193,7 +195,8 @@ def resolve_policy(
     """Combine the target's policy, which is None if it is invalid, with the command-line options.
 
     If no agent is given, use those of the policy that are installed locally. Raise `usage` if there
-    are no agents, no effects and no `--notify`, and `environment` if an agent cannot start.
+    are no agents, no effects and no `--notify`, or if a budget cannot count an agent. Raise
+    `environment` if an agent cannot start.
     """
     if request.reviewer and request.no_reviewer:
         raise WaggleError(
@@ -232,17 +235,11 @@ def resolve_policy(
         command = command_lines.resolve_agent_spec(agent)
         if not command.endpoint:
             require_on_path(command.argv[0], context.environ)
-    has_budget = effective_policy.budget != policy.Budget()
     paid_agents = (*available, *filter(None, [request.reviewer]))
-    _warn_about_agents(context, paid_agents, has_budget=has_budget)
-    return msgspec.structs.replace(effective_policy, agents=available)
-
-
-def _warn_about_agents(context: Context, agents: tuple[str, ...], *, has_budget: bool) -> None:
-    for warning in list_endpoint_warnings(agents, context.environ):
+    require_countable(paid_agents, effective_policy.budget.to_limits(), context.environ)
+    for warning in list_endpoint_warnings(paid_agents, context.environ):
         context.emit("warning", warning)
-    if has_budget and (unlimited := budget.describe_unlimited_agents(agents)):
-        context.emit("warning", unlimited)
+    return msgspec.structs.replace(effective_policy, agents=available)
 
 
 def _is_installed(context: Context, agent: str) -> bool:
@@ -287,6 +284,7 @@ def _announce_start(
     """Warn about what a worker's first configuration lets agents reach, and leaves unchecked."""
     if request.notify and not (config.options.agents or request.reviewer):
         context.emit("notice", _describe_missing_agents(config.options))
+    check_prices(context, (*config.options.agents, request.reviewer), config.options.budget)
     checkout, tests = context.checkout, config.tests
     allow_list.announce_allow_list(checkout, tests.test_env.sandbox)
     announce_unrun_checks(checkout, tests.branch_commands, effective_policy.setup, effective_policy)

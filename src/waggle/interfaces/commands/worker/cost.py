@@ -9,7 +9,7 @@ from typing import Annotated
 
 from waggle.agents.races.running import format_usage
 from waggle.agents.records import costs, query_costs
-from waggle.agents.records.charges import iter_budget_days
+from waggle.agents.records.charges import iter_budget_days, list_priced_models
 from waggle.agents.records.costs import Cost
 from waggle.agents.records.runs import Usage, list_run_usage
 from waggle.agents.tables.table_result import TableSummary
@@ -18,7 +18,13 @@ from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.local_time import find_last_time, list_instants, read_local_clock
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_dollars, format_truncated_list, sanitize_line, shorten_id
+from waggle.base.utils.text import (
+    format_cost,
+    format_dollars,
+    format_truncated_list,
+    sanitize_line,
+    shorten_id,
+)
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.state.tasks import list_tasks_by_id
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
@@ -59,6 +65,8 @@ class Costs(Model, frozen=True, kw_only=True):
     """Days from noon to noon, newest first."""
     tables: tuple[TableSummary, ...] = ()
     """This device's tables with the cost of all their runs, which `total` does not include."""
+    list_prices: tuple[str, ...] = ()
+    """The models whose list prices were used for agents that report only tokens."""
 
 
 def _format_costs(result: Costs) -> Iterator[str]:
@@ -67,7 +75,8 @@ def _format_costs(result: Costs) -> Iterator[str]:
     elif not result.tables:
         yield "waggle found no runs of agents to count, so there are no costs to show."
     for table in result.tables:
-        usage = format_usage(table.tokens, table.cost_microusd) or "no cost was reported"
+        usage = format_usage(table.tokens, table.cost_microusd, table.unpriced)
+        usage = usage or "no cost was reported"
         details = f"waggle cost --space {table.name}"
         yield (
             f"The table {format_table_source(table, result.tables)} is counted separately: "
@@ -94,6 +103,9 @@ def _format_cost_table(result: Costs) -> Iterator[str]:
         aligned = [cells[name].rjust(widths[name]) for name in columns]
         yield "  ".join([*aligned, label]).rstrip()
     yield from _format_unknown_costs(result)
+    if result.list_prices:
+        models = format_truncated_list(result.list_prices, _AGENTS_NAMED_MAX, 60)
+        yield f"Agents that reported only tokens are counted at the list prices of: {models}."
 
 
 def _format_cells(cost: Cost) -> dict[str, str]:
@@ -125,11 +137,11 @@ def _format_unknown_costs(result: Costs) -> Iterator[str]:
         yield "The cost is not known, because no agent reported one."
         return
     silent = [row.name for row in result.agents if row.cost.unpriced]
-    runs = f"{total.unpriced} of {total.runs + total.answers} runs"
     names = format_truncated_list(silent, _AGENTS_NAMED_MAX, 40)
     yield (
-        f"The cost of {runs} is not known, because these agents did not report it: {names}. A sum "
-        f"marked with + leaves those runs out, and {_UNKNOWN} means that nothing was reported."
+        f"The total is {format_cost(total.cost_microusd, total.unpriced)}, because waggle has no "
+        f"price for these agents: {names}. A sum marked with + leaves such runs out, and "
+        f"{_UNKNOWN} means that nothing is known."
     )
 
 
@@ -150,8 +162,9 @@ def cost(
 ) -> Costs:
     """Show tokens and money spent by agents.
 
-    The figures are those that the agents report. They are grouped by task, by agent and by day,
-    where a day runs from noon to noon.
+    A cost is what the agent reports, or else its tokens at its --price or at its model's list
+    price. The figures are grouped by task, by agent and by day, where a day runs from noon to
+    noon.
 
     Besides attempts at tasks, they include reviews, judges' votes, plans, drafts of settings, and
     the calls to models that `decide` makes in Python. Plans and drafts belong to no task.
@@ -182,6 +195,7 @@ def cost(
     return Costs(
         tables=list_table_summaries(context) if is_whole_project else (),
         total=costs.sum_costs(usages, accepted),
+        list_prices=tuple(list_priced_models(view, begin_ms, task_id)),
         tasks=_sort_by_cost([item for item in sum_costs_by(lambda item: item.task) if item.name])[
             : limit or None
         ],

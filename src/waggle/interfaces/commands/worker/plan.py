@@ -7,7 +7,6 @@ import shlex
 import tempfile
 import textwrap
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import suppress
 from hashlib import blake2b
 from typing import Annotated
 
@@ -15,9 +14,11 @@ import msgspec
 
 from waggle.agents import command_lines
 from waggle.agents.races import run_planning
-from waggle.agents.runs.query import query_agent
+from waggle.agents.runs.query import Payer, query_agent
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
+from waggle.base.git.lookups import read_committed_file
 from waggle.base.git.revisions import resolve_head_commit
+from waggle.base.git.subprocess_git import Git
 from waggle.base.utils import local_files
 from waggle.base.utils.files import read_cache_file, write_private_file
 from waggle.base.utils.grouping import group_by
@@ -34,6 +35,7 @@ from waggle.interfaces.commands import sandbox_options
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.operation import arg, operation, opt
+from waggle.interfaces.commands.price_checks import check_prices
 from waggle.interfaces.commands.sandbox_options import SandboxOpt
 from waggle.interfaces.commands.taskfile.import_tasks import import_queue_file
 from waggle.interfaces.commands.taskfile.planned_goals import save_goal
@@ -44,7 +46,7 @@ from waggle.isolation.sandbox.network.denials import describe_denied_hosts
 from waggle.workqueue.goals.briefing import describe_test
 from waggle.workqueue.settings import allow_list
 from waggle.workqueue.settings.allowed_agents import require_allowed_agents
-from waggle.workqueue.settings.policy import read_policy
+from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy, read_policy
 from waggle.workqueue.settings.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings.suite_config import TestOptions
 from waggle.workqueue.taskfile.formats.model import UnimportedPart
@@ -294,11 +296,11 @@ def _request_proposal(
 ) -> StoredProposal:
     """Ask an agent for tasks. Raise `failed` if it fails or proposes none."""
     base = resolve_head_commit(context.cwd_repository)
-    with suppress(WaggleError):  # planning needs no valid test settings
-        options = msgspec.structs.replace(
-            options, env=read_policy(context.repository, base).policy.env
-        )
+    project = _read_planning_policy(context, base)
+    options = msgspec.structs.replace(options, env=project.env)
     test_env = build_test_environment(context.checkout, context.runtime, options)
+    test_env = msgspec.structs.replace(test_env, budget=project.budget.to_limits())
+    check_prices(context, [agent], test_env.budget)
     spec = run_planning.anchor_command_paths(agent, context.repository, base, context.cwd)
     allow_list.announce_allow_list(context.checkout, test_env.sandbox)
     if needs_isolation_warning(test_env.sandbox):
@@ -316,14 +318,25 @@ def _request_proposal(
             prompt,
             tempfile.mkdtemp(prefix="plan-", dir=context.worktrees_dir),
             log_path,
+            payer=Payer(context.space, context.agent, "plan"),
             timeout_s=PLAN_TIMEOUT_S,
             run_label="plan",
             answer_file=PLAN_FILE,
             on_warning=lambda message: context.emit("warning", message),
         )
     )
-    answer.record_cost(context.space, context.agent, "plan")
     return read_proposal(answer, log_path)
+
+
+def _read_planning_policy(context: Context, base: str) -> WorkPolicy:
+    """Return the settings in `base`. Planning needs no valid ones, unless they have a budget."""
+    try:
+        return read_policy(context.repository, base, needs_budget=True).policy
+    except WaggleError:
+        git = Git(context.repository.git_dir)
+        if b"budget" in read_committed_file(git, base, POLICY_FILE):
+            raise
+        return WorkPolicy()
 
 
 # --- selecting -----------------------------------------------------------------------------------

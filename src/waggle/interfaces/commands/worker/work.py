@@ -404,8 +404,8 @@ def _announce_next_budget(context: Context, options: WorkerOptions) -> None:
     """Warn if a worker with a fixed end spans two budgets, since it looks as if it had one."""
     day = read_budget_day(context.space.read_snapshot(), context.runtime.now_ms())
     renewal_ms = day.window.end_ms
-    if options.budget_microusd and renewal_ms < (options.until_ms or 0) < NO_END_MS:
-        amount = format_dollars(options.budget_microusd)
+    if options.budget.day and renewal_ms < (options.until_ms or 0) < NO_END_MS:
+        amount = format_dollars(options.budget.day)
         renewal = format_local_time(renewal_ms, context.runtime.now_ms())
         message = (
             f"This worker may spend more than {amount} in all. The daily budget starts again at "

@@ -24,9 +24,10 @@ from waggle.isolation.clients.endpoints.error_responses import (
 )
 from waggle.isolation.clients.endpoints.requests import ServerAddress
 from waggle.isolation.clients.endpoints.spec import OLLAMA, ModelEndpoint
-from waggle.isolation.clients.endpoints.token_usage import TokenUsage, compute_cost_microusd
+from waggle.isolation.clients.endpoints.token_usage import TokenUsage, price_call
 from waggle.isolation.clients.output.client_errors import PAUSING_ERROR_KINDS, ClientErrorKind
 from waggle.isolation.clients.output.events import ClientEvent, join_texts
+from waggle.isolation.clients.output.token_counts import TokenCounts
 from waggle.isolation.clients.output.transcript_parser import (
     OutputFormat,
     TranscriptReader,
@@ -80,6 +81,8 @@ class EndpointReply(Struct, frozen=True, kw_only=True, tag="reply"):
     tokens: int | None = None
     cost_microusd: int | None = None
     """What the call has cost, in millionths of a dollar, if the price is known."""
+    priced_as: str | None = None
+    """The model whose list price gave that cost, if one did."""
     failure: EndpointFailure | None = None
 
 
@@ -137,18 +140,24 @@ def find_context_size(loaded_models: bytes, model: str) -> int | None:
 
 
 def read_completion(
-    endpoint: ModelEndpoint, prompt: str, completion: ChatCompletion, context_size: int | None
+    endpoint: ModelEndpoint,
+    prompt: str,
+    completion: ChatCompletion,
+    context_size: int | None,
+    url: str = "",
 ) -> EndpointReply:
     """Return the reply in `completion` to `prompt`. `context_size` is in tokens, if it is known."""
     (choice,) = completion.choices
     usage = completion.usage or TokenUsage()
     failure = _detect_cut_prompt(endpoint, prompt, completion, context_size)
     failure = failure or _detect_unfinished_reply(endpoint, prompt, choice)
+    price = price_call(endpoint, usage, url)
     return EndpointReply(
         text=_read_text(choice.message or _Message()),
         model=flatten_output(completion.model or "", NAME_CHARS_MAX) or None,
         tokens=usage.billed_tokens or None,
-        cost_microusd=compute_cost_microusd(endpoint, usage),
+        cost_microusd=price.microusd,
+        priced_as=price.priced_as,
         failure=failure or _detect_shifted_context(endpoint, usage, context_size),
     )
 
@@ -274,7 +283,7 @@ def read_failure(
 
 
 def build_failed_reply(
-    endpoint: ModelEndpoint, failure: EndpointFailure, body: bytes
+    endpoint: ModelEndpoint, failure: EndpointFailure, body: bytes, url: str = ""
 ) -> EndpointReply:
     """Return a reply for `failure` with the usage in `body`, since half a reply is billed too."""
     try:
@@ -283,7 +292,7 @@ def build_failed_reply(
         return EndpointReply(failure=failure)
     return EndpointReply(
         tokens=usage.billed_tokens or None,
-        cost_microusd=compute_cost_microusd(endpoint, usage),
+        cost_microusd=price_call(endpoint, usage, url).microusd,
         failure=failure,
     )
 
@@ -324,7 +333,9 @@ def _parse_event(reader: TranscriptReader, event: ClientEvent) -> str | None:
     if reply.model:
         reader.update_summary(model=reply.model)
     if reply.tokens or reply.cost_microusd is not None:
-        reader.record_step_usage(None, reply.tokens or 0, reply.cost_microusd)
+        reader.record_step_usage(None, TokenCounts(reply.tokens or 0), reply.cost_microusd)
+    if reply.priced_as:
+        reader.update_summary(priced_as=reply.priced_as)
     failure = reply.failure
     if failure is None:
         return reader.record_message(reply.text)

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 from msgspec import Struct
 
+from waggle.isolation.clients.pricing import PRICE_FORMAT, TokenPrice, parse_price
 from waggle.isolation.clients.strict_schemas import (
     ANTHROPIC_STRICT_MODE,
     OPENAI_STRICT_MODE,
@@ -106,17 +107,8 @@ PROVIDERS = {
     provider.name: provider for provider in (ANTHROPIC, GOOGLE, OLLAMA, OPENAI, OPENROUTER)
 }
 
-PRICE_USD_MAX = 1_000_000
-"""More than a million tokens, or one call, can cost."""
 _RESERVED_FIELDS = frozenset({"model", "messages", "stream", "n", "seed", "response_format"})
 """The fields of a request that `--param` cannot set, because counting depends on them."""
-
-
-class TokenPrice(Struct, frozen=True, kw_only=True):
-    """Dollars per million tokens, which is also millionths of a dollar per token."""
-
-    input: float
-    output: float
 
 
 class ModelEndpoint(Struct, frozen=True, kw_only=True):
@@ -141,11 +133,6 @@ class ModelEndpoint(Struct, frozen=True, kw_only=True):
     """How many requests may be in flight."""
     price: TokenPrice | None = None
 
-    @property
-    def can_count_cost(self) -> bool:
-        """Whether the cost of its calls will be known in money."""
-        return self.price is not None or self.provider.reports_cost
-
 
 def _parse_number(text: str) -> float:
     number = float(text)
@@ -167,17 +154,10 @@ def _parse_limit(text: str) -> int:
     return limit
 
 
-def _parse_price(text: str) -> TokenPrice:
-    input_price, output_price = map(_parse_number, text.split("/"))
-    if max(input_price, output_price) > PRICE_USD_MAX:
-        raise ValueError(text)
-    return TokenPrice(input=input_price, output=output_price)
-
-
 _NUMBER = (_parse_number, "a number that is not negative")
 _COUNT = (_parse_count, "a whole number of at most nine digits")
 _LIMIT = (_parse_limit, "a positive whole number of at most nine digits")
-_PRICE = (_parse_price, "the dollars per million input and output tokens, such as 0.25/2")
+_PRICE = (parse_price, PRICE_FORMAT)
 _TEXT = (str, "text")
 OPTIONS: Mapping[str, tuple[Callable[[str], object], str]] = {
     "--base-url": _TEXT,

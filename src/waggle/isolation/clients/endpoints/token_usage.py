@@ -2,15 +2,35 @@
 
 from __future__ import annotations
 
+from urllib.parse import urlsplit
+
 from msgspec import Struct
 
 from waggle.base.utils.parsing import get_nested
 from waggle.core.log.format.entry import Count
-from waggle.isolation.clients.endpoints.spec import PRICE_USD_MAX, ModelEndpoint
+from waggle.isolation.clients.endpoints.spec import (
+    ANTHROPIC,
+    GOOGLE,
+    OLLAMA,
+    OPENROUTER,
+    ModelEndpoint,
+)
 from waggle.isolation.clients.output.events import dollars_to_microusd
+from waggle.isolation.clients.output.token_counts import TokenCounts
+from waggle.isolation.clients.pricing import (
+    PRICE_USD_MAX,
+    ListedModel,
+    Pricing,
+    RunPrice,
+    find_listed_model,
+    is_own_server,
+    price_run,
+)
 
-CACHE_WRITE_SURCHARGE = 0.25
-"""The share of the input price that OpenAI adds for a token that it writes to its cache."""
+_GATEWAY_PROVIDERS = (ANTHROPIC, GOOGLE)
+"""Only these vendors serve their models, so any other address is a gateway to them."""
+_OLLAMA_CLOUD_SUFFIXES = (":cloud", "-cloud")
+"""A local Ollama forwards the requests for such a model to ollama.com."""
 
 
 class _PromptDetails(Struct, frozen=True):
@@ -45,19 +65,46 @@ class TokenUsage(Struct, frozen=True):
         return max(itemized, self.total_tokens or 0)
 
 
-def compute_cost_microusd(endpoint: ModelEndpoint, usage: TokenUsage) -> int | None:
-    """Return what `usage` has cost at `endpoint`, or None if that is unknown."""
+def reports_its_bill(endpoint: ModelEndpoint, url: str) -> bool:
+    """Return whether each response of the server at `url` says what it has cost."""
+    is_openrouter = urlsplit(url).hostname == urlsplit(OPENROUTER.default_url).hostname
+    return endpoint.provider.reports_cost or is_openrouter
+
+
+def may_be_billed(endpoint: ModelEndpoint, url: str) -> bool:
+    """Return whether a vendor may charge for the calls to `endpoint`, whose server is at `url`."""
+    if endpoint.provider == OLLAMA and endpoint.model.endswith(_OLLAMA_CLOUD_SUFFIXES):
+        return True
+    return endpoint.provider in _GATEWAY_PROVIDERS or not is_own_server(url)
+
+
+def find_list_price(endpoint: ModelEndpoint, url: str) -> ListedModel | None:
+    """Return the model whose list price applies to `endpoint` at `url`, if any does."""
+    if endpoint.provider in _GATEWAY_PROVIDERS:
+        return find_listed_model(endpoint.model, provider=endpoint.provider.name)
+    if endpoint.provider == OLLAMA or not url or is_own_server(url):
+        return None
+    return find_listed_model(endpoint.model, url=url)
+
+
+def price_call(endpoint: ModelEndpoint, usage: TokenUsage, url: str = "") -> RunPrice:
+    """Return what `usage` has cost at `endpoint`, whose server is at `url`."""
     reported = _read_reported_cost(usage)
     # The user's price overrides only a server whose reports are not known to be its bill.
-    is_bill = reported is not None and endpoint.provider.reports_cost
-    price = endpoint.price
-    if is_bill or price is None or not usage.billed_tokens:
-        return reported
+    if reported is not None and (endpoint.provider.reports_cost or endpoint.price is None):
+        return RunPrice(reported)
+    if not usage.billed_tokens:
+        return price_run(Pricing(price=endpoint.price), reported, 0, TokenCounts())
     input_tokens = usage.prompt_tokens or 0
-    output_tokens = usage.billed_tokens - input_tokens
-    weighted_input = input_tokens + usage.cache_write_tokens * CACHE_WRITE_SURCHARGE
-    microusd = round(weighted_input * price.input + output_tokens * price.output)
-    return min(microusd, dollars_to_microusd(PRICE_USD_MAX))  # it must fit into the log
+    kinds = TokenCounts(
+        input=input_tokens,
+        output=usage.billed_tokens - input_tokens,
+        cache_read=usage.cached_tokens,
+        cache_write=usage.cache_write_tokens,
+    )
+    listed = None if endpoint.price else find_list_price(endpoint, url)
+    pricing = Pricing(price=endpoint.price, listed=listed)
+    return price_run(pricing, None, kinds.total, kinds, is_one_request=True)
 
 
 def _read_reported_cost(usage: TokenUsage) -> int | None:

@@ -7,6 +7,7 @@ acp_events           parses the output of `acp_client`
 client_errors        classifies a client's errors
 reset_times          when a usage limit ends
 refusals             the tool calls that a client refused to run
+token_counts         the kinds of tokens that have different prices
 usage_meter          adds up a run's tokens and cost
 reply                reads what a model replied, and selects the message that counts
 erasures             applies a terminal's erasures to a reply

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from waggle.base.utils.text import sanitize_line
-from waggle.isolation.clients.output.events import ClientEvent
+from waggle.isolation.clients.output.events import ClientEvent, sum_tokens
+from waggle.isolation.clients.output.token_counts import TokenCounts
 from waggle.isolation.clients.output.transcript_parser import TranscriptReader
 
 _TOOL_BY_KIND: Mapping[str, str] = {
@@ -60,7 +61,10 @@ def _record_tool_call(reader: TranscriptReader, event: ClientEvent) -> str:
 def _record_usage(reader: TranscriptReader, event: ClientEvent) -> None:
     """Add a turn's tokens, or record the cost of the whole conversation so far."""
     if event.get("tokens"):
-        reader.record_step_usage(None, int(event["tokens"]))
+        total = sum_tokens(event, "tokens")
+        output = min(total, sum_tokens(event, "output"))
+        tokens = TokenCounts(total - output, output, cache_read=sum_tokens(event, "cached"))
+        reader.record_step_usage(None, tokens)
     if event.get("microusd"):
         reader.record_total_usage(microusd=int(event["microusd"]))
 

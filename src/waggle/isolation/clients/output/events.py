@@ -8,6 +8,8 @@ from typing import Any
 
 import msgspec
 
+from waggle.isolation.clients.output.usage_meter import AMOUNT_MAX
+
 ClientEvent = Mapping[str, Any]
 RECORD_CHARS_MAX = 4 * 1024 * 1024
 """A longer line of a session file is a tool's output, not a record of usage."""
@@ -18,7 +20,7 @@ _TEXT_FIELDS = (
 
 
 def sum_tokens(usage: Mapping[str, Any], *names: str) -> int:
-    return sum(int(usage.get(name) or 0) for name in names)
+    return sum(max(0, min(int(usage.get(name) or 0), AMOUNT_MAX)) for name in names)
 
 
 def dollars_to_microusd(dollars: float) -> int:

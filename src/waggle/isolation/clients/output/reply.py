@@ -193,6 +193,11 @@ class ReplyCollector:
         if self._messages and not self._messages[-1].sequel:
             self._messages[-1].sequel = sequel
 
+    @property
+    def has_ended_turn(self) -> bool:
+        """Whether the model's last act was a message with which it ended its turn."""
+        return bool(self._messages) and self._messages[-1].sequel == "stop"
+
     def is_last_message(self, text: str) -> bool:
         """Return whether `text` only repeats the model's last message."""
         return bool(self._messages) and "".join(self._messages[-1].pieces).strip() == text.strip()

@@ -35,6 +35,7 @@ from waggle.isolation.clients.output.refusals import Refusals
 from waggle.isolation.clients.output.reply import ModelReply, ReplyCollector
 from waggle.isolation.clients.output.reset_times import parse_reset_time
 from waggle.isolation.clients.output.self_reported_tests import SUMMARY_CHARS, parse_pass_count
+from waggle.isolation.clients.output.token_counts import TokenCounts
 from waggle.isolation.clients.output.usage_meter import UsageMeter
 
 LINE_BYTES_MAX = 8 * 1024 * 1024
@@ -62,6 +63,8 @@ class TranscriptSummary(Struct, frozen=True, kw_only=True):
     tokens: int | None = None
     """All input and output tokens, including cached ones."""
     cost_microusd: int | None = None
+    priced_as: str | None = None
+    """The model whose list price gave that cost, if the client did not report it."""
     model: str | None = None
     session: str | None = None
     """The ID that `command_lines.build_launch` needs to resume this conversation."""
@@ -138,6 +141,8 @@ class TranscriptReader:
         self._lines: deque[str] = deque(maxlen=LAST_LINES)
         self.has_final_usage = False
         """Whether the client has printed the usage that it reports just before it exits."""
+        self.has_reached_cost_limit = False
+        """Whether the client has stopped at the amount that its `cost_limit_flag` gave."""
         self.is_past_banner = False
         """Whether a client that prints plain text has started, according to its `parse_line`."""
         self.has_events = False
@@ -361,24 +366,30 @@ class TranscriptReader:
         )
         return flatten_output(text)
 
-    def record_step_usage(self, step: str | None, tokens: int, microusd: int | None = None) -> None:
+    def record_step_usage(
+        self, step: str | None, tokens: TokenCounts, microusd: int | None = None
+    ) -> None:
         """Add the usage of one step. A step that is reported again under its ID is counted once."""
-        self.usage.tokens.add_step(step, tokens)
+        self.usage.add_step(step, tokens)
         if microusd is not None:
             self.usage.microusd.add_step(step, microusd)
         self._update_usage()
 
-    def record_total_usage(self, tokens: int | None = None, microusd: int | None = None) -> None:
+    def record_total_usage(
+        self, tokens: TokenCounts | None = None, microusd: int | None = None
+    ) -> None:
         """Record the conversation's running totals."""
         if tokens is not None:
-            self.usage.tokens.set_running_total(tokens)
+            self.usage.tokens.set_running_total(tokens.total)
+            self.usage.set_kinds(tokens)
         if microusd is not None:
             self.usage.microusd.set_running_total(microusd)
         self._update_usage()
 
-    def record_recovered_usage(self, tokens: int, microusd: int = 0) -> None:
+    def record_recovered_usage(self, tokens: TokenCounts, microusd: int = 0) -> None:
         """Record running totals from the client's session file, unless later ones are known."""
-        self.usage.tokens.raise_running_total(tokens)
+        self.usage.tokens.raise_running_total(tokens.total)
+        self.usage.set_kinds(tokens)
         self.usage.microusd.raise_running_total(microusd)
         self._update_usage()
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from waggle.isolation.clients.output.token_counts import TokenCounts
+
 AMOUNT_MAX = 2**53
 """The largest amount that the log can store."""
 
@@ -70,6 +72,22 @@ class UsageMeter:
     def __init__(self, tokens: int | None, microusd: int | None) -> None:
         self.tokens = UsageCounter(tokens)
         self.microusd = UsageCounter(microusd)
+        self.kinds = TokenCounts()
+        """The latest total and the steps since. Only its proportions hold for the whole run."""
+        self._kinds_by_step: dict[str, TokenCounts] = {}
+
+    def add_step(self, step: str | None, tokens: TokenCounts) -> None:
+        """Add the `tokens` of one step. One that is reported again under its ID is counted once."""
+        self.tokens.add_step(step, tokens.total)
+        self.kinds += tokens
+        if step:
+            self.kinds -= self._kinds_by_step.get(step, TokenCounts())
+            self._kinds_by_step[step] = tokens
+
+    def set_kinds(self, tokens: TokenCounts) -> None:
+        """Take the proportions from a running total, unless it is empty."""
+        if tokens.total > 0:
+            self.kinds, self._kinds_by_step = tokens, {}
 
     def close_conversation(self) -> None:
         """Keep what was counted when the client starts a new conversation."""
