@@ -133,7 +133,10 @@ def _prints_usage(command: AgentCommand) -> bool:
         return False
     if command.preset or command.acp or client.output.parse_event is None:
         return True
-    return any(arg.endswith("json") for arg in command.argv[1:])  # the user has asked for events
+    program, *arguments = command.argv
+    if not arguments or os.path.basename(program) != client.program:  # a wrapper chooses them
+        return True
+    return any(arg.endswith("json") for arg in arguments)  # otherwise it prints only its reply
 
 
 def _assess_endpoint(endpoint: ModelEndpoint, environ: Mapping[str, str]) -> _Outlook:

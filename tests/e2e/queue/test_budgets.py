@@ -3,7 +3,6 @@
 import pytest
 from tests.support import model_server as mock
 from tests.support.model_server import OpenAI, run_model_server
-from tests.support.race.workspace import wait_until
 
 pytestmark = pytest.mark.usefixtures("without_remote")
 
@@ -65,22 +64,10 @@ def test_free_agent_goes_on_and_the_worker_exits_when_only_paid_work_is_left(tea
     assert all(is_answered(team, task) for task in tasks)
 
 
-@pytest.mark.parametrize("options", [["--budget=5"], []], ids=["budget", "no budget"])
-def test_worker_asks_an_uncounted_endpoint_and_lists_it_while_it_has_a_budget(
-    team, server, options
-):
+def test_worker_refuses_a_billed_endpoint_without_a_price(team, server):
     team.env["ANTHROPIC_API_KEY"] = OpenAI.key
-    author, judge = (f"anthropic:{name} --base-url {server.base_url}" for name in ("paid", "free"))
-    task = team.add_task("Which?", "--answer")
-    agents = f"--agent={author}", f"--agent={FREE}", f"--reviewer={judge}"
-    worker = team.start("work", *agents, "--until=stopped", *options)
-    wait_until(lambda: is_answered(team, task), "the question is answered")
-    assert server.requests[0].body["model"] == "paid"
-    titles = [item["title"] for item in team.json("status").get("attention", ())]
-    assert titles == (["Agent anthropic:free", "Agent anthropic:paid"] if options else [])
-    assert ("does not limit what anthropic:paid spends" in team.waggle("status").out) == bool(
-        options
-    )
-    worker.process.terminate()
-    worker.finish()
-    assert not team.json("status").get("attention")
+    billed = f"anthropic:paid --base-url {server.base_url}"
+    team.add_task("Which?", "--answer")
+    for agents in ([f"--agent={billed}"], [f"--agent={FREE}", f"--reviewer={billed}"]):
+        assert team.waggle("work", *agents, "--budget=5").status == 2
+    assert not server.requests

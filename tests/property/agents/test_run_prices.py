@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from random import Random
 
 import pytest
@@ -26,6 +27,4 @@ def test_prices_are_those_of_the_full_usage(
 ) -> None:
     with open_folded_view(shuffle_into_batches(Random(seed), world.entries)) as view:
         prices = [usage.cost_microusd for usage in runs.list_run_usage(view.db, since_ms)]
-        assert sorted(runs.list_run_prices(view.db, since_ms)) == sorted(
-            price for price in prices if price is not None
-        )
+        assert Counter(runs.list_run_prices(view.db, since_ms)) == Counter(prices)

@@ -53,7 +53,15 @@ def _run_usage(world: EntryGenerator) -> RunUsage:
     slot, cost = world.random.randrange(1, 3), world.random.choice((None, 20))
     start_ms = world.now_ms + world.random.choice((-1, 0, 1000))  # the last is implausible
     window = BudgetWindow(start_ms, start_ms + 86_400_000)
-    return RunUsage(task=world.task(), slot=slot, tokens=2, cost_microusd=cost, window=window)
+    return RunUsage(
+        task=world.task(),
+        slot=slot,
+        tokens=2,
+        cost_microusd=cost,
+        window=window,
+        share_microusd=cost or 0,
+        priced_as="vendor/model" if cost else None,
+    )
 
 
 def _answer_end(world: EntryGenerator) -> AskEnd:

@@ -1,52 +1,47 @@
-"""Which agents a budget does not stop, or does not count."""
+"""The share of a budget that an agent gets."""
+
+from random import Random
 
 import pytest
+from msgspec.structs import replace
 
-from waggle.agents.budget import is_free, is_uncounted
-
-
-@pytest.mark.parametrize(
-    ("agent", "expected"),
-    [
-        ("ollama:qwen3 --price 0/0", True),
-        ("openai:gpt --price 0/2", False),
-        ("openai:gpt --price 2/0", False),
-        ("ollama:qwen3", False),  # it may be one of Ollama's hosted models
-        ("codex", False),
-        ("./script.sh", False),
-    ],
-)
-def test_only_an_agent_with_a_price_of_zero_is_free(agent, expected):
-    assert is_free(agent) is expected
+from waggle.agents.budget import SMALLEST_SHARE_PARTS, BudgetState
 
 
 @pytest.mark.parametrize(
-    ("agent", "expected"),
+    ("state", "is_author", "jobs", "expected"),
     [
-        ("openai:m", True),
-        ("openai:m --price 1/2", False),
-        ("openai:m --price 0/0", False),
-        ("openai:m --base-url http://127.0.0.1:8080/v1", False),
-        ("openai:m --base-url https://API.groq.com./openai/v1", True),
-        ("openai:m --base-url https://acme.openai.azure.com/openai/v1", True),
-        ("openai:m --base-url https://bedrock-runtime.us-east-1.amazonaws.com/openai/v1", True),
-        ("openai:m --base-url https://api.openai.com.example/v1", False),
-        ("openai:m --base-url https://openrouter.ai/api/v1", False),
-        ("openai:m --api-key-env UNSET_KEY", False),  # nothing is sent
-        ("openrouter:vendor/m", False),
-        ("anthropic:m --base-url http://127.0.0.1:4000", True),
-        ("google:m --base-url http://127.0.0.1:4000", True),
-        ("ollama:qwen3", False),
-        ("ollama:qwen3 --base-url https://ollama.com", True),
-        ("ollama:gpt-oss:120b-cloud", True),
-        ("ollama:glm-4.6:cloud", True),
-        ("codex", False),
+        ({}, True, 1, 450),
+        ({}, True, 2, 300),
+        ({"held": 300}, True, 2, 200),
+        ({"usual": 700}, True, 2, 700),
+        ({"spent": 870}, True, 2, 20),
+        ({"spent": 895}, True, 2, 5),
+        ({"spent": 900}, True, 2, 0),
+        ({"spent": 900}, False, 1, 100),
+        ({"held": 900}, False, 1, 100),
+        ({"spent": 1200}, False, 1, 0),
+        ({"spent": 950, "kind": "table"}, True, 1, 25),
+        ({"limit": 0}, False, 1, 0),
     ],
 )
-def test_an_endpoint_is_uncounted_if_a_vendor_bills_it_at_an_unknown_price(agent, expected):
-    assert is_uncounted(agent, {"OPENAI_API_KEY": "key"}) is expected
+def test_share(state, is_author, jobs, expected):
+    budget = replace(BudgetState(kind="day", limit=1000, spent=0), **state)
+    assert budget.compute_share(is_author=is_author, jobs=jobs) == expected
 
 
-def test_the_environment_can_name_the_host_of_an_uncounted_endpoint():
-    assert is_uncounted("ollama:qwen3", {"OLLAMA_HOST": "ollama.com"})
-    assert not is_uncounted("openai:m", {"OPENAI_BASE_URL": "http://127.0.0.1:8080/v1"})
+@pytest.mark.parametrize("seed", range(50))
+def test_shares_fit_into_the_remainder_and_soon_use_it_up(seed):
+    random = Random(seed)
+    state = BudgetState(kind="day", limit=random.randrange(10**3, 10**8), spent=0)
+    jobs, running, starts = random.randint(1, 64), [], 0
+    while running or state.compute_remainder(is_author=True) > 0:
+        share = replace(state, held=sum(running)).compute_share(is_author=True, jobs=jobs)
+        if share and len(running) < jobs:
+            running.append(share)
+            starts += 1
+        else:
+            state = replace(state, spent=state.spent + running.pop(random.randrange(len(running))))
+        assert sum(running) <= state.compute_remainder(is_author=True)
+    assert starts <= SMALLEST_SHARE_PARTS
+    assert state.compute_share(is_author=False, jobs=1) > 0, "a review is still paid for"

@@ -913,7 +913,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Costs:
-        """Show tokens and money spent by agents. The figures are those that the agents report. They are grouped by task, by agent and by day, where a day runs from noon to noon. Besides attempts at tasks, they include reviews, judges' votes, plans, drafts of settings, and the calls to models that `decide` makes in Python. Plans and drafts belong to no task."""
+        """Show tokens and money spent by agents. A cost is what the agent reports, or else its tokens at its --price or at its model's list price. The figures are grouped by task, by agent and by day, where a day runs from noon to noon. Besides attempts at tasks, they include reviews, judges' votes, plans, drafts of settings, and the calls to models that `decide` makes in Python. Plans and drafts belong to no task."""
     def work(
         self,
         *,

@@ -9,6 +9,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git import lookups
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import read_file
+from waggle.isolation.clients.pricing import SpendingLimits
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.checkout import Checkout
 
@@ -52,3 +53,13 @@ def read_checkout_policy(checkout: Checkout) -> policy.WorkPolicy:
         return policy.parse_policy(read_checkout_file(checkout)).policy
     except WaggleError, OSError:  # a run will report it
         return read_committed_policy(checkout)
+
+
+def read_budget(checkout: Checkout, committed: policy.WorkPolicy) -> SpendingLimits:
+    """Return the budgets in `committed`, or those in the working tree where they are smaller.
+
+    An uncommitted file cannot raise one, because `waggle apply` puts an agent's change there.
+    """
+    local = read_checkout_policy(checkout).budget
+    tightened = policy.tighten_policy(committed, daily_budget=local.night, task_budget=local.task)
+    return tightened.budget.to_limits()

@@ -34,7 +34,11 @@ from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.detection import announce_test_command, detect_test_commands
 from waggle.workqueue.settings.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_test_settings_change
-from waggle.workqueue.settings.policy_sources import find_head_commit, read_checkout_file
+from waggle.workqueue.settings.policy_sources import (
+    find_head_commit,
+    read_budget,
+    read_checkout_file,
+)
 from waggle.workqueue.settings.sandbox_access import (
     SandboxOptions,
     StartsPrograms,
@@ -84,7 +88,7 @@ def resolve_test_config(
         agent_timeout_s=options.timeout or project.agent_timeout or AGENT_TIMEOUT_S,
         ports=tuple(dict.fromkeys((*project.ports, *options.port))),
         env=project.env,
-        budget=project.budget.to_limits(),
+        budget=project.budget.to_limits() if policy_commit else read_budget(checkout, project),
         options=options,
         policy_commit=policy_commit,
     )
@@ -116,18 +120,10 @@ def _read_project_policy(
 
 
 def warn_about_unused_settings(checkout: Checkout) -> None:
-    """Name the settings in `.waggle.toml` that are unknown, uncommitted or not for races."""
+    """Name the settings in `.waggle.toml` that are unknown or uncommitted."""
     committed = _read_project_policy(checkout, None, needs_budget=True)
     for warning in committed.warnings:
         checkout.warn(warning)
-    defaults = WorkPolicy()
-    for name in ("agents",):
-        if getattr(committed.policy, name) != getattr(defaults, name):
-            message = (
-                f"This race ignores the setting `{name}` in {POLICY_FILE}, which applies only to "
-                "`waggle work`."
-            )
-            checkout.warn(message)
     with suppress(WaggleError):  # A mistake is reported once it is committed.
         local = policy.parse_policy(read_checkout_file(checkout)).policy
         if not committed.policy.services:  # a first table applies immediately

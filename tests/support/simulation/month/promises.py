@@ -166,7 +166,8 @@ class MonthOracle:
         """Return whether an agent can work and be paid, and mail can be sent."""
         outside = self._outside
         has_worker = not (outside.expired_logins | outside.offline).issuperset(self._devices)
-        has_money = _add_up(self._list_window_charges()) < outside.night_budget
+        # The last tenth is only for reviews.
+        has_money = _add_up(self._list_window_charges()) < 0.9 * outside.night_budget
         return has_worker and has_money and outside.mail == "sent"
 
     def find_missing_message(self) -> str | None:

@@ -1,0 +1,127 @@
+"""Running clients stop at their shares of a budget, and continue when there is more.
+
+The stand-ins do what Codex 0.183 and Claude Code 2.1 were seen to do.
+"""
+
+import os
+import sys
+
+import pytest
+
+pytestmark = pytest.mark.usefixtures("without_remote")
+
+SETTINGS = 'tests = ["true"]\nplaceholder_tests = true\n'
+CODEX = """
+import json, os, signal, sys
+prompt = sys.stdin.read()
+print(json.dumps({"type": "thread.started", "thread_id": "one"}), flush=True)
+usage = {"input_tokens": 0, "output_tokens": 200_000}
+if "APPROVE" in prompt or not os.path.exists("begun.txt"):
+    open("begun.txt", "w").write("work")
+    os.makedirs(directory := os.path.expanduser("~/.codex/sessions"), exist_ok=True)
+    with open(f"{directory}/rollout-one.jsonl", "w") as file:
+        print(json.dumps({"type": "turn_context", "payload": {"model": "gpt-5"}}), file=file)
+        payload = {"type": "token_count", "info": {"total_token_usage": usage}}
+        print(json.dumps({"type": "event_msg", "payload": payload}), file=file)
+    signal.pause()
+open("ended.txt", "w").write("work")
+print(json.dumps({"type": "turn.completed", "usage": {**usage, "output_tokens": 210_000}}))
+"""
+CLAUDE = """
+import json, os, sys
+def emit(**event):
+    print(json.dumps({**event, "session_id": "one"}), flush=True)
+def say(**part):
+    emit(type="assistant", message={"content": [part]})
+if "APPROVE" in sys.stdin.read():
+    say(type="text", text="RISK: low\\nAPPROVE")
+    emit(type="result", subtype="success", total_cost_usd=0.05)
+    sys.exit()
+limit = float(dict(zip(sys.argv, sys.argv[1:])).get("--max-budget-usd", "inf"))
+steps = first = len(open("steps.txt").read()) if os.path.exists("steps.txt") else 0
+is_over = False
+while steps < 12 and not is_over:
+    steps += 1
+    open("steps.txt", "w").write("x" * steps)
+    say(type="tool_use", name="Bash") if steps < 12 else say(type="text", text="Done.")
+    is_over = (steps - first) / 8 >= limit
+subtype = "error_max_budget_usd" if is_over else "success"
+emit(type="result", subtype=subtype, is_error=is_over, total_cost_usd=steps / 8)
+sys.exit(is_over)
+"""
+
+
+@pytest.fixture(autouse=True)
+def clients(team):
+    directory = team.directory / "clients/bin"
+    directory.mkdir(parents=True)
+    for name, source in (("codex", CODEX), ("claude", CLAUDE)):
+        (directory / name).write_text(f"#!{sys.executable}{source}")
+        (directory / name).chmod(0o755)
+    team.env["PATH"] = f"{directory}{os.pathsep}{team.env['PATH']}"
+
+
+def set_budget(team, budget):
+    team.commit({".waggle.toml": f"{SETTINGS}[budget]\n{budget}\n"})
+
+
+def get_total(team):
+    return team.json("cost")["total"]["cost_microusd"]
+
+
+def test_a_worker_stops_a_client_by_its_session_file_and_continues_its_work(team):
+    team.add_task("first")
+    team.add_task("second", "--priority=4")
+    work = ("work", "--agent=codex", "--no-reviewer", "--json")
+    stopped = team.waggle(*work, "--budget=1")
+    assert (stopped.status, stopped.result["started"]) == (0, 1)
+    assert stopped.result["branch"]["counts"] == {"ready": 2}
+    assert team.json("cost")["list_prices"] == ["openai/gpt-5"]
+    assert get_total(team) == 2_000_000
+    assert not team.json("status")["night"]["resting"]
+
+    continued = team.waggle(*work, "--budget=10", "--max-tasks=1")
+    assert continued.result["branch"]["counts"] == {"done": 1, "ready": 1}
+    assert get_total(team) == 2_100_000
+
+
+def test_a_race_keeps_to_the_budget_by_the_clients_own_limit_and_resumes(team):
+    set_budget(team, "task = 1")
+    paused = team.waggle("race", "count", "--agent=claude", "--json")
+    assert (paused.status, [run["status"] for run in paused.result["runs"]]) == (10, ["paused"])
+    assert get_total(team) == 1_000_000
+
+    set_budget(team, "task = 2.2")  # the last reply of the author then crosses its share
+    finished = team.waggle("race", "--resume", "--task", paused.result["task"], "--json")
+    assert (finished.status, [run["status"] for run in finished.result["runs"]]) == (0, ["done"])
+    assert get_total(team) == 1_550_000, "the author and the reviewer"
+
+
+def test_a_reviewer_is_stopped_too_and_its_review_stays_owed(team):
+    team.add_task("first")
+    worked = team.work("--reviewer=codex", "--budget=1", statuses=(10,))
+    assert worked["not_reviewed"]
+    total = team.json("cost")["total"]
+    assert (total["cost_microusd"], total["answers"], total["unpriced"]) == (2_000_000, 1, 1)
+
+
+def test_a_subscriber_is_not_limited_by_the_cost_that_the_client_reports(team):
+    set_budget(team, "night = 0")
+    assert team.waggle("race", "count", "--agent=claude --price 0/0").status == 0
+    assert get_total(team) == 0
+
+
+@pytest.mark.parametrize(
+    "command", [("race", "go"), ("plan", "go"), ("init", "--draft"), ("work",)], ids=lambda c: c[0]
+)
+def test_no_command_starts_a_client_that_the_budget_cannot_count(team, command):
+    set_budget(team, "night = 5")
+    assert team.waggle(*command, "--agent=codex:unheard-of", "--json").result["error"]["code"] == (
+        "usage"
+    )
+    assert team.json("cost")["total"]["runs"] == 0
+
+
+def test_an_uncommitted_budget_keeps_a_planner_from_starting(team):
+    (team.repo_root / ".waggle.toml").write_text(f"{SETTINGS}[budget]\nnight = 0\n")
+    assert team.waggle("plan", "go", "--agent=claude", "--json").result["error"]["code"] == "limit"
