@@ -16,11 +16,13 @@ import msgspec
 from msgspec import Struct
 
 from bench.errors import BenchmarkError
+from bench.speed.fixtures import create_repository, open_space
 from waggle.agents.command_lines import resolve_agent_spec
 from waggle.agents.reviews import pair_review, reviewer
 from waggle.agents.reviews.final_decision import ask_for_final_decision
-from waggle.agents.runs.query import query_agent
+from waggle.agents.runs.query import Payer, query_agent
 from waggle.base.git.locate import find_repository
+from waggle.core.log.format.entry import Agent
 from waggle.isolation.sandbox import backend
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs.runner import TestEnvironment
@@ -81,8 +83,7 @@ def _create_environment(scratch: Path) -> tuple[TestEnvironment, str]:
     """Return a sandbox around an empty repository, and its commit. No label is visible there."""
     directory = scratch / "empty"
     git = ["git", "-C", str(directory), "-c", "user.name=bench", "-c", "user.email=bench@invalid"]
-    directory.mkdir()
-    subprocess.run([*git, "init", "-q"], check=True)
+    create_repository(directory)
     subprocess.run([*git, "commit", "-q", "--allow-empty", "-m", "Start"], check=True)
     base = subprocess.check_output([*git, "rev-parse", "HEAD"], text=True).strip()
     repository = find_repository(str(directory), os.environ)
@@ -96,6 +97,7 @@ async def _ask(
     is_comparison = len(request.shown) > 1
     find_mark = pair_review.find_choice_mark if is_comparison else reviewer.find_review_mark
     log_path = os.path.join(scratch, "review.log")
+    space = open_space(Path(scratch, "empty"))
     ask = partial(
         query_agent,
         environment,
@@ -105,9 +107,11 @@ async def _ask(
         log_path=log_path,
         timeout_s=reviewer.REVIEW_TIMEOUT_S,
         run_label="review",
+        payer=Payer(space, Agent(name="bench"), "reviewer"),
         find_mark=find_mark,
     )
-    answer = await ask_for_final_decision(ask, request.prompt, log_path)
+    with space:
+        answer = await ask_for_final_decision(ask, request.prompt, log_path)
     has_failed = answer.process_end.exit or answer.process_end.timed_out
     if has_failed or not find_mark(answer.final_message):
         cause = reviewer.build_no_decision_error(answer, log_path).message

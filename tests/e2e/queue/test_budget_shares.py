@@ -78,7 +78,7 @@ def test_a_worker_stops_a_client_by_its_session_file_and_continues_its_work(team
     assert stopped.result["branch"]["counts"] == {"ready": 2}
     assert team.json("cost")["list_prices"] == ["openai/gpt-5"]
     assert get_total(team) == 2_000_000
-    assert not team.json("status")["night"]["resting"]
+    assert not team.json("status")["work"]["resting"]
 
     continued = team.waggle(*work, "--budget=10", "--max-tasks=1")
     assert continued.result["branch"]["counts"] == {"done": 1, "ready": 1}
@@ -112,13 +112,13 @@ def test_a_subscriber_is_not_limited_by_the_cost_that_the_client_reports(team):
 
 
 @pytest.mark.parametrize(
-    "command", [("race", "go"), ("plan", "go"), ("init", "--draft"), ("work",)], ids=lambda c: c[0]
+    "command", ["race go --agent", "plan go --agent", "init --draft", "work --agent"]
 )
 def test_no_command_starts_a_client_that_the_budget_cannot_count(team, command):
     set_budget(team, "night = 5")
-    assert team.waggle(*command, "--agent=codex:unheard-of", "--json").result["error"]["code"] == (
-        "usage"
-    )
+    refused = team.waggle(*command.split(), "codex:unheard-of", "--json")
+    assert refused.status == 2
+    assert "'codex:unheard-of --price 0/0'" in refused.result["error"]["next"]
     assert team.json("cost")["total"]["runs"] == 0
 
 
