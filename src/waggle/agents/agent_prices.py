@@ -198,8 +198,8 @@ def describe_list_price(spec: str, label: str) -> str:
     name = command_lines.resolve_logged_spec(spec).name
     return (
         f"waggle counts the tokens of {name} at the list price of {label}. If you pay another "
-        f"price, give the agent as {_add_price(spec, 'INPUT/OUTPUT')}, in dollars per million "
-        "tokens. If a subscription covers it, the price is 0/0."
+        "price, add `--price INPUT/OUTPUT` to the agent, in dollars per million tokens, or "
+        "`--price 0/0` if a subscription covers it."
     )
 
 

@@ -136,12 +136,7 @@ class AgentRun:
         """Where a command line's standard output is kept apart from its standard error, or ""."""
         self.schema = schema_options.select_schema(self.command, get_reply_schema(task))
         """The schema of its reply, as long as the client gets it in an option."""
-        request = ShareRequest(agent=run.command, task=task.id, jobs=options.jobs)
-        self.share = BudgetShare(space, run_context.test_env.budget, request)
-        model = agent_prices.find_agent_model(self.command, run_context.test_env.environ)
-        self.conversation = Conversation(
-            space, run, self.by, self.command, self.log_path, earlier, self.share, model
-        )
+        self.share, self.conversation = self._create_share_and_conversation()
         sandbox = run_context.test_env.sandbox
         self.checkpointer = Checkpointer(
             space, task.id, self.base, run.label, self.by, self._emit_checkpoint, sandbox
@@ -168,6 +163,14 @@ class AgentRun:
         """Whether the agent could not start because its prompt is too long for an argument."""
         self._spent_ms = 0
         """How long the agent ran before its last start. One time limit covers all its starts."""
+
+    def _create_share_and_conversation(self) -> tuple[BudgetShare, Conversation]:
+        space, run, test_env = self.space, self.run, self.run_context.test_env
+        request = ShareRequest(agent=run.command, task=run.task, jobs=self.options.jobs)
+        share = BudgetShare(space, test_env.budget, request)
+        return share, Conversation(
+            space, run, self.by, self.command, self.log_path, self.earlier, share, test_env.environ
+        )
 
     # --- Preparation -----------------------------------------------------------------------------
 
@@ -309,16 +312,14 @@ class AgentRun:
 
         await self.share.take(self.run_context.test_env.environ, is_wanted)
 
-    def _apply_share(self, outcome: ProcessEnd, *, has_succeeded: bool) -> ProcessEnd:
-        """Settle whether the client's start has ended at its share, and return how it ended."""
+    def _apply_cost_limit(self, outcome: ProcessEnd) -> ProcessEnd:
+        """Note if the client has stopped by itself at its share, and return how it has ended."""
         conversation = self.conversation
-        if has_succeeded:
-            conversation.is_over_share = False
-        elif self._limit_args and conversation.reader.has_reached_cost_limit:
-            finished = excuse_cost_limit(conversation.reader, outcome)
-            conversation.is_over_share = finished is None
-            return finished or outcome
-        return outcome
+        if not conversation.reader.has_reached_cost_limit:
+            return outcome
+        finished = excuse_cost_limit(conversation.reader, outcome)
+        conversation.is_over_share = finished is None
+        return finished or outcome
 
     def _has_refused_schema(self) -> bool:
         """Return whether a client that has failed did so because of the option for its schema.
@@ -370,7 +371,6 @@ class AgentRun:
         except command_lines.PromptTooLongError:
             self._exceeds_argument_limit = True
             raise
-        self.share.count_from(self.conversation.compute_price().microusd)
         self.conversation.mark_restart()
         self.steering.record_offer(briefing, self.log_path)
         self._emit_new_sandbox_warnings()
@@ -404,13 +404,13 @@ class AgentRun:
                 outcome = await process.wait_for_process(
                     agent_process, limit_s, self.pid_file, self.log_path
                 )
-            has_succeeded = process.has_succeeded_by_itself(agent_process)
-            if has_succeeded:  # perhaps before the watcher looked
+            if process.has_succeeded_by_itself(agent_process):  # perhaps before the watcher looked
                 self.steering.record_delivery(briefing)
-            if self._limit_args and not has_succeeded:  # only its last output says why it ended
+                self.conversation.is_over_share = False
+            elif self._limit_args:  # only its last output says why it ended
                 exited.set()
                 await asyncio.wait({output_task})
-            outcome = self._apply_share(outcome, has_succeeded=has_succeeded)
+                outcome = self._apply_cost_limit(outcome)
             is_interrupted = self._is_redirected or self.conversation.is_over_share
             if is_interrupted or (self.is_stopped and not self.submits_when_stopped):
                 return outcome  # The run is not over, so a worker that takes it over resumes it.
@@ -459,6 +459,7 @@ class AgentRun:
             tree, briefing, restart=restart, own_home=test_env.sandbox.capabilities.has_own_home
         )
         home = test_env.sandbox.get_home_dir(tree)
+        self.share.count_from(self.conversation.compute_price().microusd)
         self._limit_args = self.share.limit_args
         return build_program_start_and_stdin(
             test_env,
@@ -561,7 +562,7 @@ class AgentRun:
     def _emit_activity(self, activity: str) -> None:
         passed, total = self.conversation.reader.pass_count or (None, None)
         fails = total - passed if total is not None and passed is not None else None
-        tokens, cost = self.conversation.tokens, self.conversation.compute_price().microusd
+        tokens, cost = self.conversation.tokens, self.conversation.latest_price.microusd
         self._emit(
             "doing", message=activity, tests=total, fails=fails, tokens=tokens, cost_microusd=cost
         )

@@ -95,7 +95,9 @@ class BudgetShare:
         self._start, self._amount = cost, 0
         try:
             return self._try_to_take()
-        except budget.BudgetUsedError:
+        except (
+            budget.BudgetUsedError
+        ):  # the caller stops the agent, and its next start reports this
             return False
 
     def note_logged(self, cost_microusd: int | None) -> None:

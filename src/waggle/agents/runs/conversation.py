@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from datetime import datetime
 
 from msgspec.structs import replace
 
-from waggle.agents.agent_prices import AgentModel, price_transcript
+from waggle.agents.agent_prices import find_agent_model, price_transcript
 from waggle.agents.command_lines import AgentCommand
 from waggle.agents.records.charges import build_charged_draft
 from waggle.agents.records.runs import Run, RunUsage
@@ -51,12 +51,14 @@ class Conversation:
         log_path: str,
         earlier: EarlierWork | None,
         share: BudgetShare,
-        model: AgentModel,
+        environ: Mapping[str, str],
     ) -> None:
         self._share = share
-        self._model = model
+        self._model = find_agent_model(command, environ)
         self._peek: TranscriptReader | None = None
         """The usage in the session files of the running client, when they were last read."""
+        self.latest_price = RunPrice()
+        """The cost when the client's output was last read."""
         self.is_over_share = False
         """Whether the client's latest start was ended because the budget does not cover more."""
         self._space = space
@@ -175,7 +177,8 @@ class Conversation:
             interval_s = SPENDING_POLL_S if self._share.is_limited else USAGE_INTERVAL_S
             self._peek_due = now + interval_s
             self._peek = await asyncio.to_thread(peek_at_usage, self.reader, self._command, home)
-        price = await asyncio.to_thread(self.compute_price)  # the list of prices is slow to load
+        # The list of prices is slow to load.
+        price = self.latest_price = await asyncio.to_thread(self.compute_price)
         if now >= self._usage_due and self._log_usage(price):
             self._usage_due = now + USAGE_INTERVAL_S
         is_ending = self.reader.has_final_usage or agent_process.returncode is not None
@@ -219,6 +222,8 @@ class Conversation:
                 has_exited = exited.is_set()  # check first, so that the last output is still read
                 # Use a thread: the event loop must enforce time limits however much agents print.
                 activity = await asyncio.to_thread(self.reader.read_new_output, file)
+                if self._command.output_format:
+                    await self._watch_spending(agent_process, home)
                 if activity and activity != last_activity:
                     last_activity = activity
                     on_activity(activity)
@@ -226,8 +231,6 @@ class Conversation:
                     on_warning(warning)
                 if has_exited:
                     break
-                if self._command.output_format:
-                    await self._watch_spending(agent_process, home)
                 if not self._is_waiting_for_model():
                     waiting_since = clock()
                 elif clock() - waiting_since > silence_s and agent_process.returncode is None:

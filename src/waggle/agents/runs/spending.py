@@ -7,7 +7,6 @@ import contextlib
 import copy
 from collections.abc import AsyncIterator, Mapping
 from datetime import UTC, datetime
-from functools import partial
 from typing import IO
 
 from msgspec.structs import replace
@@ -26,6 +25,11 @@ SPENDING_POLL_S = 1.0
 """How often the session files of a client with a share of the budget are read."""
 
 
+def _get_no_time() -> datetime:
+    """Stand in for the clock, which a reader needs only for errors that are not used here."""
+    return datetime.fromtimestamp(0, UTC)
+
+
 def peek_at_usage(reader: TranscriptReader, command: AgentCommand, home: str) -> TranscriptReader:
     """Return a reader with the usage of a running client, as if it were killed now.
 
@@ -33,7 +37,7 @@ def peek_at_usage(reader: TranscriptReader, command: AgentCommand, home: str) ->
     """
     if reader.has_final_usage or get_client(command.client).reports_cost:
         return reader
-    peek = TranscriptReader(None, partial(datetime.now, UTC), previous=reader.summary)
+    peek = TranscriptReader(None, _get_no_time, previous=reader.summary)
     peek.usage = copy.deepcopy(reader.usage)
     read_session_files(peek, command.client, home)
     return peek
@@ -78,7 +82,7 @@ class QueryMeter:
     async def _stop_at_share(self, agent_process: asyncio.subprocess.Process, home: str) -> None:
         if not (self._share.is_limited and self.command.output_format):
             return
-        reader = TranscriptReader(self.command.output_format, partial(datetime.now, UTC))
+        reader = TranscriptReader(self.command.output_format, _get_no_time)
 
         def read_cost(file: IO[bytes]) -> int | None:
             reader.read_new_output(file)

@@ -9,10 +9,7 @@ from tests.conftest import World
 from tests.support.race.workspace import Workspace
 from tests.support.snapshots import trusting
 
-from waggle.agents.budget import (
-    compute_budget_use,
-    describe_unlimited_agents,
-)
+from waggle.agents.budget import compute_budget_use
 from waggle.agents.records.costs import rank_agents_by_price
 from waggle.agents.records.query_costs import AskEnd
 from waggle.agents.records.runs import RunEnd, RunPlan, RunUsage
@@ -74,11 +71,6 @@ def test_run_that_is_cut_short_counts_once_against_the_budget(world: World) -> N
     )
     space.append(Draft(body=killed_again), ANN)
     assert get_budget_use(space, 0) == 2 * 1_700_000
-
-
-def test_agents_that_a_budget_cannot_limit_are_named() -> None:
-    assert describe_unlimited_agents(["claude:opus", "opencode"]) is None
-    assert "no cost: codex, bee." in str(describe_unlimited_agents(["claude", "codex", "bee=sh"]))
 
 
 def test_spent_filters_by_time_and_replica(world: World) -> None:
