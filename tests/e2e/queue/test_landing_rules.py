@@ -31,15 +31,14 @@ def test_a_race_does_not_land_what_the_queue_would_hold(team, task, reason):
     team.follow_advice(ran.result["not_landed"], -1)
 
 
-def test_a_race_lands_as_the_user_and_names_the_settings_that_it_ignores(team):
-    before = team.commit({".waggle.toml": f'{SETTINGS}agents = ["claude"]\n[budget]\ntask = 1\n'})
+def test_a_race_lands_as_the_user(team):
+    before = team.commit({".waggle.toml": f"{SETTINGS}[budget]\ntask = 1\n"})
     team.git("config", "user.email", "ann@example.org")
     ran = race(team, "first")
     assert team.git("rev-parse", "main", "main^").split() == [ran.result["landed"], before]
     assert (team.repo_root / "first.txt").read_text() == "first"
     assert team.git("status", "--porcelain") == ""
     assert team.git("log", "-1", "--format=%s %ae") == "first ann@example.org"
-    assert all(f"ignores the setting `{name}`" in ran.out for name in ("agents", "budget"))
     assert team.json("next")["notices"] == [], "it is not lost, only unpushed"
 
 

@@ -168,7 +168,7 @@ def test_a_model_is_dropped_once_its_first_replies_have_all_failed(space, server
 def test_a_budget_that_cannot_count_a_vendor_stops_before_the_first_request(space, server, top):
     vendor = f"anthropic:one --base-url {server.base_url} --api-key-env OPENAI_API_KEY"
     agents = ["openai:two --price 1/1", vendor]
-    with pytest.raises(waggle.UsageError, match="anthropic:one .* --price 0/0"):
+    with pytest.raises(waggle.UsageError, match=r"anthropic:one .* --price 0/0"):
         decide(space, build_rows(1), agents, budget=1, out="out.csv")
     assert (server.requests, "pending" in (top / "out.csv").read_text()) == ([], True)
     assert "budget" in decide(space, build_rows(1), agents, budget=0).stopped
