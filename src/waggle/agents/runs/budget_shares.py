@@ -152,6 +152,7 @@ class BudgetShare:
             path = os.path.join(directory, name)
             if self._file and name == os.path.basename(self._file[1]):
                 continue
+            # Its agent may give it back meanwhile.
             with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
                 if try_lock(file.fileno()):
                     os.remove(path)

@@ -146,7 +146,7 @@ def find_listed_model(name: str, *, provider: str = "", url: str = "") -> Listed
             match = calc_price(Usage(), name, provider_api_url=url)
         else:
             match = calc_price(Usage(), name, provider_id=provider or None)
-    except LookupError:
+    except LookupError:  # the list has no such provider or model
         return None
     if match.model_price.output_mtok is None:  # the list knows its name, but not what it costs
         return None
@@ -157,7 +157,7 @@ def is_own_server(url: str) -> bool:
     """Return whether `url` is on this machine or a private network, where no vendor bills."""
     try:
         host = (urlsplit(url).hostname or "").rstrip(".")
-    except ValueError:
+    except ValueError:  # a malformed address is nobody's
         return False
     try:
         return not ipaddress.ip_address(host).is_global
