@@ -112,13 +112,12 @@ def test_race_names_the_endpoints_that_cannot_start_before_it_asks_any(team):
     assert racing.finish().status == 0
 
 
-def test_budget_counts_a_cut_off_reply_and_names_the_endpoint_without_a_price(team, server):
+def test_budget_counts_a_cut_off_reply(team, server):
     server.script = lambda _: mock.cut_off("ANSWER: 4")
     team.add_task("Which?", "--answer", "--lead=1")
     agent = f"{AGENTS[0]} --price 0/100"
     worked = team.waggle("work", agent, "--reviewer=openai:b", "--budget=0.0003")
     output = " ".join((worked.out + worked.err).split())
-    assert "no cost: openai:b. " in output
     assert "add `--price" in output
     assert len(server.requests) == 2
     assert "$0.0004 " in team.waggle("cost").out

@@ -12,6 +12,7 @@ from tests.support.queue.routine_life import HOUR_MS, Routine
 from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.agents.records.steering import AgentMessage
 from waggle.base.errors import WaggleError
+from waggle.base.utils.text import format_cost
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
 from waggle.core.state.effect_tasks import build_effect_key
@@ -382,7 +383,7 @@ def test_status_shows_what_a_routine_has_cost_in_thirty_days(routine):
     pay(routine.add(), 9_000_000)
     (status,) = list_routine_statuses(routine.space)
     assert [period.cost_microusd for period in status.periods[:3]] == [None, 1_000_000, 250_000]
-    assert next(format_routines([status])).endswith("; at least $1.25 in 30 days")
+    assert next(format_routines([status])).endswith(f"; {format_cost(1_250_000, 1)} in 30 days")
 
 
 def test_doctor_shows_the_next_runs_and_names_only_unknown_agents(routine):

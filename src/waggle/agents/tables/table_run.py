@@ -234,6 +234,8 @@ class TableRun:
             self._warn_about_scores(standing)
         order = standing.names if is_scoring else standing.order
         if indexes:
+            self._stop_at_budget()
+        if indexes and not self._stopped:
             self._hooks.require_countable(order)
         row_round = RowRound(
             plan=self._plan,

@@ -171,7 +171,7 @@ def test_cost_command_groups_by_task_agent_and_queue_run(workspace: Workspace) -
     assert workspace.json("cost", "--since", "2100-01-01")["total"]["runs"] == 0
     output = workspace.waggle("cost").out
     assert "$3.50+" in output
-    assert "The cost of 2 of 4 runs is not known" in output
+    assert "not counting 2 runs" in output
     assert "report it: codex, old. " in output or "report it: old, codex. " in output
     for wrong in ("soon", "25:00", "2026-13-01"):
         assert workspace.expect_error("cost", "--since", wrong)[1]["code"] == "invalid"
