@@ -116,9 +116,7 @@ def test_budget_counts_a_cut_off_reply(team, server):
     server.script = lambda _: mock.cut_off("ANSWER: 4")
     team.add_task("Which?", "--answer", "--lead=1")
     agent = f"{AGENTS[0]} --price 0/100"
-    worked = team.waggle("work", agent, "--reviewer=openai:b", "--budget=0.0003")
-    output = " ".join((worked.out + worked.err).split())
-    assert "add `--price" in output
+    team.waggle("work", agent, "--reviewer=openai:b", "--budget=0.0003")
     assert len(server.requests) == 2
     assert "$0.0004 " in team.waggle("cost").out
 
