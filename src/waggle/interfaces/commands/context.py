@@ -168,6 +168,11 @@ class Context:
         self._announce = functools.cache(lambda text: self.emit("notice", text))
         """Emits each notice once, although several threads may have a reason to give it."""
 
+    def _forget_space(self) -> None:
+        self._space: LocalSpace | None = None
+        self._space_is_borrowed = False
+        self._holds: ExitStack | None = None
+
     def use_already_open_space(self, space: LocalSpace) -> None:
         """Use a space that is already open, and leave it open afterwards."""
         self._space, self._space_is_borrowed = space, True
@@ -210,11 +215,6 @@ class Context:
         child.requested_space = space
         child._forget_space()  # noqa: SLF001 - the same class
         return child
-
-    def _forget_space(self) -> None:
-        self._space: LocalSpace | None = None
-        self._space_is_borrowed = False
-        self._holds: ExitStack | None = None
 
     @contextmanager
     def _hold_snapshot(self) -> Iterator[None]:
