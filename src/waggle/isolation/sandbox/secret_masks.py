@@ -75,8 +75,9 @@ class SecretMasks:
             tracked = set(map(os.fsdecode, rows))
             files = [file for file in files if file.path not in tracked]
         paths = tuple(file.path for file in files)
+        files = [file for file in files if not _has_setups_version(provisions, file.path)]
         # Such a file is mounted only if other copies have used up the budget. Its mask is a copy.
-        unmounted = tuple(path for path in provisions.mounts if path in paths)
+        unmounted = tuple(file.path for file in files if file.path in provisions.mounts)
         provisions = structs.replace(
             provisions,
             mounts=tuple(path for path in provisions.mounts if path not in unmounted),
@@ -86,8 +87,7 @@ class SecretMasks:
             masks_key=self.compute_key(policy),
         )
         for file in files:
-            if not _has_setups_version(provisions, file.path):
-                _replace_file(tree, provisions, file, _list_granted_names(policy))
+            _replace_file(tree, provisions, file, _list_granted_names(policy))
         capture.keep_out_of_candidates(tree, paths)
         return provisions
 

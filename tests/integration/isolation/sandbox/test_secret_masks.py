@@ -169,6 +169,15 @@ def test_submodule_keeps_its_committed_files(subject: Subject) -> None:
     assert capture.find_changed_submodules(subject.repository, subject.check_out()) == []
 
 
+@BUBBLEWRAP
+def test_file_that_a_command_line_names_is_not_copied_in(subject: Subject) -> None:
+    tree, key = subject.check_out(), subject.host.repo_root / "tls.pem"
+    subject.sandbox.wrap_command(
+        tree, ["true"], subject.host.env, network=True, exposed_paths=[str(key)]
+    )
+    assert subject.run("cat tls.pem").returncode
+
+
 @pytest.mark.parametrize("subject", ["none"], indirect=True)
 def test_disabled_sandbox_masks_nothing(subject: Subject) -> None:
     assert subject.run("cat .env tls.pem").stdout == ENV + KEY
