@@ -168,8 +168,9 @@ class MountTable:
     def hide_path(self, path: str) -> None:
         """Cover `path` if the host's version of it is visible."""
         real = os.path.realpath(path)
-        if os.path.isfile(real) and not self.is_exposed(os.path.dirname(real)):
-            self._mounts.pop(real, None)  # a run may have its own version beneath
+        is_exposed_alone = self.is_exposed(real) and not self.is_exposed(os.path.dirname(real))
+        if is_exposed_alone and os.path.isfile(real):
+            del self._mounts[real]  # a run may have its own version beneath
         if self.is_exposed(real) and os.path.exists(real):
             self.add_mount(real, Mount(option="--tmpfs") if os.path.isdir(real) else EMPTY_FILE)
 
