@@ -116,7 +116,6 @@ class RunCopies(Struct, kw_only=True):
             # The daemon may not have written yet what the previous task's agent has learned.
             with closing(VersionStore(self.space.store_dir)) as store:
                 texts = apply_unwritten_saves(self.space, store, texts)
-        texts = _without_secrets(tree, texts)
         _unmount_single_files(tree, texts)
         provided = _read_run_texts(tree, shared_paths)
         for path in sorted({*texts, *provided} - tracked):
@@ -281,13 +280,7 @@ def _list_run_files(tree: Worktree, shared_paths: list[str]) -> set[str]:
 def _read_run_texts(tree: Worktree, shared_paths: list[str]) -> dict[str, str]:
     upper_dir = mounts.get_overlay_upper_dir(tree, "tree")
     texts = dict(_iter_file_texts(tree.tree, shared_paths))
-    return _without_secrets(tree, texts | dict(_iter_file_texts(upper_dir, shared_paths)))
-
-
-def _without_secrets(tree: Worktree, texts: dict[str, str]) -> dict[str, str]:
-    """Leave out what the sandbox masks: the run must not get the original, nor the user a mask."""
-    provisions = mounts.read_provisions(tree) or mounts.Provisions()
-    return {path: text for path, text in texts.items() if path not in provisions.secrets}
+    return texts | dict(_iter_file_texts(upper_dir, shared_paths))
 
 
 def _is_deleted(tree: Worktree, path: str) -> bool:
