@@ -186,8 +186,13 @@ class MountTable:
                 os.path.join(layer, subpath) for layer in (overlay.upper, *overlay.lower_dirs)
             )
             source = os.path.normpath(os.path.join(overlay.merged_dir, subpath))
+            topmost = next(filter(os.path.lexists, layers), "")
             mount = Mount(
-                option="--bind", source=source, layers=layers, remove_conflicts=remove_conflicts
+                option="--bind",
+                source=source,
+                layers=layers,
+                is_dir=not os.path.isfile(topmost),
+                remove_conflicts=remove_conflicts,
             )
             self.add_mount(mount_point, mount)
 
