@@ -168,8 +168,9 @@ class MountTable:
     def hide_path(self, path: str) -> None:
         """Cover `path` if the host's version of it is visible."""
         real = os.path.realpath(path)
-        if os.path.isfile(real) and not self.is_exposed(os.path.dirname(real)):
-            self._mounts.pop(real, None)  # a run may have its own version beneath
+        is_exposed_alone = self.is_exposed(real) and not self.is_exposed(os.path.dirname(real))
+        if is_exposed_alone and os.path.isfile(real):
+            del self._mounts[real]  # a run may have its own version beneath
         if self.is_exposed(real) and os.path.exists(real):
             self.add_mount(real, Mount(option="--tmpfs") if os.path.isdir(real) else EMPTY_FILE)
 
@@ -185,8 +186,13 @@ class MountTable:
                 os.path.join(layer, subpath) for layer in (overlay.upper, *overlay.lower_dirs)
             )
             source = os.path.normpath(os.path.join(overlay.merged_dir, subpath))
+            topmost = next(filter(os.path.lexists, layers), "")
             mount = Mount(
-                option="--bind", source=source, layers=layers, remove_conflicts=remove_conflicts
+                option="--bind",
+                source=source,
+                layers=layers,
+                is_dir=not os.path.isfile(topmost),
+                remove_conflicts=remove_conflicts,
             )
             self.add_mount(mount_point, mount)
 
