@@ -25,6 +25,7 @@ from waggle.agents.records.agent_questions import RunQuestion
 from waggle.agents.records.runs import RunEnd, RunPlan
 from waggle.base.git.locate import find_repository
 from waggle.core.log.format.entry import Agent
+from waggle.core.log.journal.config import update_config
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.claims import TaskClaim
 from waggle.core.state.fields import WORKER_NAME_PREFIX
@@ -216,6 +217,7 @@ def create_project(project):
     run("task add Elsewhere --priority 9", laptop)
     run("seal", laptop)
     run(f"sync {laptop}")
+    update_config(str(project / ".git/waggle"), remotes=())  # a send is no part of a write's cost
     run(f"members trust {names['laptop']} --reason mine")
 
     for name, options in (

@@ -130,7 +130,9 @@ def test_only_the_first_named_remote_is_stored(workspace):
     assert read_settings(workspace).remotes == ("origin",)
 
 
-def test_a_button_or_a_tool_cannot_choose(workspace, hub):
+def test_an_agent_a_button_or_a_tool_cannot_choose(workspace, hub):
+    _, error = workspace.expect_error("sync", "origin", env={"WAGGLE_AGENT": "claude"})
+    assert error["code"] == "not_allowed"
     with open_context(workspace) as context:
         context.may_choose_remote = False
         with pytest.raises(waggle.NotAllowedError):

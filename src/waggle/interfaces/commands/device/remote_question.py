@@ -73,17 +73,22 @@ def _format_question(context: Context, name: str) -> str:
 def choose_remotes(context: Context, names: Sequence[str]) -> list[str]:
     """Store `names` as remotes of the log, and return what that means, unless nothing changed."""
     if context.in_race or not context.may_choose_remote:
-        raise WaggleError(
-            "not_allowed",
-            "nothing was sent, because only the user may choose a remote for waggle's log",
-            "Ask the user to run `waggle sync` in a terminal.",
-        )
+        raise _make_not_allowed_error(names)
     before = context.space.read_sync_settings()
     remotes = remote_choice.choose_remotes(context.space, names, context.cwd)
     if context.space.read_sync_settings() == before:
         return []
     shown = ", ".join(map(redact_credentials, remotes))
     return [f"waggle's log now goes to {shown}. {WHAT_IS_SENT} {HOW_TO_STOP}"]
+
+
+def _make_not_allowed_error(names: Sequence[str]) -> WaggleError:
+    command = remote_choice.format_choose_command(redact_credentials(names[0]))
+    return WaggleError(
+        "not_allowed",
+        "nothing was sent, because only the user may choose a remote for waggle's log",
+        f"Ask the user whether the log may go there. If so, the user can run `{command}`.",
+    )
 
 
 def resolve_named_remotes(context: Context, names: Sequence[str], timeout_s: float) -> list[Remote]:
@@ -96,6 +101,8 @@ def resolve_named_remotes(context: Context, names: Sequence[str], timeout_s: flo
     changed = remote_choice.list_changed_remotes(settings, configured)
     if all(name in settings.remotes and name not in changed for name in names):
         return remotes  # it is another of the chosen remotes that has changed
+    if not (context.may_choose_remote and acts_as_user(context)):
+        raise _make_not_allowed_error(names)  # an agent may only be following some advice
     transport = Transport(context.repository.common_dir, context.environ, timeout_s)
     context.register_stop(transport.cancel)
     # A mistyped URL must not become the log's remote. The sync reports why it is unreachable.
@@ -106,7 +113,7 @@ def resolve_named_remotes(context: Context, names: Sequence[str], timeout_s: flo
         and remote.name not in configured
         and isinstance(transport.list_refs(remote, [remote.get_ref_dir(space.name)]), RemoteProblem)
     ]
-    if not mistyped or not context.may_choose_remote:
+    if not mistyped:
         for notice in choose_remotes(context, names):
             context.emit("notice", notice)
     return remotes
