@@ -253,6 +253,7 @@ def test_hanging_remote_blocks_neither_other_remotes_nor_shutdown(
     clone_a, clone_b = clones
     git(clone_a.parent, "init", "-q", "--bare", "hub.git")
     hub = str(clone_a.parent / "hub.git")
+    run_json_in_process(clone_b, "init", "--remote", hub)
     with run_daemon(
         clone_a, unresponsive_remote, hub, env={"XDG_RUNTIME_DIR": str(clone_a)}
     ) as process:

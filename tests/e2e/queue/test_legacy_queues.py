@@ -56,6 +56,7 @@ def test_another_device_asks_for_an_ambiguous_target_and_names_the_older_device(
 
     for command in (["status"], ["doctor", "--quick"]):
         assert f"{older[:8]} last ran the queue with an older" in team.waggle(*command).out
+    team.choose_origin(older_clone)  # it trusted no device, so the upgrade took its remote away
     team.work(cwd=older_clone)
     team.json("sync")
     assert team.json("status")["older_devices"] == []
