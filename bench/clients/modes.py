@@ -62,10 +62,7 @@ def measure_modes(client: str, programs: Path, work: Path) -> list[RepairResult]
         for n, mode in enumerate(MODES):
             url = model.get_scenario_url("repair")
             sample = create_sample_project(work / f"{client}-{n}", programs, url)
-            # The model poses as the user's proxy too. It opens no tunnels, so what a client sends
-            # to its vendor's real hosts, which the allow-list permits, stays on this machine.
-            proxy = {"https_proxy": "/".join(url.split("/")[:3]), "no_proxy": "127.0.0.1"}
-            environ = provide_sandbox_exec(work / "stand-in", sample.environ | proxy)
+            environ = provide_sandbox_exec(work / "stand-in", sample.environ)
             sample = structs.replace(sample, launcher=mode.launcher, environ=environ)
             results.append(measure_repair(client, sample, *mode.options))
             print(f"{client}, {mode.title}: {results[-1]}", flush=True)

@@ -93,4 +93,7 @@ def configure_clients(home: Path, model: str) -> dict[str, str]:
     if model.endswith("/limit"):  # only subscribers have a usage limit
         del variables["ANTHROPIC_API_KEY"]
         variables["CLAUDE_CODE_OAUTH_TOKEN"] = KEY
-    return {**variables, "HOME": str(home)}
+    # The model poses as the user's proxy too. It opens no tunnels, so what a client sends to its
+    # vendor's real hosts, which the allow-list permits, stays on this machine.
+    proxy = {"https_proxy": "/".join(model.split("/")[:3]), "no_proxy": "127.0.0.1"}
+    return {**variables, **proxy, "HOME": str(home)}

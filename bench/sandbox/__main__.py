@@ -22,6 +22,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import find_repository
 from waggle.isolation.sandbox import backend
 from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.sandbox.network.gateway import NetworkGateway
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.worktree import run_dirs
 from waggle.testrunner.runs import runner
@@ -68,13 +69,21 @@ def read_cpu_s() -> float:
     return time.process_time() + children.ru_utime + children.ru_stime
 
 
-async def time_run(sandbox: Sandbox, commit: str) -> float:
-    """Return the CPU time that it takes to check out `commit` and to run `true` in it."""
+async def time_run(sandbox: Sandbox, commit: str, *, has_allow_list: bool = False) -> float:
+    """Return the CPU time that it takes to check out `commit` and to run `true` in it.
+
+    With `has_allow_list`, the run gets a proxy as an agent does.
+    """
     env = runner.TestEnvironment(repository=sandbox.repository, sandbox=sandbox, environ=os.environ)
+    if has_allow_list:
+        env = env.with_allowed_hosts(())
     directory = os.path.join(sandbox.runs_dir, "start-up")
     started = read_cpu_s()
     tree = await runner.check_out_commit(env, directory, commit)
-    process_end = await runner.run_in_sandbox(env, tree, "true", f"{directory}.log", None)
+    with NetworkGateway() as gateway:
+        process_end = await runner.run_in_sandbox(
+            env, tree, "true", f"{directory}.log", None, gateway=gateway if has_allow_list else None
+        )
     finished = read_cpu_s()
     run_dirs.remove_run_dir(directory)
     if process_end.exit:
@@ -89,19 +98,24 @@ def measure_start_up(repo_dir: Path, sandboxes: list[Sandbox], repeats: int) -> 
         ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     commit = fixtures.run_git(repo_dir, "rev-parse", "HEAD")
     samples: dict[str, list[float]] = {sandbox.name: [] for sandbox in sandboxes}
+    proxied: dict[str, list[float]] = {sandbox.name: [] for sandbox in sandboxes}
     for _ in range(repeats):
         for sandbox in sandboxes:
             samples[sandbox.name].append(asyncio.run(time_run(sandbox, commit)))
+            run = time_run(sandbox, commit, has_allow_list=True)
+            proxied[sandbox.name].append(asyncio.run(run))
     lines = [
         f"Medians of {repeats} alternating runs in a project of two files.",
         "",
-        "| Backend | CPU time to check out and run `true` | Compared with `none` |",
-        "|---|---|---|",
+        "| Backend | CPU time to check out and run `true` | Compared with `none` | With proxy |",
+        "|---|---|---|---|",
     ]
     baseline_s = statistics.median(samples["none"])
     for name, values in samples.items():
         median_s = statistics.median(values)
-        lines.append(f"| {name} | {median_s * 1000:.0f} ms | {median_s / baseline_s:.1f} times |")
+        cells = f"{median_s * 1000:.0f} ms | {median_s / baseline_s:.1f} times"
+        with_proxy = "-" if name == "none" else f"{statistics.median(proxied[name]) * 1000:.0f} ms"
+        lines.append(f"| {name} | {cells} | {with_proxy} |")
     return lines
 
 

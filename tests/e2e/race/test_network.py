@@ -189,6 +189,19 @@ def test_an_agent_reaches_the_users_mcp_server_and_the_committed_mirror(
     assert race.result["winner"]["denied_hosts"] == ["uncommitted.test"]
 
 
+@pytest.mark.usefixtures("upstream")
+def test_what_a_client_requests_by_itself_is_not_reported(workspace: Workspace) -> None:
+    home, program = workspace.directory / "home", workspace.agents / "codex"
+    agent = write_fetcher(workspace, "ab.chatgpt.com", "api.github.com", "github.com", "github.com")
+    program.write_text(f"#!/bin/sh\nexec {agent}\n")
+    program.chmod(0o755)
+    (home / ".codex").mkdir(parents=True)
+    (home / ".codex/config.toml").write_text("[features]\nplugins = true\n")
+    workspace.env |= {"HOME": str(home), "PATH": f"{workspace.agents}:{workspace.env['PATH']}"}
+    race = workspace.race("--agent", "codex", "--no-reviewer", "--test", TEST)
+    assert race.result["winner"]["denied_hosts"] == ["github.com"]
+
+
 def commit_downloading_setup(workspace: Workspace, *urls: str) -> None:
     """Commit a setup that downloads the URLs in the file `urls`, and fails if one is denied."""
     script = _FETCH + "os.environ['no_proxy'] = ''\n"  # localhost goes to the proxy too

@@ -97,6 +97,7 @@ def wrap_client_command(  # noqa: PLR0913 - the arguments are independent
             sandbox = gateway.open(sandbox, tree, configured_env, _add_mirrors(needed, test_env))
             _remove_proxy_from_settings(tree.home, spec.files.main_settings)
             argv = spec.adapt_to_allow_list(config, argv) if command.preset else argv
+            gateway.expected_denials.update(spec.list_startup_hosts(argv))
         start = sandbox.wrap_command(
             tree,
             argv,

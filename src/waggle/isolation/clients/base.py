@@ -123,6 +123,8 @@ class Client(Struct, frozen=True, kw_only=True):
     """The hosts of its model and its login service, for the network allow-list."""
     telemetry_hosts: tuple[str, ...] = ()
     """Hosts that it reports to on its own. They are denied, but that says nothing about a task."""
+    list_startup_hosts: Callable[[Sequence[str]], tuple[str, ...]] = lambda _argv: ()
+    """Returns the hosts that it tries once at its start. Only a second try is reported."""
     cloud_selectors: Mapping[providers.CloudName, str] = {}
     """For each cloud, a pattern for a line `NAME=VALUE` of its settings that selects the cloud."""
     adapt_to_allow_list: Callable[[ClientConfig, Sequence[str]], Sequence[str]] = (

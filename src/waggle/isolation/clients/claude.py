@@ -222,7 +222,8 @@ CLAUDE = Client(
     read_session=_read_session,
     assumed_microusd_per_token=5,
     cost_limit_flag="--max-budget-usd",
-    hosts=providers.ANTHROPIC_HOSTS,
+    # The second one leads to the MCP servers that the user has connected in their account.
+    hosts=(*providers.ANTHROPIC_HOSTS, "mcp-proxy.anthropic.com"),
     telemetry_hosts=("*.datadoghq.com", "statsig.anthropic.com"),
     cloud_selectors={
         "aws": f"CLAUDE_CODE_USE_(BEDROCK|MANTLE|ANTHROPIC_AWS){providers.IS_ON}",

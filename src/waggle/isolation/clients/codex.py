@@ -117,17 +117,24 @@ def _read_session(reader: TranscriptReader, read_files: ReadFiles) -> None:
         reader.record_recovered_usage(tokens + TokenCounts(input=uncounted))
 
 
+_NO_PLUGINS = "features.plugins=false"
+
+
 def _disable_catalog_download(config: ClientConfig, argv: Sequence[str]) -> Sequence[str]:
     """Return `argv`, changed so that Codex does not contact GitHub by itself.
 
-    Codex downloads its plugin catalog at every start, and the denials would hide the agent's own.
+    Codex downloads its plugin catalog at every start, which the allow-list would deny anyway.
     Its only setting for that switches off all plugins, so a user who has any keeps the download.
     """
     plugins_dir = config.home_files.get(".codex/plugins", os.devnull)
     if config.has_setting("plugins=") or glob.glob("cache/*/*", root_dir=plugins_dir):
         return argv
     program, subcommand, *options = argv
-    return (program, subcommand, "-c", "features.plugins=false", *options)
+    return (program, subcommand, "-c", _NO_PLUGINS, *options)
+
+
+def _list_catalog_hosts(argv: Sequence[str]) -> tuple[str, ...]:
+    return () if _NO_PLUGINS in argv else ("github.com", "api.github.com")
 
 
 def _warn_about_keyring(config: ClientConfig) -> None:
@@ -180,6 +187,7 @@ CODEX = Client(
     local_flag="--oss",
     hosts=providers.OPENAI_HOSTS,
     telemetry_hosts=("ab.chatgpt.com",),
+    list_startup_hosts=_list_catalog_hosts,
     cloud_selectors={"aws": "model_provider=amazon-bedrock"},
     adapt_to_allow_list=_disable_catalog_download,
     files=ClientFiles(

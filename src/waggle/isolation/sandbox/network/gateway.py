@@ -53,6 +53,8 @@ class NetworkGateway:
         """Each one is written as the entry that would allow it."""
         self.unlisted_hosts: list[str] = []
         """The hosts that were reached although no rule names them, each with its port."""
+        self.expected_denials: set[str] = set()
+        """The hosts whose first denial is the client's own doing, and is not recorded."""
         self._on_denied = on_denied
         self._port: int | None = None
         self._provided_ports: tuple[int, ...] | None = None
@@ -150,7 +152,9 @@ class NetworkGateway:
 
     def _record(self, destination: Destination) -> None:
         entry = destination.to_entry()
-        if (
+        if entry in self.expected_denials:
+            self.expected_denials.remove(entry)
+        elif (
             len(self.denied_hosts) < DENIED_HOSTS_MAX
             and entry not in self.denied_hosts
             and not any(rule.matches(destination) for rule in _TELEMETRY)
