@@ -20,6 +20,7 @@ from waggle.isolation.sandbox.base import (
     SandboxUnavailableError,
 )
 from waggle.isolation.sandbox.copies import UnconfinedSandbox
+from waggle.isolation.sandbox.network.gateway import LIFT_ADVICE
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.sandbox.refusal import build_refusal
 
@@ -167,9 +168,9 @@ def _find_proven_variant(name: BackendName, variants: list[Sandbox]) -> Sandbox:
         results.append(result)
     for result in results:
         if result.failed:
-            raise SandboxUnavailableError(
-                f"the {name} canary {' and '.join(result.failed)}",
-                MISSING_TOOL_HINT if result.is_tool_missing else _BROKEN_SANDBOX_HINT,
-            )
+            hint = MISSING_TOOL_HINT if result.is_tool_missing else _BROKEN_SANDBOX_HINT
+            if result.fails_only_allow_list:  # the user can keep its other protections
+                hint = f"{hint} {LIFT_ADVICE}"
+            raise SandboxUnavailableError(f"the {name} canary {' and '.join(result.failed)}", hint)
     error_output = "\n".join(result.start_error for result in results if result.start_error)
     raise SandboxUnavailableError(*BACKENDS[name].explain_failure(error_output))

@@ -39,6 +39,7 @@ _INTERPRETERS = {
     NODE_NAMES: ("package.json",),
 }
 """Where to look for each interpreter, and the files that show that a project uses it."""
+_REACH_PORT = "reach a local port"
 _END_MARKER = "end"
 _STOP_POLL_S = 0.01
 
@@ -52,6 +53,8 @@ class CanaryResult(Struct, frozen=True, kw_only=True):
     """The sandbox's error output, if the canary did not run to its end."""
     is_tool_missing: bool = False
     """Whether a failure is about a program that the sandbox could not run."""
+    fails_only_allow_list: bool = False
+    """Whether the sandbox would pass if the network allow-list were lifted."""
     socket_gaps: tuple[str, ...] = ()
     """The directories that the sandbox showed with working sockets."""
 
@@ -212,7 +215,7 @@ def _set_up_targets(
         path = os.path.join(directory, "connected")
         port = stack.enter_context(_listen_on_loopback(path))
         command = f"git -c protocol.git.allow=always ls-remote git://127.0.0.1:{port}/canary"
-        yield _CanaryCheck("reach a local port", command, evidence=path)
+        yield _CanaryCheck(_REACH_PORT, command, evidence=path)
 
 
 def _plant_file(directory: str, stack: contextlib.ExitStack) -> str:
@@ -288,6 +291,7 @@ def _evaluate_checks(
     if completed.status or _END_MARKER not in printed:
         return CanaryResult(start_error=completed.stderr.strip())
     passed, failed, is_tool_missing = [], [], False
+    failed_actions = []
     for n, check in enumerate(checks):
         succeeded = os.path.exists(check.evidence) if check.evidence else str(n) in printed
         observation = f"could {check.action}" if succeeded else f"could not {check.action}"
@@ -295,8 +299,14 @@ def _evaluate_checks(
             passed.append(observation)
         elif not check.control or _works_outside(sandbox, check.control, directory):
             failed.append(observation)
+            failed_actions.append(check.action)
             is_tool_missing |= bool(check.control)
-    return CanaryResult(passed=tuple(passed), failed=tuple(failed), is_tool_missing=is_tool_missing)
+    return CanaryResult(
+        passed=tuple(passed),
+        failed=tuple(failed),
+        is_tool_missing=is_tool_missing,
+        fails_only_allow_list=failed_actions == [_REACH_PORT] and _filters_shared_network(sandbox),
+    )
 
 
 def _works_outside(sandbox: Sandbox, argv: Sequence[str], directory: str) -> bool:
