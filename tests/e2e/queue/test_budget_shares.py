@@ -111,6 +111,24 @@ def test_a_subscriber_is_not_limited_by_the_cost_that_the_client_reports(team):
     assert get_total(team) == 0
 
 
+def test_a_free_client_takes_over_the_reviews_once_the_budget_is_used_up(team):
+    team.add_task("first")
+    worked = team.waggle(
+        "work", "--agent=codex", "--agent=claude --price 0/0", "--budget=0", "--json"
+    ).result
+    assert worked["branch"]["counts"] == {"done": 1}
+    assert team.json("cost")["total"]["queries"] == {"review": 1}
+
+
+def test_a_client_in_a_table_stops_at_the_budget_of_the_table(team):
+    (team.repo_root / "rows.csv").write_text("text\none\ntwo\n")
+    race = ("race", "Count {{text}}", "--rows=rows.csv", "--lead=1", "--agent=claude", "--json")
+    stopped = team.waggle(*race, "--budget=1").result
+    assert stopped["stopped"]
+    assert (stopped["cost_microusd"], stopped["counts"]["pending"]) == (1_000_000, 2)
+    assert team.waggle(*race, "--budget=5").result["counts"]["decided"] == 2
+
+
 @pytest.mark.parametrize(
     "command", ["race go --agent", "plan go --agent", "init --draft", "work --agent"]
 )

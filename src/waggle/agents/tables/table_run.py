@@ -11,6 +11,7 @@ from itertools import islice
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.agents.budget import compute_budget_use
 from waggle.agents.command_lines import resolve_logged_spec
 from waggle.agents.records.query_costs import AgentUsage, sum_usage_by_agent
 from waggle.agents.steps.decide import RunPrograms
@@ -380,6 +381,8 @@ class TableRun:
         self._note_agent_errors(step, sampler.agent_errors)
         if len(sampler.agent_errors) == len(row_round.order):
             outage = _describe_outage(sampler.agent_errors)
+        if step in self._problems and self._is_budget_used_up():
+            del self._problems[step]  # its agent was only paused, so the row stays pending
         self._count_outage(outage)
         agents = self._listing.agents
         self._drop_hopeless_agents(
@@ -452,6 +455,13 @@ class TableRun:
     def _spent_microusd(self) -> int:
         earlier = sum(usage.cost_microusd or 0 for usage in self._usages)
         return earlier + self._records.added_cost_microusd
+
+    def _is_budget_used_up(self) -> bool:
+        """Return whether it is, counting the rows in progress too."""
+        budget = self._plan.request.budget_microusd
+        return (
+            budget is not None and compute_budget_use(self._hooks.space.read_snapshot()) >= budget
+        )
 
     def _measure_row_cost(self, step: str) -> None:
         if self._plan.request.budget_microusd is None:

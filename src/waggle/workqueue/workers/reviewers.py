@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from waggle.agents import command_lines
-from waggle.agents.budget import BudgetUsedError
+from waggle.agents.agent_prices import is_free
+from waggle.agents.budget import BudgetUsedError, ShareRequest, has_remainder
 from waggle.agents.records.query_costs import FailedReview, ReviewFailure, list_outages
 from waggle.agents.reviews.reviewer import NoDecisionError, clean_reason, rank_reviewers
 from waggle.agents.runs.availability import OUTAGE_MS_MAX
@@ -13,6 +14,7 @@ from waggle.base.errors import WaggleError
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.pauses import get_last_resume_ms
+from waggle.isolation.clients.pricing import SpendingLimits
 from waggle.workqueue.integration.model import Attempt, QueueState
 from waggle.workqueue.scheduling.review_turns import ReviewTurn, find_review_turn
 from waggle.workqueue.scheduling.usage_limits import get_agent_backoffs
@@ -38,6 +40,8 @@ class Reviewers:
         """Otherwise the known clients among these agents review."""
         self.attempts: Sequence[Attempt] = ()
         """The attempts in the worker's last snapshot, in which an author may have met its limit."""
+        self.budget = SpendingLimits()
+        """Once its daily limit is used up, the free agents in the pool review, if it has any."""
         self._space = space
         self._is_disabled = is_disabled
         self._started_ms = started_ms
@@ -46,7 +50,17 @@ class Reviewers:
 
     def list_suitable(self, authors: Sequence[str]) -> list[str]:
         """Return the agents that can review the work of the agents `authors`, best first."""
-        return [self.named] if self.named else rank_reviewers(authors, self.pool)
+        if self.named:
+            return [self.named]
+        ranked = rank_reviewers(authors, self.pool)
+        free = list(filter(is_free, ranked))
+        if free and free != ranked and not self._can_pay():
+            return free
+        return ranked
+
+    def _can_pay(self) -> bool:
+        space, request = self._space, ShareRequest(agent="", task=None, is_author=False)
+        return has_remainder(space.read_snapshot(), self.budget, request, space.runtime.now_ms())
 
     def find_turn(
         self, authors: Sequence[str], failures: Iterable[FailedReview] = ()

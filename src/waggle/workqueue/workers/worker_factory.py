@@ -227,6 +227,7 @@ class WorkerFactory:
             manual_start_ms=options.manual_start_ms,
             has_end_time=options.until_ms is not None,
         )
+        reviewers.budget = options.budget
         delivery = DeliveryContext(
             space=self._space,
             by=self.by,
