@@ -59,4 +59,4 @@ jobs:
         working-directory: ${{ runner.temp }}/project
         env:
           WAGGLE_FORGE_TOKEN: ${{ secrets.WAGGLE_FORGE_TOKEN || github.token }}
-        run: timeout 15m sh -c 'until waggle sync --send; do grep -qs "^remotes = ..[^]]" .git/waggle/config.toml || exit; sleep 30; done'
+        run: timeout 15m sh -c 'until waggle sync --send; do grep -qs "^remotes = ..[^]]" .git/waggle/config.toml || exit 0; sleep 30; done'

@@ -33,5 +33,5 @@ waggle:
     # The runner's disk is deleted after the job, so wait for a remote that was unavailable.
     # A worker that could not join has no remote in its settings, and nothing to push.
     - cd "$CLONE_DIR"
-    - timeout 15m sh -c 'until waggle sync --send; do grep -qs "^remotes = ..[^]]" .git/waggle/config.toml || exit; sleep 30; done'
+    - timeout 15m sh -c 'until waggle sync --send; do grep -qs "^remotes = ..[^]]" .git/waggle/config.toml || exit 0; sleep 30; done'
     - exit "$status"

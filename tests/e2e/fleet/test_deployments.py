@@ -158,7 +158,8 @@ def run_with_stand_in(
 ) -> subprocess.CompletedProcess[str]:
     """Run `command` with an empty project, and a `waggle` that runs the shell code `body`."""
     git(directory, "init", "-q", "--bare", "hub.git")
-    for name, code in (("waggle", f"mkdir -p .git/waggle\n{body}"), ("sleep", ":")):
+    join = """mkdir -p .git/waggle; echo 'remotes = ["origin"]' > .git/waggle/config.toml"""
+    for name, code in (("waggle", f"{join}\n{body}"), ("sleep", ":")):
         (directory / name).write_text(f"#!/bin/sh\n{code}\n")
         (directory / name).chmod(0o755)
     variables |= {

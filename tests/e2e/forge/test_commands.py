@@ -62,8 +62,8 @@ def test_dry_run_in_a_new_clone_names_steps_that_work(forge_project: ForgeProjec
     project.activate_forge()
     shutil.rmtree(project.repo_root / ".git" / "waggle")
     _, error = project.expect_error("forge", "sync", "--dry-run")
-    assert "`waggle init` and `waggle sync`" in error["next"]
-    project.json("init")
+    assert "`waggle init --remote origin` and `waggle sync`" in error["next"]
+    project.choose_origin()
     project.json("sync")
     assert project.json("forge", "sync", "--dry-run")["failed"] == []
 

@@ -121,6 +121,8 @@ def test_facts_members_and_log_are_preserved(store: LegacyStore) -> None:
     assert len(store.run_json("held")["held"]) == 1
     assert store.run_json("verify")["verified"]
     assert store.run_json("doctor")["healthy"]
+    assert store.run_json("status")["remotes"] == [], "a device that works alone stops pushing"
+    store.run("init", "--remote", "origin")
     status = store.run_json("status")
     entries = len(store.run_json("log", "--limit", "0")["entries"])
     assert status["entries"] == entries == status["admitted"][status["replica"]]

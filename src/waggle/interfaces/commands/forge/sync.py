@@ -80,8 +80,9 @@ def forge_sync(
             "environment",
             "the dry run planned nothing, because this clone does not have waggle's log yet, "
             "which it needs to know which issues already have tasks",
-            "Run `waggle init` and `waggle sync`, which do not change issues or pull requests. "
-            "Then run the command again.",
+            "Run `waggle init --remote origin` and `waggle sync`, which do not change issues or "
+            "pull requests. If your other devices keep the log elsewhere, give that URL in place "
+            "of origin. Then run the command again.",
         )
     ensure_store(context)
     work = replace(
