@@ -232,6 +232,18 @@ def test_a_candidates_setup_reaches_only_what_the_users_own_setup_used(
     assert "GET http://binary.test/new" in upstream.lines
 
 
+def test_a_setup_that_an_agent_has_drafted_gets_only_the_list(
+    workspace: Workspace, upstream: WebServer
+) -> None:
+    commit_downloading_setup(workspace, "http://binary.test/")
+    edit = "text = open('.waggle.toml').read().replace('get.py', 'get.py now')\n"
+    agent = workspace.write_agent("drafter", edit + "open('.waggle.toml', 'w').write(text)\n")
+    drafted = workspace.waggle("init", "--draft", agent, "--rounds", "1")
+    assert drafted.status == EXIT_FAILED
+    assert "binary.test" in drafted.out + drafted.err
+    assert not upstream.lines
+
+
 def test_the_users_own_setup_reaches_no_server_on_this_machine(workspace: Workspace) -> None:
     with run_web_server() as database:
         commit_downloading_setup(workspace, f"http://localhost:{database.port}/")
