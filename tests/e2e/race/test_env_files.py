@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 from tests.support.race.workspace import FIX, Workspace
 
@@ -55,3 +57,24 @@ def test_worker_tests_its_baseline_again_after_a_grant(workspace: Workspace) -> 
     assert "PAYMENT_KEY" not in outcome.out + outcome.err
     assert workspace.waggle("land").status == 0
     assert (workspace.repo_root / "calc.py").read_text() == FIX
+
+
+@pytest.mark.parametrize("has_passed_unmasked", [False, True])
+def test_failure_that_a_mask_may_cause_is_not_excused(
+    workspace: Workspace, *, has_passed_unmasked: bool
+) -> None:
+    tests = "def test_a(): pass\ndef test_b(): pass\n"
+    tests += "def test_key():\n    import calc\n    assert 'larkspur' in open('.env').read()\n"
+    workspace.commit({".gitignore": ".env\n", "test_key.py": tests})
+    workspace.json("init")
+    test = f"{sys.executable} -m pytest -q test_key.py"
+    options = ("--agent", workspace.write_fixer("plain"), "--test", test)
+    if has_passed_unmasked:
+        workspace.write({".env": "LICENSE=larkspur\n"})
+        assert workspace.waggle("work", *options).status == 0
+        workspace.commit({"other.py": ""})
+    workspace.write({".env": ENV})
+    workspace.json("task", "add", "fix add")
+    outcome = workspace.waggle("work", *options, "--land")
+    assert (workspace.repo_root / "calc.py").read_text() != FIX, outcome
+    assert "known_failures" in outcome.out + outcome.err, outcome

@@ -36,7 +36,7 @@ def test_table_of_evidence(form, neighbors, passed_earlier, has_services, has_si
     found = excuses.find_failures_without_evidence(
         build_suite_run({"test": CommandResult(exit=1, results=results)}),
         {failing} if passed_earlier else set(),
-        has_services=has_services,
+        may_affect_single_tests=has_services,
         has_machine_sign=has_sign,
     )
     assert found == (set() if is_excused else {failing})

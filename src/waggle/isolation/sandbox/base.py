@@ -131,6 +131,11 @@ class Sandbox(abc.ABC):
         masks_key = self.masks.compute_key(self.policy) if self.masks else ()
         return (*self.policy.env_key, *masks_key)
 
+    def list_withheld_secrets(self) -> list[str]:
+        """Return the project's variables that are masked, and its key files that are hidden."""
+        variables, keys = self.masks.list_withheld(self.policy) if self.masks else ([], [])
+        return sorted([*variables, *keys])
+
     def describe_masks(self) -> str:
         """Return which secrets of the project a failed command lacked, and how to grant them."""
         return self.masks.describe(self.policy) if self.masks else ""

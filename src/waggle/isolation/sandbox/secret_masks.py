@@ -91,15 +91,17 @@ class SecretMasks:
         capture.keep_out_of_candidates(tree, paths)
         return provisions
 
+    def list_withheld(self, policy: SandboxPolicy) -> tuple[list[str], list[str]]:
+        """Return the variables that have placeholders in runs, and the key files that they lack."""
+        files = _select_withheld(self._list_files(), policy)
+        texts = _iter_masked_texts(files, _list_granted_names(policy))
+        variables = dict.fromkeys(name for text in texts for name in text.masked_names)
+        return list(variables), [file.path for file in files if file.kind == "key"]
+
     def describe(self, policy: SandboxPolicy) -> str:
         """Return what runs lack and how to grant it, for a command that has failed; or ""."""
-        files = _select_withheld(self._list_files(), policy)
+        masked, keys = self.list_withheld(policy)
         sentences, needs = [], []
-        masked = {
-            name: None
-            for text in _iter_masked_texts(files, _list_granted_names(policy))
-            for name in text.masked_names
-        }
         if masked:
             names = format_truncated_list(list(masked), NAMED_MAX)
             sentences.append(

@@ -38,17 +38,23 @@ def find_isolated_failures(run: SuiteRun) -> frozenset[str]:
 
 
 def find_failures_without_evidence(
-    run: SuiteRun, passed_earlier: AbstractSet[str], *, has_services: bool, has_machine_sign: bool
+    run: SuiteRun,
+    passed_earlier: AbstractSet[str],
+    *,
+    may_affect_single_tests: bool,
+    has_machine_sign: bool,
 ) -> frozenset[str]:
     """Return the named failures of one command's `run` that may be the fault of the set-up.
 
-    `passed_earlier` are the tests that passed here on another commit with the same settings.
+    `passed_earlier` are the tests that passed here on another commit with the same settings. The
+    set-up `may_affect_single_tests` if it has services or withholds secrets, which only some tests
+    of a file need.
     """
     failures = run.failing_cases - run.passed_alone  # those have to keep passing alone
     if has_machine_sign:
         return failures
     failures -= passed_earlier
-    if has_services:
+    if may_affect_single_tests:
         return failures
     return failures - find_isolated_failures(run)
 

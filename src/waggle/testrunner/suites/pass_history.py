@@ -54,7 +54,8 @@ def find_unexcused_failures(suite_runner: SuiteRunner, commit: str, run: SuiteRu
     """
     if not run.failing_cases:
         return set()
-    access = suite_runner.environments.base_env.sandbox.policy
+    sandbox = suite_runner.environments.base_env.sandbox
+    access = sandbox.policy
     current = commits.get_tree_id(suite_runner.space.repository, commit)
     failures: set[str] = set()
     for command in run.commands:
@@ -63,7 +64,9 @@ def find_unexcused_failures(suite_runner: SuiteRunner, commit: str, run: SuiteRu
         failures |= find_failures_without_evidence(
             run.select_command(command),
             frozenset().union(*earlier),
-            has_services=bool(access.services or access.ports),
+            may_affect_single_tests=bool(
+                access.services or access.ports or sandbox.list_withheld_secrets()
+            ),
             has_machine_sign=history.has_machine_sign,
         )
     return {name for name in failures if not suite_runner.settings.excuses.is_listed(name)}
@@ -80,5 +83,7 @@ def _hash_settings(suite_runner: SuiteRunner, command: str) -> str:
     access = sandbox.policy
     services = access.services and (access.services.declared, access.services.files)
     grants = (access.ports, access.variables, access.readable, access.env_key)
-    settings = (command, suite_runner.environments.setup_command, sandbox.name, services, grants)
+    setup = suite_runner.environments.setup_command
+    # A pass with a real secret says nothing about a failure with its placeholder.
+    settings = (command, setup, sandbox.name, services, grants, *sandbox.list_withheld_secrets())
     return blake2b(repr(settings).encode(), digest_size=16).hexdigest()
