@@ -31,7 +31,7 @@ from waggle.core.files.textmerge.merge import Text, merge_text
 from waggle.core.files.wanted_text import apply_unwritten_saves
 from waggle.isolation.onboarding.shared_excludes import build_exclude_patterns
 from waggle.isolation.sandbox import mounts
-from waggle.isolation.worktree import commits, run_dirs
+from waggle.isolation.worktree import commits, provided_files, run_dirs
 
 if TYPE_CHECKING:
     from waggle.core.log.format.entry import Agent
@@ -118,7 +118,9 @@ class RunCopies(Struct, kw_only=True):
                 texts = apply_unwritten_saves(self.space, store, texts)
         _unmount_single_files(tree, texts)
         provided = _read_run_texts(tree, shared_paths)
-        for path in sorted({*texts, *provided} - tracked):
+        untracked = sorted({*texts, *provided} - tracked)
+        provided_files.keep_out_of_candidates(tree.run_dir, untracked)
+        for path in untracked:
             if texts.get(path) != provided.get(path):
                 _write_copy(tree, path, texts.get(path))
 

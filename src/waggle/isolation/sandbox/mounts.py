@@ -24,7 +24,7 @@ from waggle.base.utils.parsing import decode_json
 from waggle.isolation.sandbox import file_trees, host_tools, overlays
 from waggle.isolation.sandbox.cloning import copy_path
 from waggle.isolation.sandbox.symlinks import is_package_environment, resolve_provisioned_link
-from waggle.isolation.worktree import run_dirs
+from waggle.isolation.worktree import provided_files, run_dirs
 from waggle.isolation.worktree.run_dirs import TreeGit, Worktree, is_path_free, remove_run_dir
 
 
@@ -467,6 +467,7 @@ def provision_files(
         if prepared:
             _touch_changed_files(repository, tree, prepared)
     if last_path or mounts:
+        _keep_out_user_files(repository, tree, copied, setup_provisions)
         run_dirs.exclude_paths(
             tree, [*mounts, *links, *_list_untracked(TreeGit(repository, tree))], fresh=True
         )
@@ -478,6 +479,15 @@ def provision_files(
         replaced=replaced,
         copied=tuple(copied),
     )
+
+
+def _keep_out_user_files(
+    repository: Repository, tree: Worktree, copied: Sequence[str], setup: Provisions
+) -> None:
+    """Keep the `copied` paths out of candidates, unless only the setup command made them."""
+    root = repository.work_tree or os.devnull
+    paths = (path for path in copied if path in setup.copied or os.path.lexists(f"{root}/{path}"))
+    provided_files.keep_out_of_candidates(tree.run_dir, paths, root)
 
 
 def read_user_file_versions(repository: Repository, tree: Worktree) -> dict[str, tuple[int, ...]]:

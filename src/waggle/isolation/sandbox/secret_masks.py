@@ -19,7 +19,7 @@ from waggle.isolation.sandbox.host_tools import is_within
 from waggle.isolation.sandbox.mounts import Provisions
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.isolation.sandbox.secret_files import SecretFile, find_secret_files
-from waggle.isolation.worktree import capture
+from waggle.isolation.worktree import provided_files
 from waggle.isolation.worktree.run_dirs import TreeGit, Worktree
 
 NAMED_MAX = 40
@@ -88,7 +88,7 @@ class SecretMasks:
         )
         for file in files:
             _replace_file(tree, provisions, file, _list_granted_names(policy))
-        capture.keep_out_of_candidates(tree, paths)
+        provided_files.keep_out_of_candidates(tree.run_dir, paths)
         return provisions
 
     def list_withheld(self, policy: SandboxPolicy) -> tuple[list[str], list[str]]:
@@ -103,14 +103,14 @@ class SecretMasks:
         masked, keys = self.list_withheld(policy)
         sentences, needs = [], []
         if masked:
-            names = format_truncated_list(list(masked), NAMED_MAX)
+            names = format_truncated_list(masked, NAMED_MAX)
             sentences.append(
                 "The failure may be due to the sandbox, where your ignored .env files have "
                 f"placeholders in place of these values: {sanitize_line(names, 2000)}."
             )
             needs.append(Grant("variable"))
-        if keys := [sanitize_line(file.path) for file in files if file.kind == "key"]:
-            names = format_truncated_list(keys, NAMED_MAX)
+        if keys:
+            names = format_truncated_list(list(map(sanitize_line, keys)), NAMED_MAX)
             sentences.append(f"The sandbox hides these ignored key files: {names}.")
             needs.append(Grant("read"))
         if not needs:

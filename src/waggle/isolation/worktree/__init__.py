@@ -5,6 +5,7 @@ run_refs        the branches of that repository
 run_index       its index, with the conflicts of a rebase
 agent_home      safe access to an agent's home directory
 capture         captures the changes in a working tree
+provided_files  keeps what waggle has put into a run out of those changes
 index_spelling  captures renames that change only the case of a name
 commits         creates and reads the commits that hold agents' work
 messages        the messages of an agent's own commits

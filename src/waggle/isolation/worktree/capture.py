@@ -1,7 +1,7 @@
 """Capturing an agent's or the user's changes in a working tree, using the user's repository.
 
-Everything that git does not ignore counts as work, except what clients and test runners leave
-behind.
+Everything that git does not ignore counts as work, except what waggle has provided and what
+clients and test runners leave behind.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from waggle.base.git.lookups import list_submodules
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import read_file, write_file
 from waggle.isolation.clients import CLIENTS
-from waggle.isolation.worktree import lfs, nested_repos
+from waggle.isolation.worktree import lfs, nested_repos, provided_files
 from waggle.isolation.worktree.commits import (
     get_tree_id,
     list_file_changes,
@@ -48,22 +48,8 @@ EXCLUDE_TOOL_ARTIFACTS = tuple(f":(exclude,glob){glob}" for glob in TOOL_ARTIFAC
 _ADDED_LINES = dict(item for client in CLIENTS for item in client.files.added_lines.items())
 """Files that a client modifies without being asked, with a pattern for the line that it adds."""
 _PLACEHOLDER = b".waggle-placeholder"
-_KEPT_OUT_FILE = "kept-out"
 _CACHED_ROOT_PATTERN = rb"TREE(?s:.{4})\0\d+ \d+\n"
 """What precedes the id that `git write-tree` would print in an index (gitformat-index(5))."""
-
-
-def keep_out_of_candidates(tree: Worktree, paths: Sequence[str]) -> None:
-    """Never capture the untracked `paths` of `tree`, even if its agent makes git track them."""
-    if paths:
-        write_file(os.path.join(tree.run_dir, _KEPT_OUT_FILE), os.fsencode("\0".join(paths)))
-
-
-def _list_kept_out(tree: Worktree) -> list[str]:
-    try:
-        return os.fsdecode(read_file(os.path.join(tree.run_dir, _KEPT_OUT_FILE))).split("\0")
-    except FileNotFoundError:
-        return []
 
 
 def snapshot_work_tree(repository: Repository, base: str, run: Worktree | None = None) -> str:
@@ -82,7 +68,7 @@ def snapshot_work_tree(repository: Repository, base: str, run: Worktree | None =
             write_file(scratch.excludes, read_global_excludes(read_git_config(repository)))
         else:
             shutil.copyfile(run.excludes, scratch.excludes)
-            keep_out_of_candidates(scratch, _list_kept_out(run))
+            provided_files.copy_list(run.run_dir, directory)
         return capture_tree(repository, scratch, repository.work_tree, trust_index=run is None)
 
 
@@ -104,9 +90,9 @@ def capture_tree(
         git.run("read-tree", tree.base)
     root = work_tree or tree.tree
     git_dir = repository.common_dir if work_tree else os.path.join(root, ".git")
-    left_out = [*nested_repos.find_nested_worktrees(git_dir, root), *_list_kept_out(tree)]
+    left_out = list(nested_repos.find_nested_worktrees(git_dir, root))
     already_staged = [] if trust_index else stage_spelling_changes(git, root, tree.base)
-    if _flatten_nested_repos(git, root, left_out):
+    if _flatten_nested_repos(git, root, left_out, provided_files.read_origins(tree.run_dir)):
         pathspecs = (
             ".",
             *EXCLUDE_TOOL_ARTIFACTS,
@@ -162,17 +148,23 @@ def _build_exclude_pathspecs(paths: Iterable[str]) -> list[str]:
     return [f":(exclude,literal){path}" for path in paths]
 
 
-def _flatten_nested_repos(git: Git, root: str, left_out: list[str]) -> bool:
+def _flatten_nested_repos(
+    git: Git, root: str, left_out: list[str], origins: dict[str, provided_files.Origin]
+) -> bool:
     """Make git treat nested repositories as directories, and return whether any file changed.
 
     Git would record a nested repository as a submodule and keep only its commit ID. Once the index
     has a placeholder file in it, it is an ordinary directory and its configuration is never read.
-    `left_out` are skipped, and any clones of the project are added to that list.
+    `left_out` are skipped. Clones of the project, and the files from `origins` that git no longer
+    ignores, are added to that list.
     """
     args = ("ls-files", "-z", "--modified", "--deleted", "--others", "--exclude-standard")
     flattened: set[bytes] = set()
     while True:
         changed = git.run(*args, "--", ".", *_build_exclude_pathspecs(left_out)).split(b"\0")[:-1]
+        if exposed := provided_files.find_exposed(git, origins, changed) - set(left_out):
+            left_out += exposed
+            continue
         nested = {path for path in changed if path.endswith(b"/")} - flattened
         clones = {
             path for path in nested if nested_repos.is_project_clone(git, root, os.fsdecode(path))

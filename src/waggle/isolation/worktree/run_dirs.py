@@ -35,7 +35,7 @@ from waggle.base.git.subprocess_git import ZERO_OID, Git, GitFailedError
 from waggle.base.utils.files import read_file, read_first_bytes, remove_if_present, write_file
 from waggle.base.utils.globs import escape_ignore_pattern
 from waggle.base.utils.spelling import ignores_case
-from waggle.isolation.worktree import filters, lfs
+from waggle.isolation.worktree import filters, lfs, provided_files
 from waggle.isolation.worktree.commits import open_common_git, to_display_path
 from waggle.isolation.worktree.run_index import write_index
 from waggle.isolation.worktree.run_refs import RunTarget, write_refs
@@ -384,8 +384,9 @@ def copy_user_timestamps(repository: Repository, worktree: Worktree) -> None:
         shutil.copyfile(worktree.index, agent_index)
 
 
-def exclude_paths(tree: Worktree, paths: Iterable[str], *, fresh: bool) -> None:
+def exclude_paths(tree: Worktree, paths: Sequence[str], *, fresh: bool) -> None:
     """Exclude `paths` from the agent's work; see `exclude_patterns`."""
+    provided_files.keep_out_of_candidates(tree.run_dir, paths)  # a .gitignore outranks the patterns
     exclude_patterns(tree, [escape_ignore_pattern(path) for path in paths], fresh=fresh)
 
 

@@ -56,7 +56,20 @@ def assert_masked(subject: Subject, name: str = "one") -> None:
 def test_files_are_masked_and_never_captured(subject: Subject) -> None:
     assert_masked(subject)
     assert subject.run("echo '!*' > .gitignore; git add -A; git commit -qm all").returncode == 0
-    assert subject.list_changes() == [".gitignore", "build/out.txt"]
+    assert subject.list_changes() == [".gitignore"]
+
+
+@pytest.mark.parametrize("subject", ["bubblewrap", "container", "none"], indirect=True)
+@pytest.mark.parametrize("ignored", ["", "!*"])
+def test_no_ignored_file_of_the_user_is_captured(subject: Subject, ignored: str) -> None:
+    host = subject.host
+    host.write(dict.fromkeys(("local/a.json", "local/deep/gone", "build/lib/b.o", ".env.db"), "x"))
+    select_again(subject)
+    script = f"echo '{ignored}' > .gitignore; echo new | tee local/deep/new >> local/a.json"
+    assert subject.run(script).returncode == 0
+    (host.repo_root / "local/deep/gone").unlink()
+    for _ in range(2):  # a checkpoint, and then the candidate
+        assert subject.list_changes() == [".gitignore", "local/deep/new"]
 
 
 @SANDBOXES
