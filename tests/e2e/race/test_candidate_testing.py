@@ -514,10 +514,11 @@ def test_concurrent_test_runs_are_limited_to_the_cpu_count(
     assert [item["exit"] for item in outcome.events if item["event"] == "check"] == [0] * 4
 
 
-def test_uncommitted_changes_warning_omits_provided_environments(workspace: Workspace) -> None:
+def test_uncommitted_changes_warning_omits_environments_and_secrets(workspace: Workspace) -> None:
     (workspace.repo_root / ".venv").mkdir()
     (workspace.repo_root / ".venv/pyvenv.cfg").touch()
     (workspace.repo_root / "notes").touch()
+    (workspace.repo_root / ".env").touch()
     outcome = workspace.race("--agent", workspace.write_fixer(), "--test", TEST)
     warnings = [item["message"] for item in outcome.events if item["event"] == "warning"]
     assert any("uncommitted changes to notes." in warning for warning in warnings)

@@ -54,9 +54,7 @@ def test_race_warns_about_a_listening_server(workspace: Workspace) -> None:
         port = server.getsockname()[1]
         workspace.commit({".gitignore": ".env\n__pycache__/\n"})
         workspace.write({".env": f"REDIS_URL=redis://:hunter2@localhost:{port}\n"})
-        events = json.dumps(
-            workspace.race("--agent", workspace.write_fixer(), "--network", "any").events
-        )
+        events = json.dumps(workspace.race("--agent", workspace.write_fixer()).events)
     assert f".env names port {port}" in events
     assert "[services.redis]" in events
     assert "hunter2" not in events

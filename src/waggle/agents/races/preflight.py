@@ -18,6 +18,7 @@ from waggle.base.git.locate import Repository, find_repository
 from waggle.core.state.tasks import Task
 from waggle.isolation.clients import CLIENTS
 from waggle.isolation.clients.endpoints import requests
+from waggle.isolation.sandbox.secret_files import classify_name
 from waggle.isolation.sandbox.symlinks import is_package_environment
 from waggle.isolation.worktree import commits
 
@@ -123,6 +124,7 @@ def list_unseen_changes(repository: Repository, cwd: str, specs: Sequence[str]) 
         if (full_path := os.path.join(root, path.rstrip(os.sep))) not in agent_paths
         and not is_package_environment(full_path)  # Agents do get virtual environments.
         and not _is_covered_by(settings, root, path)
+        and not classify_name(path)  # Nobody should be advised to commit secrets.
     ]
 
 

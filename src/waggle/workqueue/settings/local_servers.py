@@ -1,4 +1,4 @@
-"""Warn about the user's own servers that ignored files, such as `.env`, lead agents to."""
+"""Warn about the user's own servers that ignored files, such as `.env`, lead runs to."""
 
 from __future__ import annotations
 
@@ -31,7 +31,10 @@ WARNINGS_MAX = 5
 
 
 def warn_about_local_servers(sandbox: Sandbox, warn: Callable[[str], None]) -> None:
-    """Warn about each listening port that an ignored file names and that agents can reach."""
+    """Warn about each listening port that an ignored file names, unless a service replaces it.
+
+    Either agents can change that server's data, or tests that need it will fail or hang.
+    """
     named: dict[int, list[tuple[str, servers.Address]]] = {}
     project = Project(sandbox.repository.work_tree or os.devnull, {})
     for file in islice(_list_settings_files(project, sandbox), FILES_MAX):
@@ -39,8 +42,8 @@ def warn_about_local_servers(sandbox: Sandbox, warn: Callable[[str], None]) -> N
         text = servers.expand_variables(text, dict(parse_env_file(text)))
         for address in servers.find_addresses(text):
             named.setdefault(address.port, []).append((file, address))
-    reachable = [port for port in islice(named, PORTS_MAX) if port and _can_reach(sandbox, port)]
-    listening = filter_listening(reachable)[:WARNINGS_MAX] if reachable else []
+    ports = [port for port in islice(named, PORTS_MAX) if port and _needs_warning(sandbox, port)]
+    listening = filter_listening(ports)[:WARNINGS_MAX] if ports else []
     found = [
         Container(
             file=named[port][0][0],
@@ -59,27 +62,38 @@ def warn_about_local_servers(sandbox: Sandbox, warn: Callable[[str], None]) -> N
             table = finder.build_table(server, [item for _, item in named[port]])
         is_only = kind and len(peers) == 1 and not sandbox.policy.services
         header = f"services.{kind}" if is_only else f"services.{kind or 'server'}-{port}"
-        remedy = (
-            "To give every run its own server instead, add the table below at the end of "
-            ".waggle.toml and commit it."
-        )
-        if port in sandbox.policy.ports:
-            remedy += f" Also remove {port} from --port and from the setting `ports`."
+        problem, remedy = _describe_server(sandbox, server)
         if not kind:
             remedy += (
                 " Replace COMMAND with one that starts the server on the port {port}, which "
                 "waggle fills in."
             )
-        for line in (  # an event is shown on one line
-            (
-                "Agents can change the data of a server that is running on this machine. "
-                f"{sanitize_line(server.file)} names port {port}, where that server is listening, "
-                "and agents can reach it."
-            ),
-            remedy,
-            *format_tables({header: table}).splitlines(),
-        ):
+        # An event is shown on one line.
+        for line in (problem, remedy, *format_tables({header: table}).splitlines()):
             warn(line)
+
+
+def _describe_server(sandbox: Sandbox, server: Container) -> tuple[str, str]:
+    """Return what the user's `server` means for runs, and the sentences before its table."""
+    port = server.port
+    fact = f"{sanitize_line(server.file)} names port {port}, where that server is listening"
+    remedy = (
+        "To give every run its own server instead, add the table below at the end of "
+        ".waggle.toml and commit it."
+    )
+    if not _can_reach(sandbox, port):
+        problem = (
+            f"Tests that need a server on this machine may fail or hang. {fact}, but the sandbox "
+            "keeps agents from it. If the tests do not need it, nothing needs doing."
+        )
+        return problem, f"The setting `ports = [{port}]` would let agents change its data. {remedy}"
+    if port in sandbox.policy.ports:
+        remedy += f" Also remove {port} from --port and from the setting `ports`."
+    problem = (
+        "Agents can change the data of a server that is running on this machine. "
+        f"{fact}, and agents can reach it."
+    )
+    return problem, remedy
 
 
 def _list_settings_files(project: Project, sandbox: Sandbox) -> Iterator[str]:
@@ -93,6 +107,11 @@ def _list_settings_files(project: Project, sandbox: Sandbox) -> Iterator[str]:
             files = [f"{path}/{name}" for name in islice(inner, DIRECTORY_FILES_MAX)]
         if not is_skipped_path(os.path.dirname(path).replace(".env", "env")):
             yield from filter(servers.SETTINGS_FILE.fullmatch, files)
+
+
+def _needs_warning(sandbox: Sandbox, port: int) -> bool:
+    """Return whether `port` is open to agents, or closed in a project that has no services yet."""
+    return _can_reach(sandbox, port) or not sandbox.policy.services
 
 
 def _can_reach(sandbox: Sandbox, port: int) -> bool:

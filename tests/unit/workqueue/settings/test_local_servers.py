@@ -96,7 +96,7 @@ def test_only_ignored_settings_count(
     assert [f" {file} names port" in line for line in lines[:1]] == ([True] if is_warned else [])
 
 
-def test_only_reachable_ports_count(server: socket.socket, tmp_path: Path) -> None:
+def test_a_closed_port_counts_only_without_services(server: socket.socket, tmp_path: Path) -> None:
     port = server.getsockname()[1]
     same, other = (
         Services(declared={"a": Service(kind="redis", port=item)}, commit="")
@@ -104,7 +104,7 @@ def test_only_reachable_ports_count(server: socket.socket, tmp_path: Path) -> No
     )
     assert not warn(tmp_path, port, services=same)
     assert not warn(tmp_path, port, services=other)
-    assert not warn(tmp_path, port, allowed_hosts=())
+    assert f"ports = [{port}]" in warn(tmp_path, port, allowed_hosts=())[1]
     assert warn(tmp_path, port, allowed_hosts=(f"localhost:{port}",))
     assert f"remove {port} from --port" in warn(tmp_path, port, services=other, ports=(port,))[1]
 
