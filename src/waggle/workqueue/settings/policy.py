@@ -329,7 +329,7 @@ def _require_valid_network(text: str, document: Mapping[str, Any], commit: str) 
             raise _make_policy_error(commit, find_line(), "network must come before any [table]")
         return
     try:
-        network = msgspec.convert(document["network"], Network)
+        network = msgspec.convert(document["network"], prepare_type(Network))
     except msgspec.ValidationError as error:
         problem = f'network must be a list of at most {HOSTS_MAX} hosts, or "{hosts.ANY_HOST}"'
         raise _make_policy_error(commit, find_line(), problem) from error
