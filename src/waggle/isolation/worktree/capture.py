@@ -149,7 +149,7 @@ def _build_exclude_pathspecs(paths: Iterable[str]) -> list[str]:
 
 
 def _flatten_nested_repos(
-    git: Git, root: str, left_out: list[str], origins: dict[str, provided_files.Origin]
+    git: Git, root: str, left_out: list[str], origins: dict[str, provided_files.FileOrigin]
 ) -> bool:
     """Make git treat nested repositories as directories, and return whether any file changed.
 

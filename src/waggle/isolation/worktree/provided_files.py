@@ -20,7 +20,7 @@ from waggle.base.utils.files import iter_parent_dirs, read_file, translate_write
 _LIST_FILE = "provided"
 
 
-class Origin(Struct, frozen=True, kw_only=True):
+class FileOrigin(Struct, frozen=True, kw_only=True):
     """Where and when a run got a path."""
 
     checkout: str
@@ -46,17 +46,19 @@ def copy_list(run_dir: str, other_dir: str) -> None:
         shutil.copyfile(os.path.join(run_dir, _LIST_FILE), os.path.join(other_dir, _LIST_FILE))
 
 
-def read_origins(run_dir: str) -> dict[str, Origin]:
+def read_origins(run_dir: str) -> dict[str, FileOrigin]:
     """Return the paths that the run in `run_dir` was given."""
     try:
         fields = os.fsdecode(read_file(os.path.join(run_dir, _LIST_FILE))).split("\0")[:-1]
     except FileNotFoundError:
         return {}
     rows = itertools.batched(fields, 3, strict=False)  # a killed process may have cut one short
-    return {row[0]: Origin(checkout=row[1], time_ns=int(row[2])) for row in rows if len(row) == 3}
+    return {
+        row[0]: FileOrigin(checkout=row[1], time_ns=int(row[2])) for row in rows if len(row) == 3
+    }
 
 
-def find_exposed(git: Git, origins: dict[str, Origin], changed: Collection[bytes]) -> set[str]:
+def find_exposed(git: Git, origins: dict[str, FileOrigin], changed: Collection[bytes]) -> set[str]:
     """Return paths that cover the provided files among the `changed` ones, and no other file."""
     paths = {os.fsdecode(path).rstrip("/") for path in changed}
     tops = {path: top for path in paths if (top := _find_top(path, origins))}
@@ -83,7 +85,7 @@ def _find_top(path: str, origins: Collection[str]) -> str | None:
     return next((name for name in (path, *iter_parent_dirs(path)) if name in origins), None)
 
 
-def _came_from(origin: Origin, git: Git, path: str) -> bool:
+def _came_from(origin: FileOrigin, git: Git, path: str) -> bool:
     if not origin.checkout or os.path.lexists(os.path.join(origin.checkout, path)):
         return True
     try:  # the user may have deleted the original since
