@@ -68,6 +68,30 @@ def test_command_without_the_options_names_the_variable(machine: Workspace) -> N
     machine.json("check", candidate, env={"WAGGLE_SANDBOX": "none"})
 
 
+@pytest.mark.parametrize("command", ["race", "work"])
+@pytest.mark.parametrize("was_broken", [True, False])
+def test_choice_for_lack_of_a_sandbox_ends_when_one_works(
+    machine: Workspace, command: str, *, was_broken: bool
+) -> None:
+    broken, outside = machine.agents / "bwrap", machine.repo_root.parent / "unconfined"
+    if not was_broken:
+        broken.unlink()
+    task = machine.json("task", "add", "fix")["task"]["id"]
+    test = f"touch {outside}; grep -q add calc.py"
+    options = ("--agent", machine.write_fixer(), "--test", test, "--no-sandbox")
+    started = machine.waggle(command, *options, *(("--task", task) if command == "race" else ()))
+    assert started.status == 0, started
+    candidate = machine.json("choose", task)["winner"]["id"]
+    machine.json("check", candidate)
+    broken.unlink(missing_ok=True)
+    for later in (("check", candidate), ("remark", candidate, "Add a comment")):
+        outside.unlink(missing_ok=True)
+        outcome = machine.waggle(*later)
+        assert ("WAGGLE_SANDBOX=auto" in outcome.out + outcome.err) != was_broken, outcome
+        assert ("without a sandbox" in outcome.out + outcome.err) <= (not was_broken), outcome
+        assert not (was_broken and outside.exists())
+
+
 def test_models_and_functions_need_no_probe(machine: Workspace) -> None:
     machine.write({"rows.csv": "word\nhoney\n"})
     table = ("race", "Rate {{word}}", "--rows", "rows.csv", "--out", "out.csv")

@@ -17,6 +17,7 @@ checkout           where a command was started, and paths relative to that
 policy_sources     .waggle.toml in the last commit and in the working tree
 precedence         the test environment, from options, saved settings and .waggle.toml
 sandbox_access     the sandbox in which a command runs programs
+saved_sandbox      whether an earlier choice to do without it still holds
 allowed_agents     which agents may see the project's code
 allow_list         the network allow-list of that sandbox
 untrusted_tasks    its restrictions for tasks from a forge

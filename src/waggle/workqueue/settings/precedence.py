@@ -45,6 +45,7 @@ from waggle.workqueue.settings.sandbox_access import (
     build_test_environment,
     list_unset_variables,
 )
+from waggle.workqueue.settings.saved_sandbox import keep_sandbox_disabled
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 
 
@@ -195,19 +196,13 @@ def reuse_saved_options(
             f"Export {unset[0]} and run the command again. If the tests do not need it, an empty "
             "value will do.",
         )
-    is_unconfined = saved.no_box or saved.sandbox == "none"
-    if checkout.environ.get("WAGGLE_SANDBOX") or (
-        is_unconfined and has_forge_tasks(space.refresh_view())
-    ):
+    if saved.disables_sandbox:
+        has_untrusted_code = has_forge_tasks(space.refresh_view())
+        keeps_choice = not has_untrusted_code and keep_sandbox_disabled(checkout, saved)
+    else:
+        keeps_choice = not checkout.environ.get("WAGGLE_SANDBOX")
+    if not keeps_choice:
         saved = replace(saved, sandbox=None, no_box=False)
-    elif is_unconfined:
-        message = (
-            "This command uses no sandbox for any agents' code that it runs, because the earlier "
-            "race or "
-            "worker had the sandbox disabled. To use the sandbox, set the environment variable "
-            "WAGGLE_SANDBOX=auto."
-        )
-        checkout.warn(message)
     return replace(
         saved,
         env=tuple(name for name in saved.env if name not in unset),

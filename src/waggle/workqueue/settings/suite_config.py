@@ -28,6 +28,13 @@ class TestOptions(Struct, frozen=True, kw_only=True):
     """The hosts that are added to the allow-list, or `any` to lift it."""
     sandbox: str | None = None
     no_box: bool = False
+    lacked_sandbox: bool = False
+    """Whether no sandbox worked when the user disabled it. That choice ends once one works."""
+
+    @property
+    def disables_sandbox(self) -> bool:
+        """Whether the user has chosen to do without a sandbox."""
+        return self.no_box or self.sandbox == "none"
 
 
 class TestConfig(Struct, frozen=True, kw_only=True):

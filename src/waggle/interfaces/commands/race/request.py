@@ -43,6 +43,7 @@ from waggle.isolation.sandbox.network.hosts import read_stored_entries
 from waggle.isolation.worktree import commits
 from waggle.testrunner.suites import baselines
 from waggle.workqueue.settings.precedence import collect_test_options, resolve_test_config
+from waggle.workqueue.settings.saved_sandbox import keep_sandbox_disabled, lacks_sandbox
 from waggle.workqueue.settings.suite_config import TestOptions
 
 _IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")
@@ -318,9 +319,12 @@ def save_request(context: Context, task: Task, request: RaceRequest) -> None:
         "readable": paths.readable,
         "exam_files": request.exam_files and os.path.join(context.cwd, request.exam_files),
     }
+    options = drop_defaults(options)
+    if lacks_sandbox(context.checkout, paths):
+        options["lacked_sandbox"] = True
     write_private_file(
         context.space.get_run_path(task.id, RACE_REQUEST_FILE),
-        msgspec.json.encode(drop_defaults(options)).decode(),
+        msgspec.json.encode(options).decode(),
     )
 
 
@@ -331,7 +335,16 @@ def merge_saved_request(context: Context, task: Task, request: RaceRequest) -> R
     saved = read_saved_file(path, dict[str, Any], "resume the race with its options") or {}
     lists = {name: tuple(value) for name, value in saved.items() if isinstance(value, list)}
     lists["network"] = read_stored_entries(lists.get("network", ()))
+    lacked_sandbox = saved.pop("lacked_sandbox", False)
     original = RaceRequest(**{**saved, **lists})
+    choice = TestOptions(
+        sandbox=original.sandbox, no_box=original.no_box, lacked_sandbox=lacked_sandbox
+    )
+    has_own_choice = bool(request.sandbox or request.no_box)
+    if choice.disables_sandbox and (
+        has_own_choice or not keep_sandbox_disabled(context.checkout, choice)
+    ):
+        original = msgspec.structs.replace(original, sandbox=None, no_box=False)
     if request.judge or request.no_reviewer:  # each replaces the other
         original = msgspec.structs.replace(original, judge=None, no_reviewer=False)
     return msgspec.structs.replace(original, **drop_defaults(msgspec.structs.asdict(request)))

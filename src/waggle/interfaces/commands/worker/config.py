@@ -9,6 +9,7 @@ from typing import Annotated
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.agents import command_lines
 from waggle.agents.agent_prices import require_countable
@@ -40,6 +41,7 @@ from waggle.workqueue.settings import allow_list, policy
 from waggle.workqueue.settings.detection import announce_unrun_checks
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.precedence import collect_test_options, resolve_test_config
+from waggle.workqueue.settings.saved_sandbox import lacks_sandbox
 from waggle.workqueue.workers.worker_factory import WorkerArguments, WorkerFactory
 from waggle.workqueue.workers.worker_setup import AwaitedQuestions, WorkerConfig, WorkerOptions
 
@@ -301,7 +303,7 @@ def create_worker_factory(
     """Return the factory for the worker `name`, which tests as `settings` says."""
     arguments = WorkerArguments(
         name=name,
-        settings=settings,
+        settings=replace(settings, lacked_sandbox=lacks_sandbox(context.checkout, settings)),
         directory=os.path.join(context.worktrees_dir, context.space.replica[:12], name),
         cwd=context.cwd,
         jobs=request.jobs,
