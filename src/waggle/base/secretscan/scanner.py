@@ -19,7 +19,7 @@ from itertools import accumulate
 
 from msgspec import Struct
 
-from waggle.base.secretscan import assignments
+from waggle.base.secretscan import assignments, markers
 
 FINDINGS_MAX = 1_000
 """The most findings that one scan reports."""
@@ -173,7 +173,10 @@ def _has_line_starting_with(text: str, prefix: str) -> bool:
 def _scan_lines(
     lines: Sequence[str], locations: Sequence[tuple[str, int]], local_secrets: Mapping[str, str]
 ) -> tuple[SecretFinding, ...]:
+    local_matches = list(_find_local_secret_lines(lines, local_secrets))
     text = "\n".join(lines)
+    if (blanked := markers.blank_placeholders(text)) != text:
+        text, lines = blanked, blanked.split("\n")
     starts = list(accumulate((len(line) + 1 for line in lines), initial=0))
     # Invariant: `starts` has one more item than `lines`, so every line has a next start.
     matches = {(bisect_right(starts, offset) - 1, rule) for offset, rule in _find_tokens(text)}
@@ -187,7 +190,7 @@ def _scan_lines(
         matches.update(
             (index, rule) for _, rule in _find_tokens(assignments.join_wrapped_token(lines, index))
         )
-    matches.update(_find_local_secret_lines(lines, local_secrets))
+    matches.update(local_matches)
     return tuple(
         SecretFinding(place=locations[index][0], line=locations[index][1], rule=name)
         for index, name in sorted(matches)[:FINDINGS_MAX]
@@ -207,6 +210,7 @@ def _is_non_placeholder_value(value: str) -> bool:
     """Return whether a captured value, such as a URL's password, exists and is no placeholder."""
     return not (
         value.casefold() in _PLACEHOLDERS
+        or markers.is_placeholder(value)
         or len(set(value)) == 1
         or value[:1] == "%"
         or value[:1] + value[-1:] in {"{}", "<>"}

@@ -12,6 +12,8 @@ import re
 import string
 import uuid
 
+from waggle.base.secretscan.markers import BASE32_MARKER, HEX_MARKER, WORD_MARKER
+
 _VENDOR_PREFIX = re.compile(
     r"(?:[spr]k_(?:live|test)_|sk-(?:ant-|proj-|or-)?|whsec_|gh[pousr]_|github_pat_|glpat-"
     r"|xox[abpr]-|hf_|re_|SG\.|AKIA|AIza|AC(?=[0-9a-f]{32}$)|0x|base64:|Bearer )(?=.{16})"
@@ -28,8 +30,6 @@ _PATH = re.compile(r"(?:\.{1,2}|~)?(?:/[\w.-]+)+/?", re.ASCII)
 _LAYOUT = re.compile(r"(-----(?:BEGIN|END) [A-Z ]{1,30}-----|\\n|\r|\n)")
 """Line breaks, also escaped ones, and the first and last line of a key in PEM format."""
 _HEX_DIGITS = "0123456789abcdef"
-_MARKER = "Placeholder0"
-"""Tells an agent, and the secret scanner, that the value is not real."""
 
 
 def make_placeholder(name: str, value: str) -> str:
@@ -40,7 +40,7 @@ def make_placeholder(name: str, value: str) -> str:
     if prefix := _VENDOR_PREFIX.match(value):
         return prefix[0] + _make_token(name, value[prefix.end() :])
     if _UUID.fullmatch(value):
-        return str(uuid.UUID(_draw(name, 32, _HEX_DIGITS), version=4))
+        return str(uuid.UUID(_draw(name, 32, _HEX_DIGITS, HEX_MARKER), version=4))
     if token := _WEB_TOKEN.fullmatch(value):
         header = _encode_padded('{"alg":"HS256"}', len(token[1]))
         return f"{header}.{_encode_padded('{}', len(token[2]))}.{_make_token(name, token[3])}"
@@ -71,7 +71,7 @@ def make_host(name: str, host: str) -> str:
 
 def make_word(name: str, length: int) -> str:
     """Return `length` letters and digits, which are also valid in base64 and in a URL."""
-    return (_MARKER + _draw(name, length, string.ascii_letters + string.digits))[:length]
+    return _draw(name, length, string.ascii_letters + string.digits, WORD_MARKER)
 
 
 def _make_token(name: str, value: str) -> str:
@@ -80,14 +80,14 @@ def _make_token(name: str, value: str) -> str:
     if re.fullmatch(r"\+?[0-9]+", value):
         sign = "+" if value.startswith("+") else ""
         return sign + _draw(name, length - len(sign), "123456789")
-    for alphabet in (_HEX_DIGITS, _HEX_DIGITS.upper()):
-        if set(value) <= set(alphabet):
-            return _draw(name, length, alphabet)
+    for spell in (str.lower, str.upper):
+        if set(value) <= set(spell(_HEX_DIGITS)):
+            return spell(_draw(name, length, _HEX_DIGITS, HEX_MARKER))
     body = value.rstrip("=")
     padding = value[len(body) :]
     # Strict decoders require the unused bits of the last character to be zero, as in "A".
     if re.fullmatch(r"[A-Z0-9]+", body):  # base32, as in the secrets of one-time passwords
-        return f"{_draw(name, len(body) - 1, string.ascii_uppercase)}A{padding}"
+        return f"{_draw(name, len(body) - 1, string.ascii_uppercase, BASE32_MARKER)}A{padding}"
     if _BASE64.fullmatch(value) and (padding or not value.islower()):
         return f"{make_word(name, len(body) - 1)}A{padding}"
     word = make_word(name, length)
@@ -100,6 +100,7 @@ def _encode_padded(json_text: str, length: int) -> str:
     return base64.urlsafe_b64encode(padded.encode()).decode().rstrip("=")
 
 
-def _draw(name: str, length: int, alphabet: str) -> str:
+def _draw(name: str, length: int, alphabet: str, marker: str = "") -> str:
+    """Return `length` characters. `marker` tells agents and the scanner that they are made up."""
     digest = hashlib.shake_128(name.encode(errors="replace")).digest(length)
-    return "".join(alphabet[byte % len(alphabet)] for byte in digest)
+    return (marker + "".join(alphabet[byte % len(alphabet)] for byte in digest))[:length]

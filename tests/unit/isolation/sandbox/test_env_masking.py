@@ -7,6 +7,7 @@ import re
 
 import pytest
 
+from waggle.base.secretscan.scanner import scan_text
 from waggle.isolation.sandbox.env_masking import mask_env_text
 
 
@@ -49,14 +50,34 @@ def test_harmless_value_stays(line: str) -> None:
         ("DB", "mongodb://u:p@one.acme.org:1,two.acme.org:2/db", r"mongodb://.+@\w+\.invalid:2/.+"),
         ("DB", "postgres://shop:p@ss/w#d@localhost:5432/shop?application_name=a%20b&password=xyz",
          r"postgres://shop:\w{8}@localhost:5432/shop\?application_name=a%20b&password=(?!xyz)\w{3}"),
-        ("PEM", '"-----BEGIN EC PRIVATE KEY-----\nMIIEvQIB\n-----END EC PRIVATE KEY-----"',
-         r'"-----BEGIN EC PRIVATE KEY-----\n\w{8}\n-----END EC PRIVATE KEY-----"'),
+        ("PEM", '"-----BEGIN EC PRIVATE KEY-----\nMIIEvQIBADANBgkq\n-----END EC PRIVATE KEY-----"',
+         r'"-----BEGIN EC PRIVATE KEY-----\n\w{16}\n-----END EC PRIVATE KEY-----"'),
     ],
 )  # fmt: skip
 def test_other_value_becomes_a_placeholder_of_its_shape(name: str, value: str, shape: str) -> None:
     masked = mask_env_text(f"{name}={value}\n")
     assert masked.masked_names == (name,)
     assert re.fullmatch(f"{name}={shape}\n", masked.text)
+    assert not scan_text(masked.text, location=".env.example")
+
+
+@pytest.mark.parametrize("quote", ["", '"'])
+@pytest.mark.parametrize(
+    "prefix", ["", "sk_live_", "sk-proj-", "ghp_", "AKIA", "AIza", "AC", "hf_", "xoxb-", "glpat-"]
+)
+@pytest.mark.parametrize("characters", ["q7Hx", "9f3a", "9F3A", "Q7HX", "quix", "q7h!"])
+def test_scanner_accepts_placeholders(quote: str, prefix: str, characters: str) -> None:
+    for length in range(1, 50):
+        value = prefix + (characters * 13)[:length]
+        for line in (value, f"postgres://ann:{value}@localhost/db", f"redis://:{value}@acme.org"):
+            text = mask_env_text(f"API_SECRET={quote}{line}{quote}").text
+            assert not scan_text(text, location=".env.example"), text
+
+
+def test_placeholder_does_not_hide_a_secret_beside_it() -> None:
+    masked = mask_env_text("DB=postgres://ann:q7Hx2LmPq7Hx2LmP@localhost/db").text
+    findings = scan_text(f"{masked}\n{masked}?token=ghp_{'q7Hx' * 9}", location="a")
+    assert [finding.line for finding in findings] == [2]
 
 
 def test_comments_and_other_lines_are_emptied() -> None:
