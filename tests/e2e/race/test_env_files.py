@@ -59,21 +59,25 @@ def test_worker_tests_its_baseline_again_after_a_grant(workspace: Workspace) -> 
     assert (workspace.repo_root / "calc.py").read_text() == FIX
 
 
-@pytest.mark.parametrize("has_passed_unmasked", [False, True])
+@pytest.mark.parametrize("earlier_pass", ["none", "unmasked", "before it needed the key"])
 def test_failure_that_a_mask_may_cause_is_not_excused(
-    workspace: Workspace, *, has_passed_unmasked: bool
+    workspace: Workspace, earlier_pass: str
 ) -> None:
-    tests = "def test_a(): pass\ndef test_b(): pass\n"
-    tests += "def test_key():\n    import calc\n    assert 'larkspur' in open('.env').read()\n"
-    workspace.commit({".gitignore": ".env\n", "test_key.py": tests})
+    tests = "import calc\ndef test_a(): pass\ndef test_b(): pass\ndef test_key(): "
+    needs_key = f"{tests}assert 'larkspur' in open('.env').read()\n"
+    workspace.commit({".gitignore": ".env\n", "test_key.py": needs_key})
+    workspace.write({".env": ENV})
     workspace.json("init")
     test = f"{sys.executable} -m pytest -q test_key.py"
     options = ("--agent", workspace.write_fixer("plain"), "--test", test)
-    if has_passed_unmasked:
-        workspace.write({".env": "LICENSE=larkspur\n"})
+    if earlier_pass == "unmasked":
+        workspace.write({".env": "NAME=larkspur\n"})
+    elif earlier_pass != "none":
+        workspace.commit({"test_key.py": f"{tests}pass\n"})
+    if earlier_pass != "none":
         assert workspace.waggle("work", *options).status == 0
-        workspace.commit({"other.py": ""})
-    workspace.write({".env": ENV})
+        workspace.commit({"test_key.py": f"{needs_key}\n"})
+        workspace.write({".env": ENV})
     workspace.json("task", "add", "fix add")
     outcome = workspace.waggle("work", *options, "--land")
     assert (workspace.repo_root / "calc.py").read_text() != FIX, outcome

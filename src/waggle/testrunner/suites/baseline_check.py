@@ -107,7 +107,9 @@ async def check_baseline(
                 override,
                 is_race=not excuses_failures,
             )
-        has_sign[test_run.command] = isinstance(blocker, machine_failures.FailedConnections)
+        is_masked = machine_failures.shows_placeholder(environments.base_env, test_run)
+        is_cut_off = isinstance(blocker, machine_failures.FailedConnections)
+        has_sign[test_run.command] = is_masked or is_cut_off
         if blocker:
             warnings.append(_describe_blocker(blocker, is_race=not excuses_failures))
         warnings.append(machine_failures.describe_skipped_tests(test_run))

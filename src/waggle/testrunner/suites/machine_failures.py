@@ -13,6 +13,7 @@ import re
 import tempfile
 from collections.abc import Collection
 
+from waggle.base.secretscan.markers import has_placeholder
 from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.isolation.sandbox import ports, withheld
@@ -82,6 +83,13 @@ async def find_machine_failure(
         next_step=environment_errors.format_port_hint(),
         is_fatal=ran_alone,
     )
+
+
+def shows_placeholder(env: TestEnvironment, test_run: TestRun) -> bool:
+    """Return whether the failed `test_run` printed a value that the sandbox has made up."""
+    if test_run.exited_with_zero or not env.sandbox.list_withheld_secrets():
+        return False
+    return has_placeholder(read_last_lines(test_run.log, OUTPUT_LINES_MAX))
 
 
 def describe_skipped_tests(test_run: TestRun) -> str:
