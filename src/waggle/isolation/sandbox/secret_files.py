@@ -29,13 +29,18 @@ _ENV_NAME = re.compile(
     re.IGNORECASE,
 )
 """`go.env` is part of Go itself."""
-_CODE_NAME = re.compile(r"[^.].*\.(?:[cm]?[jt]sx?|map|pyc?|rb|go|rs|java|class|html|md)")
+_HARMLESS_SUFFIXES = frozenset({
+    "js", "cjs", "mjs", "jsx", "ts", "cts", "mts", "tsx", "map", "py", "pyi", "rb", "go", "rs",
+    "java", "c", "cc", "cpp", "h", "hpp", "cmake", "html", "css", "md",
+    "pyc", "class", "jar", "o", "d", "a", "so", "dll", "dylib", "rlib", "rmeta", "wasm",
+    "png", "jpg", "jpeg", "gif", "webp", "svg", "ico", "woff", "woff2", "ttf", "gz", "br", "zip",
+})  # fmt: skip
+"""Code, what compilers make of it, media and archives: most of what a build directory holds."""
 _KEY_NAME = re.compile(
     r".*\.(?:key|p8|p12|pfx|ppk|jks|keystore|kdbx|keytab)|id_(?:rsa|dsa|ecdsa|ed25519)(?!.*\.pub$).*"
     r"|\.(?:netrc|pgpass|git-credentials)|(?:credentials|client_secret.*)\.json",
     re.IGNORECASE,
 )
-_SEARCHED_SUFFIXES = frozenset({"", ".asc", ".bak", ".crt", ".json", ".old", ".pem", ".txt"})
 _PRIVATE_KEY = re.compile(
     rb"-----BEGIN [A-Z ]*PRIVATE KEY(?: BLOCK)?-----(?:\r|\n|\\n)|AGE-SECRET-KEY-1"
 )
@@ -60,9 +65,14 @@ def classify_name(path: str) -> SecretKind | None:
     *directories, name = path.split("/")
     if _KEY_NAME.fullmatch(name):
         return "key"
-    if ".envs" in directories or (_ENV_NAME.fullmatch(name) and not _CODE_NAME.fullmatch(name)):
+    if ".envs" in directories or (_ENV_NAME.fullmatch(name) and not _is_harmless(name)):
         return "env"
     return None
+
+
+def _is_harmless(name: str) -> bool:
+    stem, _, suffix = name.rpartition(".")
+    return suffix in _HARMLESS_SUFFIXES and bool(stem) and not name.startswith(".")
 
 
 def holds_key(name: str, start: bytes) -> bool:
@@ -113,23 +123,26 @@ def _walk(
     if ".git" in names:
         checkout = directory
     may_search = len(entries) <= SEARCHED_DIR_ENTRIES_MAX
+    holds_only_settings = ".envs" in directory.split("/")
     for entry in entries:
         path = f"{directory}/{entry.name}"
         if entry.is_dir(follow_symlinks=False):
             yield from _walk(root, path, checkout)
+        elif _is_harmless(entry.name) and not holds_only_settings:
+            continue  # every run searches, so the common case must be cheap
         elif file := _inspect(root, path, may_search=may_search):
             yield file, checkout
 
 
 def _inspect(root: str, path: str, *, may_search: bool) -> SecretFile | None:
     full_path, kind = f"{root}/{path}", classify_name(path)
-    suffix = os.path.splitext(path)[1]
-    is_searched = suffix == ".pem" or (may_search and suffix in _SEARCHED_SUFFIXES)
+    name = os.path.basename(path)
+    is_searched = name.endswith(".pem") or (may_search and not _is_harmless(name))
     if not (kind or is_searched) or not os.path.isfile(full_path):
         return None
     if kind is None:
         try:
-            with open(full_path, "rb") as file:
+            with open(full_path, "rb", buffering=0) as file:
                 start = file.read(KEY_BYTES_MAX)
         except UNAVAILABLE:  # a run cannot read it either
             return None

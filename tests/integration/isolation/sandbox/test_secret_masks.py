@@ -15,7 +15,7 @@ SECRET = "quince4420larkspur"  # noqa: S105
 ENV = f"PORT=3000\nAPI_KEY={SECRET}\nOTHER_KEY=granted\n"
 KEY = f"-----BEGIN PRIVATE KEY-----\n{SECRET}\n"
 ENV_FILES = (".env", "api/.env.local", "local/prod.env", ".envrc", ".dev.vars", "local/values")
-KEY_FILES = ("tls.pem", "local/deep/deploy")
+KEY_FILES = ("tls.pem", "local/deep/deploy", "local/deploy.priv")
 SANDBOXES = pytest.mark.parametrize(
     "subject", ["bubblewrap", "seatbelt", "container"], indirect=True
 )
