@@ -59,10 +59,8 @@ def test_worker_tests_its_baseline_again_after_a_grant(workspace: Workspace) -> 
     assert (workspace.repo_root / "calc.py").read_text() == FIX
 
 
-@pytest.mark.parametrize("earlier_pass", ["none", "unmasked", "before it needed the key"])
-def test_failure_that_a_mask_may_cause_is_not_excused(
-    workspace: Workspace, earlier_pass: str
-) -> None:
+@pytest.mark.parametrize("history", ["none", "unmasked", "before it needed the key"])
+def test_failure_that_a_mask_may_cause_is_not_excused(workspace: Workspace, history: str) -> None:
     tests = "import calc\ndef test_a(): pass\ndef test_b(): pass\ndef test_key(): "
     needs_key = f"{tests}assert 'larkspur' in open('.env').read()\n"
     workspace.commit({".gitignore": ".env\n", "test_key.py": needs_key})
@@ -70,11 +68,11 @@ def test_failure_that_a_mask_may_cause_is_not_excused(
     workspace.json("init")
     test = f"{sys.executable} -m pytest -q test_key.py"
     options = ("--agent", workspace.write_fixer("plain"), "--test", test)
-    if earlier_pass == "unmasked":
+    if history == "unmasked":
         workspace.write({".env": "NAME=larkspur\n"})
-    elif earlier_pass != "none":
+    elif history != "none":
         workspace.commit({"test_key.py": f"{tests}pass\n"})
-    if earlier_pass != "none":
+    if history != "none":
         assert workspace.waggle("work", *options).status == 0
         workspace.commit({"test_key.py": f"{needs_key}\n"})
         workspace.write({".env": ENV})
