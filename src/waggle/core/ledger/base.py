@@ -89,6 +89,19 @@ def make_moved_error(old: str, new: str) -> WaggleError:
     )
 
 
+def make_other_location_error(address: str, location: str, expected: str) -> WaggleError:
+    """Return the error for a remote that no longer points to the `expected` location."""
+    return WaggleError(
+        "environment",
+        f"waggle did not use the ledger at {address}, because that now points to a different "
+        f"location, {location}, which may be only a mirror. This device expects the ledger at "
+        f"{expected}",
+        "If it is the same location under another name, or all devices have moved there, run "
+        f"`waggle ledger init {shlex.quote(address)}`, first on the device that used the ledger "
+        "last. Otherwise point it at the expected location again.",
+    )
+
+
 def make_closed_address_reuse_error(address: str) -> WaggleError:
     """Return the error for reusing a closed ledger's address, which could revive old values."""
     return make_refusal(

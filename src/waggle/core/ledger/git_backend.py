@@ -48,6 +48,7 @@ from waggle.core.ledger.base import (
     make_missing_error,
     make_moved_error,
     make_no_response_error,
+    make_other_location_error,
     make_unnamed_error,
 )
 from waggle.core.ledger.git_layout import (
@@ -370,6 +371,10 @@ class GitLedger(Ledger):
 
         Raises an error with `code` if the remote does not respond.
         """
+        # Another location may have no ledger at all, and must not get one by a repair.
+        known_tip = self.get_verified_tip()
+        created_at = self._read_metadata(known_tip).at if known_tip else self.location
+        self._raise_if_address_changed(created_at)
         # Without the glob, a missing ref is an error.
         refspec = f"+{self._ref}*:{self._fetched_ref}*"
         for tries_left in reversed(range(transport.HOST_LAG_POLLS)):
@@ -410,21 +415,17 @@ class GitLedger(Ledger):
         return tip
 
     def _confirm_address(self, metadata: LedgerMetadata) -> None:
-        """Raise unless the remote points to the accepted location, or else to the original one."""
-        expected_location = self._accepted_location or metadata.at
-        if self.location != expected_location:
-            raise WaggleError(
-                "environment",
-                f"waggle did not use the ledger at {self.address}, because that now points to a "
-                f"different location, {self.location}, which may be only a mirror. This device "
-                f"expects the ledger at {expected_location}",
-                "If it is the same location under another name, or all devices have moved there, "
-                f"run `waggle ledger init {shlex.quote(self.address)}`, first on the device that "
-                "used the ledger last. Otherwise point it at the expected location again.",
-            )
+        """Accept a verified ledger's address, unless the remote points to another location."""
+        self._raise_if_address_changed(metadata.at)
         on_found, self._on_found = self._on_found, None
         if on_found is not None:
             on_found(self)
+
+    def _raise_if_address_changed(self, created_at: str) -> None:
+        """Raise unless the remote points to the accepted location, or else to the original one."""
+        expected_location = self._accepted_location or created_at
+        if self.location != expected_location:
+            raise make_other_location_error(self.address, self.location, expected_location)
 
     def _is_replica_trusted(self, replica: str) -> bool:
         policy = self._space.view.policy

@@ -141,6 +141,21 @@ def test_losing_the_remote_gives_no_other_ledger(
     expect_refusal(system, device)
 
 
+@pytest.mark.parametrize("is_stored", [True, False])
+def test_no_repair_writes_to_a_location_that_nobody_has_named(
+    devices: Devices, private: str, *, is_stored: bool
+) -> None:
+    device = devices.add()
+    if not is_stored:
+        forget_address(device)
+    git(device.directory, "remote", "set-url", "origin", private)
+    for repair in (factory.init_ledger, factory.restore_ledger):
+        with pytest.raises(WaggleError) as raised:
+            repair(device.space)
+        assert "`waggle ledger init origin`" in raised.value.next_step
+    assert list_refs(private) == []
+
+
 def test_renamed_remote_is_named_in_the_refusal(devices: Devices, system: ExternalSystem) -> None:
     device = devices.add()
     git(device.directory, "remote", "rename", "origin", "team")
