@@ -239,7 +239,7 @@ def test_an_untrusted_device_cannot_order_or_release_an_effect(team):
     check = team.add_task("check")
     add_effect(team, check)
     team.json("sync")
-    team.json("init", cwd=team.colleague)
+    team.choose_origin(team.colleague)
     team.json("sync", cwd=team.colleague)
     team.json("task", "done", check, "--supersedes", "all", cwd=team.colleague)
     add_effect(team, cwd=team.colleague)
