@@ -17,6 +17,10 @@ LOCAL_ADDRESS = "this repository"
 DEVICE_ADDRESS_PREFIX = "the repository of device "
 """How a closed ledger names a successor that only one device can reach."""
 PURPOSE = "The ledger is the shared record of locks and of the effects that have run."
+WHAT_IS_STORED = (
+    "Anyone who can read that repository can read the ledger, which keeps each effect's key, what "
+    "its command printed or its function returned, and its error messages."
+)
 
 ConflictResolver = Callable[[str, bytes, bytes], bytes]
 """Returns the value to keep for a key on which two copies of a ledger differ."""
@@ -98,7 +102,8 @@ def make_other_location_error(address: str, location: str, expected: str) -> Wag
         f"{expected}",
         "If it is the same location under another name, or all devices have moved there, run "
         f"`waggle ledger init {shlex.quote(address)}`, first on the device that used the ledger "
-        "last. Otherwise point it at the expected location again.",
+        "last. That command refuses if records would be left behind, and says how to move them. "
+        "Otherwise point it at the expected location again.",
     )
 
 
@@ -131,10 +136,10 @@ def make_unnamed_error(space: str, address: str, url: str) -> WaggleError:
         "not_initialised",
         f"there is no ledger at {place}, and nobody has named another place for it",
         "nothing was done",
-        f"{PURPOSE} To create it there for all devices, run "
-        f"`{format_ledger_command(space, 'init')}`. If your other devices already keep a ledger "
-        f"elsewhere, give that command its URL. {describe_lone_ledger(space)} If the ledger was "
-        "deleted, do not create a new one, but restore it on a device that used it.",
+        f"{PURPOSE} {describe_lone_ledger(space)} To create it at {address} for all devices, run "
+        f"`{format_ledger_command(space, 'init')}`, or give that command the URL of a private "
+        f"repository or of the ledger that your other devices use. {WHAT_IS_STORED} If the ledger "
+        "was deleted, do not create a new one, but restore it on a device that used it.",
     )
 
 

@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 
 from waggle.base import errors
 from waggle.base.errors import WaggleError
 from waggle.base.git.remote import Remote, compute_project_id
-from waggle.base.utils.text import format_count, shorten_id
+from waggle.base.utils.text import shorten_id
 from waggle.core.ledger import effects, placement
 from waggle.core.ledger.base import (
     DEVICE_ADDRESS_PREFIX,
     LOCAL_ADDRESS,
     Ledger,
+    WriteConflictError,
     describe_lone_ledger,
     format_ledger_command,
     make_refusal,
@@ -67,9 +70,11 @@ def _locate_ledger(space: LocalSpace, *, may_search: bool = True) -> Ledger:
     except errors.InvalidError as error:  # the remote was removed or renamed
         location = settings.get("accepted", settings["at"])
         raise placement.make_lost_remote_error(space, location) from error
-    if "accepted" not in settings and isinstance(ledger, GitLedger) and is_shared(ledger):
-        # Versions up to 0.23.2 accepted any location of a saved address. This one is the last.
-        _save_address(space, ledger)
+    if isinstance(ledger, GitLedger) and is_shared(ledger) and "url" not in settings:
+        # Earlier versions stored no URL, and those up to 0.23.2 accepted any location.
+        is_in_place = ledger.location == ledger.get_expected_location()
+        if is_in_place and ("accepted" not in settings or ledger.find_url()):
+            _save_address(space, ledger)
     return ledger
 
 
@@ -126,37 +131,25 @@ def _add_project_to_address(space: LocalSpace, address: str) -> str:
 def init_ledger(space: LocalSpace, address: str = "") -> Ledger:
     """Create the ledger if it does not exist, and store its address."""
     ledger = open_ledger(space, address)
-    if address and is_shared(ledger) and _has_local_effects(space):
-        raise make_refusal(
-            "environment",
-            f"a ledger at {address} would lack the effects that this clone's ledger records, so "
-            "they could run again",
-            "nothing was changed",
-            f"To take them along, run `{format_ledger_command(space.name, 'move', address)}`.",
-        )
+    warning = _check_previous_ledger(space, ledger, address) if address else ""
+    if warning and space.on_notice:
+        space.on_notice(warning)
     try:
         ledger.initialize({})
     except WaggleError as error:
         if error.code != "damaged" or not address:
             raise
         # The next step is `ledger restore`, which acts on the saved address.
-        _switch_to_ledger(space, ledger)
+        _save_address(space, ledger)
         message = f"the ledger's address was saved, but {error.message}"
         raise WaggleError(error.code, message, error.next_step) from error
     if address:
-        _switch_to_ledger(space, ledger)
+        _save_address(space, ledger)
     elif isinstance(ledger, GitLedger) and is_shared(ledger):
         # A ledger in this clone stays unnamed, so that adding a remote raises the question.
         _save_found_address(space, ledger)
     _warn_of_unfetched_logs(space, ledger)
     return ledger
-
-
-def _has_local_effects(space: LocalSpace) -> bool:
-    """Return whether the ledger in use so far is in this clone, and has effects."""
-    if _load_ledger_settings(space).get("at", LOCAL_ADDRESS) != LOCAL_ADDRESS:
-        return False
-    return bool(placement.open_local_ledger(space).get_cached_values(effects.PREFIX))
 
 
 def _warn_of_unfetched_logs(space: LocalSpace, ledger: Ledger) -> None:
@@ -172,39 +165,49 @@ def _warn_of_unfetched_logs(space: LocalSpace, ledger: Ledger) -> None:
         )
 
 
-def _switch_to_ledger(space: LocalSpace, ledger: Ledger) -> None:
-    """Save the address of `ledger`, and warn of effects that only the previous one has."""
-    warning = _describe_effects_left_behind(space, ledger)
-    _save_address(space, ledger)
-    if warning and space.on_notice:
-        space.on_notice(warning)
+def _check_previous_ledger(space: LocalSpace, new_ledger: Ledger, address: str) -> str:
+    """Raise if `new_ledger` lacks records of the one in use so far.
 
-
-def _describe_effects_left_behind(space: LocalSpace, new_ledger: Ledger) -> str:
-    """Return a warning if `new_ledger` may lack effects of the one in use so far, or ""."""
+    Return a warning if that one cannot be read, as when its host is gone, and otherwise "".
+    """
     try:
         old_ledger = _open_current_ledger(space)
-        if old_ledger.address == new_ledger.address:
+        if _get_place(old_ledger) == _get_place(new_ledger):
             return ""
-        old_effects = _fetch_effects(old_ledger)
-        if not old_effects:
-            return ""
-        count = len(old_effects.keys() - _fetch_effects(new_ledger).keys())
+        old_effects = old_ledger.fetch_values(effects.PREFIX)
     except errors.NotInitialisedError:  # there was no previous ledger
         return ""
     except WaggleError as error:
         return (
             "waggle could not check whether the previous ledger has effects that this one lacks, "
-            f"and that could therefore run again. The error was: {error.message}"
+            f"and that could therefore run again. The error was: {error.problem}"
         )
-    if not count:
-        return ""
-    return (
-        f"{format_count(count, 'effect')} can now run again, because this ledger lacks what the "
-        f"previous ledger at {old_ledger.address} has recorded. To prevent that, run `waggle "
-        f"ledger init {shlex.quote(old_ledger.address)}` and then `waggle ledger move "
-        f"{shlex.quote(new_ledger.address)}`."
+    with suppress(errors.DamagedError):  # it lacks even what this device has seen
+        new_effects = _fetch_effects(new_ledger)
+        if not any(_is_ahead(value, new_effects.get(key)) for key, value in old_effects.items()):
+            return ""
+    raise make_refusal(
+        "environment",
+        f"the ledger at {_get_place(old_ledger)} has records that {address} lacks, so effects "
+        "could run again",
+        "nothing was changed",
+        f"To take them along, run `{format_ledger_command(space.name, 'move', address)}`. That "
+        "closes the old ledger, and tells the other devices of the move.",
     )
+
+
+def _get_place(ledger: Ledger) -> str:
+    """Return what identifies `ledger` under any name."""
+    return ledger.location if isinstance(ledger, GitLedger) else ledger.address
+
+
+def _is_ahead(value: bytes, other_value: bytes | None) -> bool:
+    """Return whether the record `value` of an effect shows more than `other_value` does."""
+    effect = effects.decode_effect(value)
+    other = effects.decode_optional_effect(other_value)
+    if other is None:
+        return True
+    return other.state != "done" and (effect.state == "done" or effect.attempt > other.attempt)
 
 
 def _fetch_effects(ledger: Ledger) -> Mapping[str, bytes]:
@@ -218,13 +221,22 @@ def _fetch_effects(ledger: Ledger) -> Mapping[str, bytes]:
 
 
 def _open_current_ledger(space: LocalSpace) -> Ledger:
-    """Return the space's ledger, even if it is still in this repository despite a remote."""
+    """Return the ledger in use so far, even if remotes have been added, removed or repointed."""
+    settings = _load_ledger_settings(space)
     local = placement.open_local_ledger(space)
-    if "at" not in _load_ledger_settings(space) and local.exists_locally():
+    if "at" not in settings and local.exists_locally():
         return local
-    ledger = _locate_ledger(space)
+    url = settings.get("url", "")
+    try:
+        ledger = _locate_ledger(space)
+    except errors.EnvironmentError:
+        if "accepted" not in settings:
+            raise
+        return placement.open_former_place(space, settings["accepted"], url)
     if _would_leave_local_ledger(space, ledger):  # the address is that of another space's ledger
         return local
+    if isinstance(ledger, GitLedger) and ledger.location != ledger.get_expected_location():
+        return placement.open_former_place(space, ledger.get_expected_location(), url)
     return ledger
 
 
@@ -236,17 +248,18 @@ def move_ledger(space: LocalSpace, new_address: str) -> int:
     """
     old_ledger = _open_current_ledger(space)
     new_ledger = open_ledger(space, new_address)
-    if old_ledger.address == new_ledger.address:
+    if _get_place(old_ledger) == _get_place(new_ledger):
         raise WaggleError(
             "usage",
             f"nothing was moved, because the ledger is already at {new_address}",
             "Run `waggle effects` to see its contents.",
         )
     new_ledger.check_move_target()
-    successor = new_ledger.address
-    if not is_shared(new_ledger):  # every device would take "this repository" for its own
-        successor = DEVICE_ADDRESS_PREFIX + shorten_id(space.replica)
-    values = old_ledger.close_and_redirect(successor)
+    if _is_same_history(old_ledger, new_ledger):
+        # A host may redirect a repository's former URL, so closing one could close both.
+        _save_address(space, new_ledger)
+        return len(new_ledger.fetch_values(""))
+    values = old_ledger.close_and_redirect(_name_successor(space, old_ledger, new_ledger))
     try:
         new_ledger.initialize(values)
     except WaggleError as error:
@@ -260,8 +273,63 @@ def move_ledger(space: LocalSpace, new_address: str) -> int:
                 f"The ledger at {new_ledger.address} failed verification, so waggle restored it "
                 "during the move. To see whether an effect is now in doubt, run `waggle effects`."
             )
+    _update_outdated_effects(new_ledger, values)
     _save_address(space, new_ledger)
+    if isinstance(old_ledger, GitLedger) and not is_shared(new_ledger) and space.on_notice:
+        space.on_notice(_describe_leftover(old_ledger))
     return len(values)
+
+
+def _is_same_history(old_ledger: Ledger, new_ledger: Ledger) -> bool:
+    """Return whether both are open git ledgers at the same commit."""
+    if not (isinstance(old_ledger, GitLedger) and isinstance(new_ledger, GitLedger)):
+        return False
+    try:
+        for ledger in (old_ledger, new_ledger):
+            ledger.fetch_value("")
+    except WaggleError:  # the move deals with a ledger that is closed, missing or damaged
+        return False
+    tip = old_ledger.get_verified_tip()
+    return tip is not None and tip == new_ledger.get_verified_tip()
+
+
+def _name_successor(space: LocalSpace, old_ledger: Ledger, new_ledger: Ledger) -> str:
+    """Return the address of `new_ledger` for the devices that still use `old_ledger`."""
+    if not is_shared(new_ledger):  # every device would take "this repository" for its own
+        return DEVICE_ADDRESS_PREFIX + shorten_id(space.replica)
+    if isinstance(old_ledger, GitLedger) and isinstance(new_ledger, GitLedger):
+        stored_name = _load_ledger_settings(space).get("at", "origin")
+        if new_ledger.address == stored_name and is_shared(old_ledger):
+            return (
+                _get_usable_url(space, new_ledger) or stored_name
+            )  # to them, that is the old place
+    return new_ledger.address
+
+
+def _get_usable_url(space: LocalSpace, ledger: GitLedger) -> str:
+    """Return the URL without credentials of the remote that `ledger` is named after, or ""."""
+    url = space.objects.git.find_remote_url(ledger.address) or ""
+    if url and os.path.isabs(ledger.location):
+        return ledger.location
+    return re.sub(r"^(https?://)[^/]*@", r"\1", url)  # ssh needs its user name, which is no secret
+
+
+def _update_outdated_effects(ledger: Ledger, values: Mapping[str, bytes]) -> None:
+    """Write the effects among `values` of which `ledger`, once an older copy, knows less."""
+    for key, current in ledger.fetch_values(effects.PREFIX).items():
+        if key in values and _is_ahead(values[key], current):
+            with suppress(WriteConflictError):  # a device has gone on with it in the meantime
+                ledger.put(key, values[key], current)
+
+
+def _describe_leftover(old_ledger: GitLedger) -> str:
+    command = shlex.join(("git", "push", old_ledger.address, "--delete", old_ledger.ref))
+    return (
+        f"The closed ledger at {old_ledger.address} still has the keys and the output of the "
+        "earlier effects, and it keeps other clones from running effects. If no other clone will "
+        f"run any, you can delete it with `{command}`. The host or other clones may keep copies, "
+        "so replace any secret that an effect has printed."
+    )
 
 
 def restore_ledger(space: LocalSpace) -> int:
@@ -291,8 +359,11 @@ def _save_found_address(space: LocalSpace, ledger: GitLedger) -> None:
 def _save_address(space: LocalSpace, ledger: Ledger) -> None:
     settings = {**_load_ledger_settings(space), "at": ledger.address}
     settings.pop("accepted", None)
+    settings.pop("url", None)
     if isinstance(ledger, GitLedger):  # a remote's name can later point to another repository
         settings["accepted"] = ledger.location
+        if url := _get_usable_url(space, ledger):
+            settings["url"] = url
     config.update_config(space.store_dir, ledger=settings)
 
 

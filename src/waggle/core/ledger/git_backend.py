@@ -121,7 +121,7 @@ class GitLedger(Ledger):
         if name:
             ref_prefix += f"-{name}"
             ref_parts.append(name)
-        self._ref = f"{ref_prefix}/{space.name}"
+        self.ref = f"{ref_prefix}/{space.name}"
         self._verified_ref = format_private_ref("ledger", *ref_parts)
         self._fetched_ref = format_private_ref("ledger", *ref_parts, "there")
         common_dir = space.repository.common_dir
@@ -169,7 +169,7 @@ class GitLedger(Ledger):
         """
         objects = self._space.objects
         tip = objects.refs.get(self._verified_ref)
-        if tip is None or self._read_metadata(tip).closed:
+        if tip is None or read_metadata(self._space, tip).closed:
             return None
         return tip
 
@@ -182,18 +182,23 @@ class GitLedger(Ledger):
         with self._lock_locally():
             tip = self._fetch_tip()
         try:
-            return None if tip is None else self._read_metadata(tip)
+            return None if tip is None else read_metadata(self._space, tip)
         except (ValueError, MissingObjectError) as error:
             self._raise_damaged(f"contains a commit that is not a ledger write ({error})")
 
+    def get_expected_location(self) -> str:
+        """Return the accepted location, or else where this device's copy was created."""
+        tip = self.get_verified_tip()
+        created_at = read_metadata(self._space, tip).at if tip else self.location
+        return self._accepted_location or created_at
+
     def find_url(self) -> str:
         """Return the URL without credentials if the address is a remote's name, or else ""."""
-        url = self._space.objects.git.find_remote_url(self.address) or ""
-        return redact_credentials(url)
+        return redact_credentials(self._space.objects.git.find_remote_url(self.address) or "")
 
     def exists_locally(self) -> bool:
         """Return whether the ledger's ref exists in this repository."""
-        return self._space.objects.refs.get(self._ref) is not None
+        return self._space.objects.refs.get(self.ref) is not None
 
     def _read_value(self, tip: str | None, key: str) -> bytes | None:
         if tip is None:
@@ -235,9 +240,6 @@ class GitLedger(Ledger):
         tree = commit[5:45].decode()  # a commit starts with "tree " and the tree's id
         return parse_tree(objects.read_bytes(tree))
 
-    def _read_metadata(self, tip: str) -> LedgerMetadata:
-        return read_metadata(self._space, tip)
-
     # --- writing ----------------------------------------------------------------------------------
 
     def put(self, key: str, value: bytes, expected: bytes | None) -> None:
@@ -247,7 +249,7 @@ class GitLedger(Ledger):
             if tip is None:
                 tip = self._fetch_verified_tip()
             else:  # the remote's address may have changed since
-                self._confirm_address(self._read_metadata(tip))
+                self._confirm_address(read_metadata(self._space, tip))
             deadline_ms = self._compute_deadline_ms()
             backoff_s = 0.0
             while True:
@@ -308,14 +310,14 @@ class GitLedger(Ledger):
             destination = "waggle-ledger"  # only a named remote has tracking refs
             settings = ["-c", f"remote.{destination}.url={self._remote.location}"]
         if "=" not in destination:  # a `-c` key cannot contain "="
-            settings += ["-c", f"remote.{destination}.fetch=+{self._ref}:{self._verified_ref}"]
+            settings += ["-c", f"remote.{destination}.fetch=+{self.ref}:{self._verified_ref}"]
         return self._run_git(
             *settings,
             *transport.PUSH_ARGS,
-            f"--force-with-lease={self._ref}:{tip or ''}",
+            f"--force-with-lease={self.ref}:{tip or ''}",
             "--",
             destination,
-            f"{commit}:{self._ref}",
+            f"{commit}:{self.ref}",
         )
 
     def _create_commit(
@@ -330,7 +332,7 @@ class GitLedger(Ledger):
         if closed or not parents:
             created_at = self.location
             if parents:
-                created_at = self._read_metadata(parents[0]).at
+                created_at = read_metadata(self._space, parents[0]).at
             metadata = msgspec.json.encode(LedgerMetadata(at=created_at, closed=closed))
             root[METADATA_FILE] = (BLOB_MODE, objects.write_blob(metadata))
         for key, value in values.items():
@@ -372,11 +374,9 @@ class GitLedger(Ledger):
         Raises an error with `code` if the remote does not respond.
         """
         # Another location may have no ledger at all, and must not get one by a repair.
-        known_tip = self.get_verified_tip()
-        created_at = self._read_metadata(known_tip).at if known_tip else self.location
-        self._raise_if_address_changed(created_at)
+        self._raise_if_address_changed(self.get_expected_location())
         # Without the glob, a missing ref is an error.
-        refspec = f"+{self._ref}*:{self._fetched_ref}*"
+        refspec = f"+{self.ref}*:{self._fetched_ref}*"
         for tries_left in reversed(range(transport.HOST_LAG_POLLS)):
             fetch_result = self._run_git(
                 *transport.FETCH_ARGS, "--prune", "--", self._remote.location, refspec
@@ -404,7 +404,7 @@ class GitLedger(Ledger):
             self._raise_damaged("was rolled back or rewritten")
         try:
             signer = get_commit_signer(objects.read_bytes(tip, SEGMENT_OBJECT_BYTES_MAX))
-            metadata = self._read_metadata(tip)
+            metadata = read_metadata(self._space, tip)
         except (ValueError, MissingObjectError) as error:
             self._raise_damaged(f"contains a commit that is not a ledger write ({error})")
         if not self._is_replica_trusted(signer):
@@ -480,7 +480,7 @@ class GitLedger(Ledger):
     def check_move_target(self) -> None:
         with self._lock_locally():
             remote_tip = self._fetch_tip()
-        if remote_tip is not None and self._read_metadata(remote_tip).closed:
+        if remote_tip is not None and read_metadata(self._space, remote_tip).closed:
             raise make_closed_address_reuse_error(self.address)
 
     def initialize(self, values: Mapping[str, bytes]) -> None:
@@ -510,7 +510,7 @@ class GitLedger(Ledger):
         with self._lock_locally():
             deadline_ms = self._compute_deadline_ms()
             tip = self._fetch_tip()
-            while tip is None or self._read_metadata(tip).closed != address:
+            while tip is None or read_metadata(self._space, tip).closed != address:
                 tip = self._verify_tip(tip)
                 closing_commit = self._create_commit([tip], {}, closed=address)
                 tip = self._push_until_settled(closing_commit, tip, deadline_ms) or closing_commit
@@ -525,8 +525,8 @@ class GitLedger(Ledger):
         with self._lock_locally():
             verified_tip = self.get_verified_tip()
             remote_tip = self._fetch_tip()
-            if remote_tip is not None and self._read_metadata(remote_tip).closed:
-                raise make_moved_error(self.address, self._read_metadata(remote_tip).closed)
+            if remote_tip is not None and read_metadata(self._space, remote_tip).closed:
+                raise make_moved_error(self.address, read_metadata(self._space, remote_tip).closed)
             parents = _list_parents(verified_tip, remote_tip)
             if not parents:
                 raise WaggleError(
@@ -586,7 +586,7 @@ class GitLedger(Ledger):
         if failure.kind != "denied" or failure.refusal is None:
             return failure.next_step
         return (
-            f"Ask the host's administrator to allow this, or to exempt {self._ref} from the rule. "
+            f"Ask the host's administrator to allow this, or to exempt {self.ref} from the rule. "
             "A new ledger can also be kept in another repository: `waggle ledger init URL`."
             f"{see_link}"
         )

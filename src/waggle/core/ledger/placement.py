@@ -22,6 +22,7 @@ from waggle.base.git.remote import (
 from waggle.core.ledger.base import (
     LOCAL_ADDRESS,
     PURPOSE,
+    WHAT_IS_STORED,
     describe_lone_ledger,
     format_ledger_command,
     make_refusal,
@@ -74,6 +75,21 @@ def resolve_address(space: LocalSpace, address: str) -> Remote:
     """Return the remote to which git pushes for `address`, which is a name, a URL or a path."""
     remotes = find_remotes(space.objects.git, [address], space.config.prefix, os.getcwd())
     return next(remote for remote in remotes if remote.can_push)
+
+
+def open_former_place(space: LocalSpace, location: str, url: str) -> GitLedger:
+    """Return the ledger at `location`, to which its remote pointed with `url`, if that is known."""
+    if os.path.isabs(location):
+        url = location
+    if not url:
+        raise WaggleError(
+            "environment",
+            f"waggle has no URL for {location}, where the ledger was",
+            "Point the remote there again, and give the new URL to `waggle ledger move`.",
+        )
+    root = space.repository.work_tree or space.repository.common_dir
+    (remote,) = find_remotes(space.objects.git, [url], space.config.prefix, root, must_exist=False)
+    return open_remote_ledger(space, remote, None)
 
 
 def find_ledger(
@@ -175,9 +191,9 @@ def _make_no_place_error(
         "nobody has named a place for the ledger, and this clone has no remote named origin on "
         "which to look for one",
         "nothing was done",
-        f"{PURPOSE} Name the same repository on every device, for example with "
-        f"`{format_ledger_command(space.name, 'init', example)}`. "
-        f"{describe_lone_ledger(space.name)}",
+        f"{PURPOSE} {describe_lone_ledger(space.name)} Otherwise name the same repository on every "
+        f"device, for example with `{format_ledger_command(space.name, 'init', example)}`. "
+        f"{WHAT_IS_STORED}",
     )
 
 
@@ -207,6 +223,6 @@ def make_left_behind_error(space: LocalSpace, address: str) -> WaggleError:
         "the ledger, which records locks and the effects that have run, is only in this clone, so "
         f"the other devices that use {address} cannot see it",
         "nothing was done",
-        f"Move it with `{format_ledger_command(space.name, 'move', address)}`, and then try again. "
-        f"{describe_lone_ledger(space.name)}",
+        f"{describe_lone_ledger(space.name)} Otherwise move it with "
+        f"`{format_ledger_command(space.name, 'move', address)}`. {WHAT_IS_STORED}",
     )

@@ -164,26 +164,19 @@ def test_any_device_can_finish_an_interrupted_move(
     assert external_system.happened == [KEY, "second", "new"]
 
 
-def test_replacing_a_ledger_that_has_effects_warns_and_says_how_to_keep_them(
+def test_replacing_a_ledger_that_has_effects_is_refused_and_says_how_to_keep_them(
     devices: Devices, external_system: ExternalSystem, new_address: str
 ) -> None:
-    first, second, third = devices.add(), devices.add(), devices.add()
+    first, second = devices.add(), devices.add(init_ledger=False)
     external_system.run_effect(first, KEY)
-    factory.init_ledger(first.space, new_address)
-    external_system.run_effect(first, "later")
-
-    notices: list[str] = []
-    second.space.on_notice = notices.append
-    factory.init_ledger(second.space, new_address)
-
-    (warning,) = notices
-    init, move = warning.split("`")[1::2]
-    factory.init_ledger(second.space, init.removeprefix("waggle ledger init "))
+    with pytest.raises(WaggleError) as raised:
+        factory.init_ledger(second.space, new_address)
+    move = raised.value.next_step.split("`")[1]
     factory.move_ledger(second.space, move.removeprefix("waggle ledger move "))
-    factory.init_ledger(third.space, new_address)
-    for device in (second, third):
+    factory.init_ledger(first.space, new_address)
+    for device in (second, first):
         external_system.run_effect(device, KEY)
-    assert external_system.happened == [KEY, "later"]
+    assert external_system.happened == [KEY]
 
 
 def test_ledger_without_effects_can_be_replaced(devices: Devices, new_address: str) -> None:

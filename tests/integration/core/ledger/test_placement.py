@@ -17,6 +17,7 @@ from waggle.base.errors import WaggleError
 from waggle.core.ledger import factory
 from waggle.core.ledger.base import LOCAL_ADDRESS
 from waggle.core.log.journal.config import load_config, update_config
+from waggle.core.state.effects import EffectOutcome
 
 COMMANDS = {"init": factory.init_ledger, "move": factory.move_ledger}
 
@@ -69,7 +70,7 @@ def test_clone_with_a_remote_waits_for_a_place(
     git(device.directory, "remote", "remove", "origin")
     for name in names:
         git(device.directory, "remote", "add", name, devices.url)
-    shared, lone = expect_refusal(system, device)
+    lone, shared = expect_refusal(system, device)
     assert list_refs(devices.url) == []
     follow(device, lone if is_lone else shared)
     assert system.run_effect(device).state == "done"
@@ -84,7 +85,11 @@ def test_fresh_clone_stores_what_it_finds(devices: Devices, system: ExternalSyst
     fresh = devices.add(init_ledger=False)
     system.run_effect(fresh)
     assert system.happened == [KEY]
-    assert load_config(fresh.space.store_dir).ledger == {"at": "origin", "accepted": devices.url}
+    assert load_config(fresh.space.store_dir).ledger == {
+        "at": "origin",
+        "accepted": devices.url,
+        "url": devices.url,
+    }
 
 
 @pytest.mark.parametrize("is_on_origin", [True, False])
@@ -160,8 +165,48 @@ def test_renamed_remote_is_named_in_the_refusal(devices: Devices, system: Extern
     device = devices.add()
     git(device.directory, "remote", "rename", "origin", "team")
     (command,) = expect_refusal(system, device)
+    device.space.on_notice = pytest.fail
     follow(device, command)
     assert device.ledger.address == "team"
+
+
+@pytest.mark.parametrize("is_path", [True, False])
+@pytest.mark.parametrize("is_stored", [True, False])
+def test_repointing_a_remote_takes_along_what_other_devices_have_run(
+    devices: Devices, system: ExternalSystem, private: str, *, is_path: bool, is_stored: bool
+) -> None:
+    if not is_path:
+        devices.url, private = f"ssh://host{devices.url}", f"ssh://host{private}"
+    laptop, runner = devices.add(), devices.add(init_ledger=False)
+    nothing = EffectOutcome(state="open", ended_ms=1)
+    system.run_effect(laptop, "retried", nothing)
+    system.happened.clear()
+    for key in (KEY, "retried"):
+        system.run_effect(runner, key)
+    if not is_stored:
+        forget_address(laptop)
+        system.run_effect(laptop)  # this stores it again
+    git(laptop.directory, "remote", "set-url", "origin", private)
+
+    (init,) = expect_refusal(system, laptop)
+    with pytest.raises(WaggleError) as raised:
+        follow(laptop, init)
+    follow(laptop, raised.value.next_step.split("`")[1])
+    (move,) = expect_refusal(system, runner)
+    follow(runner, move)
+    for device in (laptop, runner):
+        for key in (KEY, "retried", "later"):
+            assert system.run_effect(device, key).state == "done"
+    assert system.happened == [KEY, "retried", "later"]
+
+
+def test_move_to_another_url_of_the_same_repository_closes_nothing(
+    devices: Devices, system: ExternalSystem
+) -> None:
+    device = devices.add()
+    git(device.directory, "remote", "set-url", "origin", f"ssh://host{devices.url}")
+    factory.move_ledger(device.space, "origin")
+    assert system.run_effect(device).state == "done"
 
 
 def test_unstored_ledger_stays_on_a_remote_that_the_log_has_left(
@@ -185,7 +230,7 @@ def test_adding_a_remote_asks_again_and_keeps_the_effects(
     factory.init_ledger(device.space)
     system.run_effect(device)
     git(device.directory, "remote", "add", "origin", devices.url)
-    shared, lone = expect_refusal(system, device)
+    lone, shared = expect_refusal(system, device)
     for address in ("", "origin"):
         with pytest.raises(WaggleError) as raised:
             factory.init_ledger(device.space, address)
@@ -199,11 +244,15 @@ def test_only_one_device_can_take_the_ledger_for_itself(
     devices: Devices, system: ExternalSystem
 ) -> None:
     first, second = devices.add(), devices.add()
+    notices: list[str] = []
+    first.space.on_notice = notices.append
     factory.move_ledger(first.space, ".")
     with pytest.raises(WaggleError):
         factory.move_ledger(second.space, ".")
     expect_refusal(system, second)
+    git(first.directory, *shlex.split(notices[0].split("`")[1])[1:])
     assert system.run_effect(first).state == "done"
+    assert list_refs(devices.url) == []
 
 
 @pytest.mark.parametrize("seed", range(4))

@@ -98,6 +98,7 @@ def test_each_change_of_address_must_be_accepted(
         set_remote(device, hubs[destination])
         with pytest.raises(WaggleError, match="a different location"):
             system.run_effect(device, "new")
+    shutil.rmtree(moved)  # while it can be read, the advice is to move the ledger
     assert follow_advice(first, lambda: system.run_effect(first, "new")) == ["init", "restore"]
     assert follow_advice(second, lambda: system.run_effect(second)) == ["init"]
     for device in (second, first):
@@ -183,6 +184,7 @@ def test_effect_in_a_distrusted_log_is_in_doubt_in_a_new_ledger(
         address = f"{backend_devices.ledger_address}/{replacement.space.replica}"
     else:
         create_hub(Path(address))
+    shutil.rmtree(backend_devices.url)  # a ledger that can still be read would have to move
     factory.init_ledger(replacement.space, address)
     system.run_effect(replacement, "new")
     system.run_effect(lost, "arrives later")

@@ -2,12 +2,17 @@
 
 import re
 import shlex
+from contextlib import closing
+from unittest.mock import Mock
 
 import pytest
 from tests.support.api.invoices import Clerk
 
 import waggle
 from waggle.core.log.journal.config import load_config
+from waggle.interfaces import system
+from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.race.demo_clones import call_command
 
 LEDGER_REF = "refs/waggle-ledger/main"
 
@@ -38,7 +43,10 @@ def test_effect_on_an_answer_waits_until_both_or_neither_are_shared(workspace, h
         step = clerk.decide("Pay it?", "yes")
         with pytest.raises(waggle.NotRunError) as raised:
             space.after(step).once("pay", clerk.pay, 1)
-        assert list_commands(raised.value.next_step)[0] == "space.ledger.init()"
+        assert list_commands(raised.value.next_step) == [
+            "space.ledger.init('.')",
+            "space.ledger.init()",
+        ]
         assert str(hub) in space.ledger.init().note
         space.once("plain", clerk.pay, 2)
         with pytest.raises(waggle.NotRunError), space.after(step).saga("trip") as saga:
@@ -59,13 +67,28 @@ def test_effect_in_the_queue_names_each_command_that_it_waits_for(workspace, hub
     (workspace.repo_root / ".git/waggle/effects.toml").write_text(offer)
     workspace.json("task", "add", "Deploy", "--assignee", "deploy")
     work = ("work", "--agent", "true", "--test", "true")
-    for pushed in ([], [LEDGER_REF]):
+    for pushed, position in (([], 1), ([LEDGER_REF], 0)):
         assert workspace.waggle(*work).status == 10
         assert (list_pushed_refs(workspace, hub), deployed.exists()) == (pushed, False)
         (item,) = workspace.json("status")["attention"]
-        workspace.json(*shlex.split(list_commands(item["summary"])[0])[1:])
+        workspace.json(*shlex.split(list_commands(item["summary"])[position])[1:])
     assert workspace.waggle(*work).status == 0
     assert deployed.exists()
+
+
+def test_plain_init_asks_in_a_terminal_before_it_creates_the_ledger(workspace, hub):
+    runtime = system.create_runtime()
+    context = Context(cwd=str(workspace.repo_root), environ=workspace.env, runtime=runtime)
+    with closing(context):
+        context.interactive = True
+        context.confirm = Mock(side_effect=[False, True])
+        with pytest.raises(waggle.WaggleError):
+            call_command(context, "ledger init")
+        assert list_pushed_refs(workspace, hub) == []
+        for _ in range(2):  # once it exists, there is nothing to ask
+            call_command(context, "ledger init")
+        assert str(hub) in context.confirm.call_args.args[0]
+    assert list_pushed_refs(workspace, hub) == [LEDGER_REF]
 
 
 def test_url_in_the_variable_is_not_stored_and_its_loss_gives_no_other_ledger(workspace, hub):

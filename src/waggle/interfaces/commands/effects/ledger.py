@@ -6,13 +6,19 @@ import os
 from collections.abc import Iterator
 from typing import Annotated
 
+from waggle.base.errors import WaggleError
 from waggle.base.git.remote_errors import redact_credentials
 from waggle.base.utils.text import (
     format_count,
     sanitize_line,
 )
 from waggle.core.ledger import factory
-from waggle.core.ledger.base import LOCAL_ADDRESS
+from waggle.core.ledger.base import (
+    LOCAL_ADDRESS,
+    WHAT_IS_STORED,
+    describe_lone_ledger,
+    format_ledger_command,
+)
 from waggle.core.ledger.git_backend import GitLedger
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.effects.effects import LedgerLocation
@@ -49,11 +55,29 @@ def ledger_init(
     The ledger holds the keys and the output of effects. Creating it does not share the log. In a
     repository without any remote, the ledger is created automatically.
     """
-    ledger = factory.init_ledger(context.space, at)
+    planned = factory.open_ledger(context.space, at)
+    place = planned.address
     note = ""
-    if isinstance(ledger, GitLedger) and (url := ledger.find_url()):
-        note = f" ({url})"
-    return LedgerLocation(at=ledger.address, note=note)
+    if isinstance(planned, GitLedger) and factory.is_shared(planned):
+        if url := planned.find_url():
+            note = f" ({url})"
+        if not planned.has_local_copy() and planned.fetch_metadata() is None:
+            if not at:
+                _confirm_creation(context, redact_credentials(place) + note)
+            note += f". {WHAT_IS_STORED.removesuffix('.')}"
+    return LedgerLocation(at=factory.init_ledger(context.space, at).address, note=note)
+
+
+def _confirm_creation(context: Context, place: str) -> None:
+    """In a terminal, ask before a ledger is created at a `place` that the user has not typed."""
+    question = f"There is no ledger at {place} yet. {WHAT_IS_STORED}\nCreate it there?"
+    if context.interactive and not context.confirm(question):
+        raise WaggleError(
+            "environment",
+            f"no ledger was created, because you did not choose {place} for it",
+            f"{describe_lone_ledger(context.space_name)} Otherwise give the URL of a private "
+            f"repository, with `{format_ledger_command(context.space_name, 'init', 'URL')}`.",
+        )
 
 
 @operation(
