@@ -182,6 +182,8 @@ def _check_previous_ledger(space: LocalSpace, new_ledger: Ledger, address: str) 
             "waggle could not check whether the previous ledger has effects that this one lacks, "
             f"and that could therefore run again. The error was: {error.problem}"
         )
+    if _is_same_history(old_ledger, new_ledger):
+        return ""
     with suppress(errors.DamagedError):  # it lacks even what this device has seen
         new_effects = _fetch_effects(new_ledger)
         if not any(_is_ahead(value, new_effects.get(key)) for key, value in old_effects.items()):
@@ -281,16 +283,11 @@ def move_ledger(space: LocalSpace, new_address: str) -> int:
 
 
 def _is_same_history(old_ledger: Ledger, new_ledger: Ledger) -> bool:
-    """Return whether both are open git ledgers at the same commit."""
+    """Return whether both are git ledgers at the same commit."""
     if not (isinstance(old_ledger, GitLedger) and isinstance(new_ledger, GitLedger)):
         return False
-    try:
-        for ledger in (old_ledger, new_ledger):
-            ledger.fetch_value("")
-    except WaggleError:  # the move deals with a ledger that is closed, missing or damaged
-        return False
-    tip = old_ledger.get_verified_tip()
-    return tip is not None and tip == new_ledger.get_verified_tip()
+    tip = old_ledger.fetch_unverified_tip()
+    return tip is not None and tip == new_ledger.fetch_unverified_tip()
 
 
 def _name_successor(space: LocalSpace, old_ledger: Ledger, new_ledger: Ledger) -> str:

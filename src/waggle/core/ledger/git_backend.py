@@ -177,14 +177,10 @@ class GitLedger(Ledger):
         """Return whether this device has ever verified the ledger, which may be closed by now."""
         return self._space.objects.refs.get(self._verified_ref) is not None
 
-    def fetch_metadata(self) -> LedgerMetadata | None:
-        """Return what the ledger says about itself, unverified, or None if there is no ledger."""
+    def fetch_unverified_tip(self) -> str | None:
+        """Return the commit that the remote has, or None if there is no ledger."""
         with self._lock_locally():
-            tip = self._fetch_tip()
-        try:
-            return None if tip is None else read_metadata(self._space, tip)
-        except (ValueError, MissingObjectError) as error:
-            self._raise_damaged(f"contains a commit that is not a ledger write ({error})")
+            return self._fetch_tip()
 
     def get_expected_location(self) -> str:
         """Return the accepted location, or else where this device's copy was created."""

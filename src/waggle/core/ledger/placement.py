@@ -19,6 +19,7 @@ from waggle.base.git.remote import (
     list_project_remotes,
     normalize_url,
 )
+from waggle.base.git.subprocess_git import MissingObjectError
 from waggle.core.ledger.base import (
     LOCAL_ADDRESS,
     PURPOSE,
@@ -28,7 +29,7 @@ from waggle.core.ledger.base import (
     make_refusal,
 )
 from waggle.core.ledger.git_backend import GitLedger
-from waggle.core.ledger.git_layout import LOCAL_CACHE_KEY, list_used_ledgers
+from waggle.core.ledger.git_layout import LOCAL_CACHE_KEY, list_used_ledgers, read_metadata
 from waggle.core.log.space import LocalSpace
 from waggle.core.sync.rate_limit import LOCAL_INTERVAL_S, compute_sync_interval_s
 
@@ -156,16 +157,16 @@ def _search(space: LocalSpace, places: Sequence[GitLedger], used: Sequence[GitLe
     closed: list[GitLedger] = []
     for place in places:
         try:
-            metadata = place.fetch_metadata()
+            tip = place.fetch_unverified_tip()
         except errors.UnreachableError as error:
             if found:
                 continue  # an earlier place is the more likely one, and has a ledger
             command = format_ledger_command(space.name, "init", "WHERE")
             next_step = f"{error.next_step} If you know where the ledger is, run `{command}`."
             raise WaggleError(error.code, error.message, next_step) from error
-        if metadata is not None and metadata.closed:
+        if tip is not None and _is_closed(space, tip):
             closed.append(place)  # it names its successor
-        elif metadata is not None or place in used:  # it may have been deleted
+        elif tip is not None or place in used:  # it may have been deleted
             found.append(place)
     if len(found) > 1:
         commands = (format_ledger_command(space.name, "init", item.address) for item in found)
@@ -178,6 +179,13 @@ def _search(space: LocalSpace, places: Sequence[GitLedger], used: Sequence[GitLe
             f"{' or '.join(f'`{command}`' for command in commands)}.",
         )
     return [*found, *closed, *places][0]
+
+
+def _is_closed(space: LocalSpace, tip: str) -> bool:
+    try:
+        return bool(read_metadata(space, tip).closed)
+    except ValueError, MissingObjectError:  # its first use reports the damage
+        return False
 
 
 def _make_no_place_error(

@@ -200,6 +200,20 @@ def test_repointing_a_remote_takes_along_what_other_devices_have_run(
     assert system.happened == [KEY, "retried", "later"]
 
 
+def test_rolled_back_ledger_under_another_url_is_restored_and_not_moved(
+    devices: Devices, system: ExternalSystem
+) -> None:
+    device = devices.add()
+    system.run_effect(device)
+    git(Path(devices.url), "update-ref", "refs/waggle-ledger/main", "refs/waggle-ledger/main~")
+    git(device.directory, "remote", "set-url", "origin", f"ssh://host{devices.url}")
+    with pytest.raises(WaggleError) as raised:
+        factory.init_ledger(device.space, "origin")
+    assert raised.value.code == "damaged"
+    factory.restore_ledger(device.space)
+    assert system.run_effect(device, "later").state == "done"
+
+
 def test_move_to_another_url_of_the_same_repository_closes_nothing(
     devices: Devices, system: ExternalSystem
 ) -> None:

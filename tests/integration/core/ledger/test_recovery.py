@@ -184,7 +184,8 @@ def test_effect_in_a_distrusted_log_is_in_doubt_in_a_new_ledger(
         address = f"{backend_devices.ledger_address}/{replacement.space.replica}"
     else:
         create_hub(Path(address))
-    shutil.rmtree(backend_devices.url)  # a ledger that can still be read would have to move
+    # A ledger that this device can still read would have to be moved.
+    set_remote(replacement, backend_devices.directory / "gone.git")
     factory.init_ledger(replacement.space, address)
     system.run_effect(replacement, "new")
     system.run_effect(lost, "arrives later")

@@ -61,7 +61,7 @@ def ledger_init(
     if isinstance(planned, GitLedger) and factory.is_shared(planned):
         if url := planned.find_url():
             note = f" ({url})"
-        if not planned.has_local_copy() and planned.fetch_metadata() is None:
+        if not planned.has_local_copy() and planned.fetch_unverified_tip() is None:
             if not at:
                 _confirm_creation(context, redact_credentials(place) + note)
             note += f". {WHAT_IS_STORED.removesuffix('.')}"
