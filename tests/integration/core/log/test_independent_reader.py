@@ -253,7 +253,15 @@ def test_repository_without_logs_does_not_verify(tmp_path: Path, read: Read) -> 
     assert read(tmp_path).status == INVALID
 
 
-@pytest.mark.parametrize("archive", STORES, ids=lambda path: path.name.partition(".")[0])
+WITHOUT_MAIN_LOG = {"local_only.tar.xz", "table.tar.xz"}
+"""These stores have never written a log segment in the space `main`."""
+
+
+@pytest.mark.parametrize(
+    "archive",
+    [path for path in STORES if path.name not in WITHOUT_MAIN_LOG],
+    ids=lambda path: path.name.partition(".")[0],
+)
 def test_released_store_verifies(tmp_path: Path, read: Read, archive: Path) -> None:
     extract_archive(archive, tmp_path)
     clone = tmp_path / "one"
