@@ -23,7 +23,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.text import format_dollars, format_local_time
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.isolation.clients import get_client
-from waggle.isolation.clients.pricing import SpendingLimits
+from waggle.isolation.clients.pricing import LimitSource, SpendingLimits
 
 REVIEW_PARTS = 10
 """Authors leave one of this many parts of a budget, so that their work can still be reviewed."""
@@ -134,28 +134,36 @@ def grant_share(
     states = read_budgets(view, limits, request, now_ms, held)
     for state in states:
         if state.compute_remainder(is_author=request.is_author) <= 0:
-            raise _build_used_error(state, read_budget_day(view, now_ms).window.end_ms)
+            raise _build_used_error(state, limits, read_budget_day(view, now_ms).window.end_ms)
     shares = (
         state.compute_share(is_author=request.is_author, jobs=request.jobs) for state in states
     )
     return min(shares)
 
 
-def _build_used_error(state: BudgetState, day_end_ms: int) -> BudgetUsedError:
-    if state.kind == "day":
-        name = "the daily budget"
-        next_step = "To continue now, raise `budget.night` in .waggle.toml and commit that."
-        if state.limit:
-            # The text is stored and read on later days, so it always names the day.
-            renewal = format_local_time(day_end_ms, now_ms=0)
-            next_step = f"It starts again at {renewal}. To continue sooner, raise the budget."
-    elif state.kind == "task":
-        name = "the task's budget"
-        next_step = "To continue, raise `budget.task` in .waggle.toml and commit that."
+def describe_budget(limits: SpendingLimits, kind: Literal["day", "task", "table"]) -> LimitSource:
+    """Return the name of one of `limits` with its amount and origin, and how to raise it."""
+    if kind == "day":
+        name, limit, source = "the daily budget", limits.day, limits.day_source
+    elif kind == "task":
+        name, limit, source = "the task's budget", limits.task, limits.task_source
     else:
-        name = "the table's budget"
-        next_step = "To continue, run the command again with a higher `--budget`."
-    message = f"{name} of {format_dollars(state.limit)} is used up"
+        name, limit = "the table's budget", limits.table
+        source = LimitSource("`--budget`", "run the command again with a larger `--budget`")
+    origin = f" (from {source.where})" if source.where else ""
+    return LimitSource(f"{name} of {format_dollars(limit or 0)}{origin}", source.remedy)
+
+
+def _build_used_error(
+    state: BudgetState, limits: SpendingLimits, day_end_ms: int
+) -> BudgetUsedError:
+    budget = describe_budget(limits, state.kind)
+    next_step = f"To continue, {budget.remedy}."
+    if state.kind == "day" and state.limit:
+        # The text is stored and read on later days, so it always names the day.
+        renewal = format_local_time(day_end_ms, now_ms=0)
+        next_step = f"It starts again at {renewal}. To continue sooner, {budget.remedy}."
+    message = f"{budget.where} is used up"
     if state.spent < state.limit:
         message += ", apart from what is kept for reviews"
     return BudgetUsedError("limit", message, next_step)

@@ -7,6 +7,7 @@ import os
 import sys
 
 import pytest
+from tests.support.race.workspace import wait_until
 
 pytestmark = pytest.mark.usefixtures("without_remote")
 
@@ -143,3 +144,41 @@ def test_no_command_starts_a_client_that_the_budget_cannot_count(team, command):
 def test_an_uncommitted_budget_keeps_a_planner_from_starting(team):
     (team.repo_root / ".waggle.toml").write_text(f"{SETTINGS}[budget]\nnight = 0\n")
     assert team.waggle("plan", "go", "--agent=claude", "--json").result["error"]["code"] == "limit"
+
+
+def test_a_worker_obeys_an_uncommitted_budget_and_status_names_it(team):
+    team.add_task("first")
+    (team.repo_root / ".waggle.toml").write_text(f"{SETTINGS}[budget]\ntask = 1\n")
+    team.waggle("work", "--agent=claude", "--budget=50")
+    assert get_total(team) == 1_000_000
+    assert "`budget.task`" in team.waggle("status").out
+
+
+def test_a_running_worker_obeys_an_edit_of_the_budget_and_names_its_source(team):
+    team.add_task("first")
+    worker = team.start("work", "--agent", team.agent, "--until=stopped", "--budget=50")
+    wait_until(lambda: team.json("cost")["total"]["runs"], "the first task has run")
+    (team.repo_root / ".waggle.toml").write_text(f"{SETTINGS}[budget]\nnight = 0\n")
+    team.add_task("second")
+    wait_until(lambda: "`budget.night`" in str(team.json("status")), "the budget is named")
+    worker.process.terminate()
+    worker.finish()
+    assert team.json("cost")["total"]["runs"] == 1
+
+
+def test_a_worker_obeys_a_narrower_local_list_of_agents(team):
+    (team.repo_root / ".waggle.toml").write_text(f'{SETTINGS}agents = ["codex"]\n')
+    assert team.waggle("work", "--agent=claude", "--json").result["error"]["code"] == "not_allowed"
+
+
+def test_a_checkout_that_is_behind_its_target_keeps_no_old_budget_in_force(team):
+    set_budget(team, "night = 0")
+    set_budget(team, "night = 50")
+    team.git("checkout", "-q", "-b", "behind", "HEAD^")
+    team.add_task("first")
+    assert team.work("--onto=main")["started"] == 1
+
+
+def test_a_race_with_a_budget_option_is_told_the_setting(team):
+    refused = team.waggle("race", "go", "--agent=claude", "--budget=1", "--json")
+    assert "budget.night" in refused.result["error"]["next"]

@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Struct
 
 from waggle.agents.records.run_entries import (
+    BUDGET_PAUSE,
     Checkpoint,
     FinishedWork,
     RunEnd,
@@ -269,6 +270,16 @@ def filter_unjudged_tasks(db: sqlite3.Connection, tasks: Iterable[str]) -> set[s
 def has_paused_run(db: sqlite3.Connection) -> bool:
     """Return whether any run has ever ended with its agent paused."""
     return db.execute("SELECT 1 FROM run_end WHERE status = 'paused'").fetchone() is not None
+
+
+def read_budget_pauses(db: sqlite3.Connection) -> list[tuple[str, str, str]]:
+    """Return the task, device and note of each task's last run, if a budget has paused that."""
+    return db.execute(
+        """SELECT task, replica, note FROM run_end e WHERE status = 'paused' AND error_kind = ?
+        AND NOT EXISTS(SELECT 1 FROM run_plan p WHERE p.task = e.task AND p.at > e.at)
+        ORDER BY at""",
+        (BUDGET_PAUSE,),
+    ).fetchall()
 
 
 def _select_planned_runs(

@@ -27,7 +27,7 @@ from waggle.base.utils.files import (
 from waggle.base.utils.sqlite import hold_lock
 from waggle.core.log.space import LocalSpace
 from waggle.isolation.clients import get_client
-from waggle.isolation.clients.pricing import FREE, SpendingLimits
+from waggle.isolation.clients.pricing import FREE, LimitSource, SpendingLimits
 
 WAIT_POLL_S = 0.5
 """How often an agent looks again while others hold all that remains."""
@@ -64,6 +64,13 @@ class BudgetShare:
         if not (self._file and flag and command.preset) or has_own_terms:
             return ()
         return flag, f"{self._amount / 1_000_000:.6f}"
+
+    def describe_tightest_budget(self) -> LimitSource:
+        """Return the budget that has least left for this agent, and how to raise it."""
+        view, now_ms = self._space.read_snapshot(), self._space.runtime.now_ms()
+        states = budget.read_budgets(view, self._limits, self._request, now_ms)
+        tightest = min(states, key=lambda state: state.limit - state.spent)
+        return budget.describe_budget(self._limits, tightest.kind)
 
     def compute_rest(self, cost_microusd: int | None) -> int:
         """Return how much more an agent at this cost may spend."""

@@ -112,10 +112,10 @@ class QueryMeter:
     def raise_if_stopped(self) -> None:
         """Raise BudgetUsedError if the agent did not finish because of the budget."""
         if self._is_over_share:
+            budget = self._share.describe_tightest_budget()
             raise BudgetUsedError(
                 "limit",
                 f"{self.command.name} was stopped before it had answered, because it had used up "
-                "its share of the budget",
-                "To see what was spent, run `waggle cost`. Then raise the budget, or try again "
-                "when the daily budget has started again.",
+                f"its share of {budget.where}",
+                f"To give it more, {budget.remedy}.",
             )

@@ -25,16 +25,25 @@ SHORT_PROMPT_TOKENS = 100_000
 _PRIVATE_SUFFIXES = (".localhost", ".local", ".internal", ".lan", ".home.arpa")
 
 
+class LimitSource(Struct, frozen=True):
+    """Where a budget is set, and the instruction that raises it."""
+
+    where: str = ""
+    remedy: str = "raise the budget"
+
+
 class SpendingLimits(Struct, frozen=True, kw_only=True):
     """The budgets that apply to some agents, in millionths of a dollar. None means no limit."""
 
     day: int | None = None
     task: int | None = None
     table: int | None = None
+    day_source: LimitSource = LimitSource()
+    task_source: LimitSource = LimitSource()
 
     @property
     def has_limit(self) -> bool:
-        return self != SpendingLimits()
+        return (self.day, self.task, self.table) != (None, None, None)
 
 
 class TokenPrice(Struct, frozen=True, kw_only=True):

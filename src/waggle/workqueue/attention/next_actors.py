@@ -132,7 +132,11 @@ class _ActorRules:
             return None
         if task in facts.assignees and not facts.block:
             return self._find_assignee(facts.assignees[task])
-        return self._find_starter(task)
+        starter = self._find_starter(task)
+        if starter.who == "nobody" and (note := facts.budget_pauses.get(task)):
+            why = sanitize_line(note, len(note)).removesuffix(".")
+            return _name_nobody(f"{starter.why}, and the last run was paused: {why}")
+        return starter
 
     def _name_agent(self, writer: str) -> Actor:
         return Actor("agent", sanitize_line(label_writer(writer, self._facts.replica), 60))

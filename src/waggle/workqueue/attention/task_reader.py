@@ -30,6 +30,17 @@ def read_stops(space: LocalSpace, environ: Mapping[str, str]) -> dict[str, TaskS
     }
 
 
+def read_budget_notes(space: LocalSpace) -> dict[str, str]:
+    """Return the note of each task's last run on a trusted device, if a budget has paused it."""
+    view = space.read_snapshot()
+    if not view.has_entries("runs"):
+        return {}
+    from waggle.agents.records.runs import read_budget_pauses  # slow to load
+
+    pauses = read_budget_pauses(view.db)
+    return {task: note for task, replica, note in pauses if view.trusts(replica)}
+
+
 def iter_stuck_tasks(space: LocalSpace) -> Iterator[StuckTask]:
     """Yield the open tasks that depend on a task that nobody can work on."""
     db = space.refresh_view()

@@ -79,8 +79,9 @@ def list_goal_actions(goal: GoalStatus) -> tuple[UserAction, ...]:
         return pause, drop
     if goal.limit == "budget":
         advice = (
-            "A running worker continues the goal once its budget allows. To continue now, start "
-            "the worker again with a larger budget"
+            "A running worker continues the goal once its budget allows. To continue now, raise "
+            "the budget that the worker names: `budget.night` or `budget.task` in .waggle.toml on "
+            "the target branch, or its `--budget`"
         )
         return UserAction(label=advice), drop
     return (*(_list_lasting_remedies(goal) or _list_limit_remedies(goal)), drop)

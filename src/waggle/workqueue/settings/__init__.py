@@ -14,6 +14,7 @@ hook_commands      whether a hook only repeats the checks
 ci_files           the files that configure a team's CI
 command_entries    test commands with their paths, and the steps of CI that they replace
 checkout           where a command was started, and paths relative to that
+budgets            the smallest budgets that any place sets
 policy_sources     .waggle.toml in the last commit and in the working tree
 precedence         the test environment, from options, saved settings and .waggle.toml
 sandbox_access     the sandbox in which a command runs programs

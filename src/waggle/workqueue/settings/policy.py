@@ -38,7 +38,6 @@ from waggle.base.utils.text import (
 from waggle.core.state.task_entries import Line
 from waggle.core.votes.briefings import RISKS, Risk
 from waggle.isolation.clients import CLIENTS
-from waggle.isolation.clients.pricing import SpendingLimits
 from waggle.isolation.sandbox import service_spec
 from waggle.isolation.sandbox.network import hosts
 from waggle.isolation.sandbox.service_spec import SERVICES_MAX, Service, Services, TrySettings
@@ -70,10 +69,6 @@ class Budget(Struct, frozen=True, kw_only=True):
     """From noon to noon, across all devices."""
     task: Dollars | None = None
     """For all attempts at one task."""
-
-    def to_limits(self) -> SpendingLimits:
-        day, task = (None if usd is None else round(usd * 1e6) for usd in (self.night, self.task))
-        return SpendingLimits(day=day, task=task)
 
 
 class WorkPolicy(Struct, frozen=True, kw_only=True):

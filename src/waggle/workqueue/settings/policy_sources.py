@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import os
 import re
+from typing import NamedTuple
 
 from waggle.base.errors import WaggleError
 from waggle.base.git import lookups
+from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import read_file
-from waggle.isolation.clients.pricing import SpendingLimits
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.checkout import Checkout
 
@@ -55,11 +56,41 @@ def read_checkout_policy(checkout: Checkout) -> policy.WorkPolicy:
         return read_committed_policy(checkout)
 
 
-def read_budget(checkout: Checkout, committed: policy.WorkPolicy) -> SpendingLimits:
-    """Return the budgets in `committed`, or those in the working tree where they are smaller.
+class PolicyCopy(NamedTuple):
+    """The content of `.waggle.toml` in one place."""
 
-    An uncommitted file cannot raise one, because `waggle apply` puts an agent's change there.
+    where: str
+    data: bytes
+    commit: str = ""
+
+
+def list_policy_copies(checkout: Checkout, target_commit: str | None = None) -> list[PolicyCopy]:
+    """Return the copies whose limits hold: the target's, the last commit's and the working tree's.
+
+    A local copy without any change of the user's own is left out. It is only behind the target,
+    and would keep a limit in force that the project has since raised.
     """
-    local = read_checkout_policy(checkout).budget
-    tightened = policy.tighten_policy(committed, daily_budget=local.night, task_budget=local.task)
-    return tightened.budget.to_limits()
+    git, copies = Git(checkout.cwd_repository.git_dir), []
+    if head := find_head_commit(checkout):
+        data = lookups.read_committed_file(git, head, policy.POLICY_FILE)
+        copies.append(PolicyCopy("in your last commit", data, head))
+    copies.append(PolicyCopy("in your working tree", read_checkout_file(checkout)))
+    if not target_commit:
+        return copies
+    data = lookups.read_committed_file(git, target_commit, policy.POLICY_FILE)
+    own = [copy for copy in copies if copy.data and copy.data != data]
+    if own and head:
+        status, base = git.run_with_status("merge-base", head, target_commit, ok_statuses=(0, 1))
+        if not status:
+            shared = lookups.read_committed_file(git, os.fsdecode(base).strip(), policy.POLICY_FILE)
+            own = [copy for copy in own if copy.data != shared]
+    return [PolicyCopy("on the target branch", data, target_commit), *own]
+
+
+def read_local_stamp(repository: Repository) -> list[int]:
+    """Return a value that changes when the user edits `.waggle.toml` or makes a commit."""
+    paths = (
+        os.path.join(repository.work_tree or os.devnull, policy.POLICY_FILE),
+        os.path.join(repository.git_dir, "logs", "HEAD"),
+    )
+    return [os.stat(path).st_mtime_ns for path in paths if os.path.exists(path)]

@@ -30,13 +30,13 @@ from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
 from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.budgets import read_budget
 from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.detection import announce_test_command, detect_test_commands
 from waggle.workqueue.settings.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_test_settings_change
 from waggle.workqueue.settings.policy_sources import (
     find_head_commit,
-    read_budget,
     read_checkout_file,
 )
 from waggle.workqueue.settings.sandbox_access import (
@@ -89,7 +89,7 @@ def resolve_test_config(
         agent_timeout_s=options.timeout or project.agent_timeout or AGENT_TIMEOUT_S,
         ports=tuple(dict.fromkeys((*project.ports, *options.port))),
         env=project.env,
-        budget=project.budget.to_limits() if policy_commit else read_budget(checkout, project),
+        budget=read_budget(checkout, policy_commit),
         options=options,
         policy_commit=policy_commit,
     )

@@ -239,7 +239,8 @@ class StartConditions(Struct, frozen=True):
         consequence = "starts no agents"
         if any(map(is_free, self.options.agents)):
             consequence = "starts only agents that cost nothing"
-        text = f"The daily budget is used up, so this worker {consequence}."
+        spent = budget.describe_budget(self.options.budget, "day")
+        text = f"This worker {consequence}, because {spent.where} is used up."
         if self.options.budget.day:  # a budget of zero does not come back
             day = read_budget_day(self.space.read_snapshot(), self.now_ms())
             # The text is stored and read on later days, so it always names the day.
@@ -247,7 +248,7 @@ class StartConditions(Struct, frozen=True):
         show = UserAction(
             label="Costs", command="cost", outcome="see what was spent", is_reading=True
         )
-        restart = UserAction(label="To continue now, start the worker again with a larger budget")
+        restart = UserAction(label=f"To continue now, {spent.remedy}")
         return Reason(text, (restart, show), code="budget")
 
     def is_task_budget_spent(self, task: QueuedTask) -> bool:

@@ -20,7 +20,7 @@ from waggle.base.utils.waiting import finish_despite_cancellation, wait_at_most
 from waggle.core.events import EventName
 from waggle.core.state import claims
 from waggle.testrunner.runs.runner import clean_up_killed_runs
-from waggle.workqueue.goals.needs import GoalNeeds, read_goal_needs
+from waggle.workqueue.goals.needs import GoalNeeds
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
@@ -43,6 +43,7 @@ from waggle.workqueue.workers.task_starter import TaskStarter
 from waggle.workqueue.workers.transfers import SyncBarrier, Transfers
 from waggle.workqueue.workers.wait_reports import WaitReporter
 from waggle.workqueue.workers.worker_checkpoints import CheckpointPusher
+from waggle.workqueue.workers.worker_factory import read_reload_inputs
 from waggle.workqueue.workers.worker_setup import (
     WorkerConfig,
     WorkerContext,
@@ -88,7 +89,7 @@ class Worker:
         self._policy_error = ""
         """Why that policy prevents agents from starting, or ""."""
         self._policy_retry_ms: int | None = None
-        self._goal_needs = GoalNeeds()
+        self._reload_inputs = GoalNeeds(), list[int]()
         self._waits = WaitReporter(context)
         self._companion = CompanionRunner(context, self.wakeup)
         self._effects = EffectRounds(context, attempts.space, self.wakeup)
@@ -349,12 +350,12 @@ class Worker:
         return snapshot, self.attempts is attempts and not is_blocked
 
     async def _refresh_and_reload_config(self) -> Snapshot:
-        """Refresh the snapshot and reload `.waggle.toml` if the target or a goal has changed."""
+        """Refresh the snapshot and reload `.waggle.toml` if it or a goal may have changed."""
         snapshot = await self.refresh()
         while self._is_policy_outdated(snapshot):
             self._policy_commit, self._policy_error = snapshot.target.commit, ""
             self._policy_retry_ms = None
-            self._goal_needs = read_goal_needs(self.attempts.space)
+            self._reload_inputs = read_reload_inputs(self.attempts.space)
             try:
                 config = await self.context.reload_config(self._policy_commit)
             except WaggleError as error:
@@ -378,7 +379,7 @@ class Worker:
         is_retry_due = retry_ms is not None and self.context.now_ms() >= retry_ms
         if is_retry_due or snapshot.target.commit != self._policy_commit:
             return True
-        return read_goal_needs(self.attempts.space) != self._goal_needs
+        return read_reload_inputs(self.attempts.space) != self._reload_inputs
 
     async def _refresh_and_prepare(self) -> Snapshot:
         """Return a new snapshot, after making ready what its tasks need before they can start."""

@@ -29,8 +29,11 @@ from waggle.workqueue.integration.branch_tests import build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
+from waggle.workqueue.settings.budgets import read_budget
+from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_policy_changes
+from waggle.workqueue.settings.policy_sources import list_policy_copies, read_local_stamp
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 from waggle.workqueue.workers.delivery import DeliveryContext
 from waggle.workqueue.workers.reviewers import Reviewers
@@ -59,6 +62,8 @@ class WorkerArguments(Struct, frozen=True, kw_only=True):
     agents_review: bool
     """Whether the worker's own agents may review candidates."""
     session: str | None
+    budget: float | None = None
+    """The value of `--budget`."""
     has_default_target: bool = False
     """Whether the user left the choice of the target to waggle."""
 
@@ -72,7 +77,8 @@ class WorkerFactory:
         test_env: TestEnvironment,
         arguments: WorkerArguments,
         *,
-        resolve_policy: Callable[[LoadedPolicy], WorkPolicy],
+        resolve_policy: Callable[[LoadedPolicy, str], WorkPolicy],
+        checkout: Checkout,
         resolve_tests: Callable[[TestOptions, str], TestConfig],
         announce_start: Callable[[WorkerConfig, WorkPolicy], None],
         open_brokers: Callable[[str], ClosableBrokers],
@@ -93,6 +99,8 @@ class WorkerFactory:
         self._repository = test_env.repository
         self._arguments = arguments
         self._resolve_policy = resolve_policy
+        self._checkout = checkout
+        self._local_copies: list[bytes] = []
         self._resolve_tests = resolve_tests
         self._announce_start = announce_start
         self._open_brokers = open_brokers
@@ -123,9 +131,11 @@ class WorkerFactory:
         running = self.test_env.sandbox.policy.services
         has_same_files = (services and services.files) == (running and running.files)
         has_same_goals = read_goal_needs(self._space) == self._goal_needs
-        if loaded_policy == self._loaded_policy and has_same_files and has_same_goals:
+        has_same_copies = self._read_local_copies(target_commit) == self._local_copies
+        is_same = has_same_files and has_same_goals and has_same_copies
+        if loaded_policy == self._loaded_policy and is_same:
             return None
-        effective_policy = self._resolve_policy(loaded_policy)
+        effective_policy = self._resolve_policy(loaded_policy, target_commit)
         if self._loaded_policy is None:  # there is no earlier one to compare it with
             return self.build_config(loaded_policy, effective_policy, target_commit)
         changes = describe_policy_changes(self._effective_policy, effective_policy)
@@ -141,6 +151,10 @@ class WorkerFactory:
             if warning not in announced:
                 self._listen(Event(event="warning", task="", message=warning))
         return config
+
+    def _read_local_copies(self, target_commit: str) -> list[bytes]:
+        """Return the user's own versions of the policy, which can narrow its budgets and agents."""
+        return [copy.data for copy in list_policy_copies(self._checkout, target_commit)[1:]]
 
     def build_config(
         self, loaded_policy: LoadedPolicy, effective_policy: WorkPolicy, target_commit: str
@@ -177,6 +191,7 @@ class WorkerFactory:
             self._claim_primary_target()
         self.test_env = test_env
         self._goal_needs = goal_needs
+        self._local_copies = self._read_local_copies(target_commit)
         self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
         return worker_config
 
@@ -197,7 +212,8 @@ class WorkerFactory:
         target_commit: str,
     ) -> WorkerConfig:
         arguments = self._arguments
-        test_env = replace(test_env, budget=effective_policy.budget.to_limits())
+        budget = read_budget(self._checkout, target_commit, option=arguments.budget)
+        test_env = replace(test_env, budget=budget)
         tests = build_queue_tests(
             self._space,
             test_env,
@@ -272,3 +288,8 @@ def _list_network_warnings(sandbox: Sandbox) -> list[str]:
     return list(
         filter(None, [describe_partial_enforcement(sandbox), *list_service_warnings(sandbox)])
     )
+
+
+def read_reload_inputs(space: LocalSpace) -> tuple[GoalNeeds, list[int]]:
+    """Return what, besides a new target, makes a worker read its configuration again."""
+    return read_goal_needs(space), read_local_stamp(space.repository)

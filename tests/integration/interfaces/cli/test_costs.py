@@ -172,6 +172,7 @@ def test_cost_command_groups_by_task_agent_and_queue_run(workspace: Workspace) -
     output = workspace.waggle("cost").out
     assert "$3.50+" in output
     assert "not counting 2 runs" in output
+    assert "no price" not in output, "another run of such an agent may have one"
     assert "agents: codex, old. " in output or "agents: old, codex. " in output
     for wrong in ("soon", "25:00", "2026-13-01"):
         assert workspace.expect_error("cost", "--since", wrong)[1]["code"] == "invalid"

@@ -71,7 +71,7 @@ from waggle.workqueue.attention.next_actors import NextActor, list_next_actors
 from waggle.workqueue.attention.queue_notices import list_older_devices, list_queue_notices
 from waggle.workqueue.attention.race_reader import list_race_questions, read_open_races
 from waggle.workqueue.attention.rule import list_attention_items
-from waggle.workqueue.attention.task_reader import iter_stuck_tasks, read_stops
+from waggle.workqueue.attention.task_reader import iter_stuck_tasks, read_budget_notes, read_stops
 from waggle.workqueue.goals.goal_status import list_goal_statuses, list_goal_tasks
 from waggle.workqueue.integration.worker_notes import read_worker_notes
 from waggle.workqueue.integration.worker_records import read_worker_records
@@ -119,7 +119,9 @@ def _read_facts(context: Context) -> AttentionFacts:
     queues = read_queues(space)
     is_landing = was_landing or is_landing_under_way(space.store_dir)
     questions = read_question_states(space)
-    facts = replace(_read_device_facts(context), is_landing=is_landing)
+    facts = replace(
+        _read_device_facts(context), is_landing=is_landing, budget_pauses=read_budget_notes(space)
+    )
     facts = _add_decisions(facts, context, queues, questions)
     facts = _add_progress(facts, space, queues, questions)
     reserved = [notice.task for notice in facts.notices if notice.needs_person]

@@ -284,7 +284,15 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | Ta
 
 
 def _refuse_table_options(request: RaceRequest) -> None:
-    if options := list_given_options(request, TABLE_FIELDS):
+    options = list_given_options(request, TABLE_FIELDS)
+    if options == ["--budget"]:
+        raise WaggleError(
+            "usage",
+            "--budget can be used only with --rows; nothing was started",
+            "To limit a race, write `budget.night = USD` (for a day) or `budget.task = USD` (for "
+            "each task) at the top of .waggle.toml, and run the command without --budget.",
+        )
+    if options:
         raise WaggleError(
             "usage",
             f"{', '.join(options)} can be used only with --rows; nothing was started",

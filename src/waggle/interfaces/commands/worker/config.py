@@ -38,6 +38,8 @@ from waggle.isolation.sandbox.base import require_on_path
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.settings import allow_list, policy
+from waggle.workqueue.settings.allowed_agents import filter_allowed_agents, require_allowed_agents
+from waggle.workqueue.settings.budgets import read_budget
 from waggle.workqueue.settings.detection import announce_unrun_checks
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.precedence import collect_test_options, resolve_test_config
@@ -192,7 +194,7 @@ def _may_offer_effects(context: Context, request: WorkRequest) -> bool:
 
 
 def resolve_policy(
-    context: Context, request: WorkRequest, loaded_policy: LoadedPolicy | None
+    context: Context, request: WorkRequest, loaded_policy: LoadedPolicy | None, commit: str
 ) -> WorkPolicy:
     """Combine the target's policy, which is None if it is invalid, with the command-line options.
 
@@ -227,18 +229,23 @@ def resolve_policy(
             "`waggle race --list-agents`. To only be told what waits for you, use --notify CMD.",
         )
     available = effective_policy.agents
+    checkout = context.checkout
+    if not may_get_agents:  # the user's own copy of the file may allow fewer than the target's
+        named = tuple(filter(None, (*request.agent, request.reviewer)))
+        require_allowed_agents(checkout, named, commit)
+        available = filter_allowed_agents(checkout, available, commit)
     if not request.agent:
         installed = tuple(agent for agent in available if _is_installed(context, agent))
         if installed or offers_effects:
             available = installed
-    if request.reviewer:
-        policy.require_allowed_agent(loaded_policy.policy, request.reviewer)
     for agent in filter(None, (request.reviewer, *available)):
         command = command_lines.resolve_agent_spec(agent)
         if not command.endpoint:
             require_on_path(command.argv[0], context.environ)
     paid_agents = (*available, *filter(None, [request.reviewer]))
-    require_countable(paid_agents, effective_policy.budget.to_limits(), context.environ)
+    require_countable(
+        paid_agents, read_budget(checkout, commit, option=request.budget), context.environ
+    )
     for warning in list_endpoint_warnings(paid_agents, context.environ):
         context.emit("warning", warning)
     return msgspec.structs.replace(effective_policy, agents=available)
@@ -325,12 +332,14 @@ def create_worker_factory(
         agents_review=not request.no_reviewer,
         has_default_target=not request.onto,
         session=context.environ.get("WAGGLE_SESSION"),
+        budget=request.budget,
     )
     return WorkerFactory(
         context.space,
         test_env,
         arguments,
         resolve_policy=partial(resolve_policy, context, request),
+        checkout=context.checkout,
         resolve_tests=partial(resolve_test_config, context.checkout, context.space, detect_in=""),
         announce_start=partial(_announce_start, context, request),
         open_brokers=partial(BrokerLauncher, context),

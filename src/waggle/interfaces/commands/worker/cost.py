@@ -139,8 +139,8 @@ def _format_unknown_costs(result: Costs) -> Iterator[str]:
     silent = [row.name for row in result.agents if row.cost.unpriced]
     names = format_truncated_list(silent, _AGENTS_NAMED_MAX, 40)
     yield (
-        f"The total is {format_cost(total.cost_microusd, total.unpriced)}, because waggle has no "
-        f"price for these agents: {names}. A sum marked with + leaves such runs out, and "
+        f"The total is {format_cost(total.cost_microusd, total.unpriced)}. Those runs belong "
+        f"to these agents: {names}. A sum marked with + leaves such runs out, and "
         f"{_UNKNOWN} means that nothing is known."
     )
 

@@ -46,8 +46,8 @@ from waggle.isolation.sandbox.network.denials import describe_denied_hosts
 from waggle.workqueue.goals.briefing import describe_test
 from waggle.workqueue.settings import allow_list
 from waggle.workqueue.settings.allowed_agents import require_allowed_agents
+from waggle.workqueue.settings.budgets import read_budget
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy, read_policy
-from waggle.workqueue.settings.policy_sources import read_budget
 from waggle.workqueue.settings.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings.suite_config import TestOptions
 from waggle.workqueue.taskfile.formats.model import UnimportedPart
@@ -300,7 +300,7 @@ def _request_proposal(
     project = _read_planning_policy(context, base)
     options = msgspec.structs.replace(options, env=project.env)
     test_env = build_test_environment(context.checkout, context.runtime, options)
-    test_env = msgspec.structs.replace(test_env, budget=read_budget(context.checkout, project))
+    test_env = msgspec.structs.replace(test_env, budget=read_budget(context.checkout))
     check_prices(context, [agent], test_env.budget)
     spec = run_planning.anchor_command_paths(agent, context.repository, base, context.cwd)
     allow_list.announce_allow_list(context.checkout, test_env.sandbox)

@@ -304,7 +304,7 @@ def _process_queue(
     )
     _warn_about_target(context, onto, is_requested=bool(request.onto))
     loaded_policy = _read_first_policy(context, onto, may_wait=until_ms == NO_END_MS)
-    effective_policy = resolve_policy(context, request, loaded_policy)
+    effective_policy = resolve_policy(context, request, loaded_policy, onto.commit)
     settings = build_work_settings(context, request, onto.name)
     config = _resolve_first_tests(context, settings, loaded_policy, onto.commit)
     need = _predict_programs(config, (*effective_policy.agents, request.reviewer))
