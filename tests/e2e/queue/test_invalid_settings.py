@@ -71,11 +71,11 @@ def test_worker_waits_although_only_the_settings_could_name_an_agent(team, text)
     stop(worker)
 
 
-def test_misspelt_budget_stops_only_a_worker(team):
+def test_misspelt_budget_stops_a_race_and_a_worker(team):
     push_settings(team, "[budget]\nnigth = 1\n")
     team.git("pull", "-q", "--ff-only")
     raced = team.waggle("race", "Add a page", "--agent", "touch page.md")
-    assert raced.status == 0, raced
+    assert raced.status == 2, raced
     assert "did you mean night" in team.expect_error("work", "--agent", "true")[1]["message"]
 
 
