@@ -31,6 +31,7 @@ class PacedRemote:
         for device in team.devices:
             team.git("config", "core.sshCommand", shlex.quote(str(ssh)), cwd=device)
             team.git("remote", "set-url", "origin", f"git@{host}:{team.hub}", cwd=device)
+            team.json("init", "--remote", "origin", cwd=device)
 
     def has_held(self, caller: str) -> bool:
         """Return whether it has stalled a process whose `REMOTE_CALLER` variable is `caller`."""
