@@ -25,7 +25,7 @@ def test_devices_cut_off_by_an_earlier_version_sync_again(
     replica_ids = {}
     for user in (user_a, user_b):
         rebind_key_to_journal(str(user.directory / ".git/waggle"))
-        replica_ids[user.directory] = user.json("init")["replica"]
+        replica_ids[user.directory] = user.json("init", "--remote", "origin")["replica"]
         assert len(user.list_titles()) == 3
         assert (
             "this device's log has been replaced" in user.waggle("doctor", "--remote", "origin").out
