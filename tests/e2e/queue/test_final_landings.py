@@ -108,7 +108,7 @@ def test_an_untrusted_device_cannot_record_a_landing_or_move_a_task(team):
     task, candidate = record_finished_task(team, "first")
     team.json("sync")
     owner, team.repo_root = team.repo_root, team.colleague
-    team.json("init")
+    team.choose_origin()
     team.json("sync")
     team.json("task", "edit", task, "--onto", "release/1")
     with team.space() as space:

@@ -23,6 +23,7 @@ from waggle.core.log.journal import config
 from waggle.core.log.journal.config import Config
 from waggle.core.log.remote_choice import Store, format_choose_command, save_remotes
 from waggle.core.log.view import pools, trust
+from waggle.core.log.view.statement_log import is_trusted_elsewhere
 
 if TYPE_CHECKING:
     import sqlite3
@@ -161,7 +162,7 @@ def _has_forge(space: UsedStore) -> bool:
 
 
 def _works_with_others(space: UsedStore, space_name: str) -> bool:
-    """Return whether the space `space_name` has an invitation or a trusted device."""
+    """Return whether the space `space_name` has an invitation, or trust in either direction."""
     if space.config.trusted:
         return True
     with closing(space.open_sibling(space_name)) as sibling:
@@ -169,7 +170,7 @@ def _works_with_others(space: UsedStore, space_name: str) -> bool:
         if sibling.is_enrolled or pools.list_invitations(db):
             return True
         own = {sibling.journal.replica, *sibling.journal.list_former_replicas()}
-        return any(
+        return is_trusted_elsewhere(db, own) or any(
             replica not in own and decision.limit == trust.UNLIMITED_SEQ
             for replica, decision in trust.load_device_decisions(db).effective.items()
         )

@@ -12,6 +12,8 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.log.view.accepted_vector import get_accepted_seqs
 from waggle.core.sync.replication_status import load_live_contact, read_raw_remote_statuses
 
+REPOINTED = "repointed"
+"""The trouble of a chosen remote that now points to another repository."""
 CURRENT_MS_MAX = 60_000
 """How long after a sync this device's data counts as current."""
 
@@ -71,6 +73,17 @@ def is_removed_remote(space: LocalSpace, name: str) -> bool:
 def has_remote(space: LocalSpace) -> bool:
     """Return whether a remote was chosen for the log, even if it was never used."""
     return bool(space.read_sync_settings().remotes or space.remote_variable)
+
+
+def list_repointed_remotes(space: LocalSpace) -> list[str]:
+    """Return the chosen remotes that stop all syncing until a person chooses again."""
+    settings = space.read_sync_settings()
+    if space.remote_variable or not settings.remote_urls:
+        return []
+    from waggle.core.log.remote_choice import list_changed_remotes  # slow to load
+
+    configured = space.objects.git.list_remotes()
+    return [name for name in list_changed_remotes(settings, configured) if name in configured]
 
 
 def _read_git_config(space: LocalSpace) -> bytes:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Sequence
 
 import msgspec
 
@@ -12,6 +13,7 @@ from waggle.base.git.remote import (
     UNKNOWN_REFS_MAX,
     Remote,
     find_remotes,
+    is_among_remotes,
     load_mirror,
     select_refs_under,
 )
@@ -29,6 +31,7 @@ from waggle.core.log.journal.unpushed import (
     list_withheld_commits,
     summarize_withheld,
 )
+from waggle.core.log.remote_choice import format_choose_command
 from waggle.core.log.remote_upgrade import has_synced, list_space_names
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.storage.archive import ArchiveReader
@@ -55,10 +58,12 @@ def diagnose_remote_sync(
         if remote_names:
             raise
         if caught.code == "environment":  # Having no remotes is not a problem.
-            yield from _find_logs_left_behind(space, transport)
+            yield from _find_logs_left_behind(space, transport, ())
         else:
             yield make_error("remote", caught.message, caught.next_step)
         return
+    if not remote_names:
+        yield from _find_logs_left_behind(space, transport, remotes)
     last_syncs = load_remote_statuses(space)
     for remote in filter(lambda candidate: candidate.can_push, remotes):
         if remote_names:
@@ -86,13 +91,17 @@ def diagnose_remote_sync(
         yield make_warning("remote", f"not sent: {format_withheld_candidates(withheld)}", hint)
 
 
-def _find_logs_left_behind(space: LocalSpace, transport: Transport) -> Diagnoses:
+def _find_logs_left_behind(
+    space: LocalSpace, transport: Transport, chosen: Sequence[Remote]
+) -> Diagnoses:
     """Say how to delete this device's log from the git remotes to which it no longer goes."""
     git, prefix = space.objects.git, space.config.prefix
     spaces = list_space_names(space)
     own = {space.journal.replica, *space.journal.list_former_replicas()}
     for remote in find_remotes(git, list(git.list_remotes()), prefix, space.repository.common_dir):
         if not (remote.can_push and any(has_synced(space, remote, name) for name in spaces)):
+            continue
+        if is_among_remotes(git, remote, chosen):
             continue
         # Only these hold a device's own data. Deleting the ledger would let effects run again.
         ref_dirs = [
@@ -123,8 +132,9 @@ def _describe_log_left_behind(remote: Remote, refs: list[str]) -> Diagnosis:
     command = shlex.join(["git", "push", redact_credentials(remote.location), "--delete", *refs])
     hint = (
         f"To delete it there, run `{command}`. Do not delete other refs of waggle's, because the "
-        "ledger's are needed to keep effects from running twice. To go on syncing instead, run "
-        "`waggle sync`."
+        "ledger's are needed to keep effects from running twice. `waggle doctor` on each other "
+        "device names that device's refs. To go on syncing there instead, run "
+        f"`{format_choose_command(redact_credentials(remote.location))}`."
     )
     return make_warning("remote", message, hint)
 

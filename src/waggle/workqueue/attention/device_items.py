@@ -14,6 +14,7 @@ from waggle.core.log.format.device_labels import format_device, label_agent
 from waggle.core.log.format.entry import format_writer
 from waggle.core.state.ignored_decisions import list_trust_actions
 from waggle.core.state.start_gate import StartBlock, list_fork_actions
+from waggle.core.sync.last_sync import REPOINTED
 from waggle.workqueue.attention.conflict_items import iter_conflict_items
 from waggle.workqueue.attention.facts import AttentionFacts, InvalidLog
 from waggle.workqueue.attention.items import (
@@ -158,6 +159,19 @@ def _explain_failed_sync(name: str, remote: RemoteStatus, replica: str) -> Reaso
     """Return why the remote `name` needs a person, or None if it does not."""
     if not remote.trouble:
         return None
+    if remote.trouble == REPOINTED:
+        cause = (
+            f"waggle has stopped syncing, because {name} now points to another repository than the "
+            "one that you chose for the log. Your devices do not see each other's work."
+        )
+        choose = UserAction(
+            label="Choose it again",
+            command="init",
+            options=(("remote", name),),
+            outcome=f"send the log to where {name} points now",
+        )
+        restore = UserAction(label=f"Or point {name} back with `git remote set-url`")
+        return Reason(cause, (choose, restore))
     from waggle.base.git.remote_errors import FAILURE_MEANINGS, TRANSIENT_KINDS  # slow to load
 
     meaning = FAILURE_MEANINGS.get(remote.trouble, remote.trouble)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import re
 import shlex
 from contextlib import closing
@@ -351,3 +352,68 @@ def test_a_new_store_whose_settings_were_replaced_is_not_taken_for_an_old_one(wo
     operators = list(read_settings(workspace).operators)
     (workspace.repo_root / ".git/waggle/config.toml").write_text(f"operators = {operators}\n")
     assert workspace.expect_error("sync")[1]["code"] == "environment"
+
+
+def create_trusting_server(workspace: Workspace, hub: Path) -> Path:
+    """Return a clone that trusts the project's device, which has its log but trusts nobody."""
+    server = workspace.directory / "server"
+    workspace.git("clone", "-q", str(hub), str(server))
+    workspace.choose_origin(workspace.repo_root, server)
+    env = {"WAGGLE_OPERATOR_KEY": str(workspace.directory / "server.key")}
+    workspace.json("init", cwd=server, env=env)
+    laptop = workspace.json("init")["replica"]
+    workspace.json("members", "trust", laptop, "--operator", cwd=server, env=env)
+    workspace.json("sync", cwd=server)
+    workspace.json("sync")
+    return server
+
+
+def test_an_old_store_that_another_device_trusts_keeps_sending_its_decisions(workspace, hub):
+    server = create_trusting_server(workspace, hub)
+    make_store_old(workspace, "sync_after_write = true\n")
+    workspace.json("task", "add", "after the upgrade")
+    workspace.json("sync", cwd=server)
+    titles = [
+        json.loads(item["line"]).get("title")
+        for item in workspace.json("log", cwd=server)["entries"]
+    ]
+    assert "after the upgrade" in titles
+
+
+def test_a_decision_that_cannot_reach_other_devices_says_so(workspace, hub):
+    assert not workspace.waggle("task", "add", "alone").err
+    create_trusting_server(workspace, hub)
+    workspace.choose_only()
+    assert "waggle init --remote" in workspace.waggle("pause").err
+
+
+def test_doctor_finds_the_log_on_a_remote_that_was_replaced(workspace):
+    def list_hints():
+        diagnoses = workspace.json("doctor", "--quick")["diagnoses"]
+        return [item for item in diagnoses if "git push origin --delete" in item["next_step"]]
+
+    workspace.json("sync", "origin")
+    assert not list_hints()
+    workspace.choose_only(str(create_hub(workspace, "private")))
+    assert list_hints()
+
+
+def test_a_worker_in_a_fresh_clone_says_where_its_log_goes(workspace, hub):
+    workspace.choose_origin()
+    workspace.json("task", "remove", workspace.json("task", "list")["tasks"][0]["id"])
+    invitation = {"WAGGLE_INVITE": workspace.json("members", "invite", "--pool", "ci")["secret"]}
+    for name, env, text in (("a", {}, "init --remote origin"), ("b", invitation, str(hub))):
+        workspace.git("clone", "-q", str(hub), str(clone := workspace.directory / name))
+        ran = workspace.waggle("work", "--agent", "true", "--test", "true", cwd=clone, env=env)
+        assert text in ran.out + ran.err
+
+
+def test_a_repointed_remote_needs_a_person(workspace):
+    workspace.choose_origin()
+    workspace.git("remote", "set-url", "origin", str(create_hub(workspace, "public")))
+    assert [item["kind"] for item in workspace.json("status")["attention"]] == ["sync"]
+    text = workspace.waggle("status").out
+    assert "`waggle sync`" not in text
+    assert "`waggle init --remote origin`" in " ".join(text.split()), text
+    workspace.choose_origin()
+    assert workspace.json("status")["attention"] == []

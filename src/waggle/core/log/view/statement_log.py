@@ -81,6 +81,16 @@ def list_ignored_statements(
     return ignored
 
 
+def is_trusted_elsewhere(db: sqlite3.Connection, own_replicas: Collection[str]) -> bool:
+    """Return whether another device has said that it trusts one of `own_replicas`."""
+    rows = db.execute(
+        "SELECT replica FROM statement WHERE value = 'trusted'"
+        " AND subject IN (SELECT value FROM json_each(?))",
+        (msgspec.json.encode(list(own_replicas)).decode(),),
+    )
+    return any(replica not in own_replicas for (replica,) in rows)
+
+
 def find_deciding_device(db: sqlite3.Connection, subject: str, operator: str) -> str:
     """Return the device that recorded the last decision of `operator` on `subject`, or ""."""
     query = "SELECT replica FROM statement WHERE subject=? AND operator=? ORDER BY made DESC"

@@ -33,7 +33,13 @@ from waggle.core.state.replicas import Replica, is_distrusted, list_replicas
 from waggle.core.state.reserved_questions import count_untrusted_questions
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
-from waggle.core.sync.last_sync import has_remote, is_removed_remote, read_last_sync_ms
+from waggle.core.sync.last_sync import (
+    REPOINTED,
+    has_remote,
+    is_removed_remote,
+    list_repointed_remotes,
+    read_last_sync_ms,
+)
 from waggle.core.sync.replication_status import RemoteStatus, load_remote_statuses
 from waggle.core.votes import candidates
 from waggle.core.winners.finished_questions import QuestionState
@@ -194,8 +200,11 @@ def _map_invalid_logs(
 def _load_current_remotes(space: LocalSpace) -> dict[str, RemoteStatus]:
     if not has_remote(space):
         return {}
-    remotes = load_remote_statuses(space)
-    return {name: remote for name, remote in remotes.items() if not is_removed_remote(space, name)}
+    saved = load_remote_statuses(space)
+    remotes = {name: remote for name, remote in saved.items() if not is_removed_remote(space, name)}
+    for name in list_repointed_remotes(space):
+        remotes[name] = replace(remotes.get(name, RemoteStatus(tried_ms=0)), trouble=REPOINTED)
+    return remotes
 
 
 def _list_quarantined(space: LocalSpace) -> list[QuarantinedEntry]:

@@ -11,7 +11,7 @@ from waggle.core.log.journal.wakeup import is_daemon_running
 from waggle.core.log.space import LocalSpace
 from waggle.interfaces.commands.callers import acts_as_user
 from waggle.interfaces.commands.named_output import use_current_names
-from waggle.interfaces.commands.unsent_writes import has_unsent_write, has_worker
+from waggle.interfaces.commands.unsent_writes import has_unsent_write, has_worker, is_stranded
 from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
@@ -19,6 +19,10 @@ if TYPE_CHECKING:
     from waggle.interfaces.commands.context import Context, Executable
 
 SYNC_TIMEOUT_S = 20
+STRANDED_NOTICE = (
+    "This stays on this device, because no remote was chosen for its log, so other devices will "
+    "not act on it. To send it, run `waggle init --remote REMOTE` and then `waggle sync`."
+)
 UNSENT_NOTICE = (
     "Your other devices do not have this yet: run `waggle sync` to send it, or set "
     "`sync_after_write = true` in .git/waggle/config.toml to sync after each such command."
@@ -41,6 +45,8 @@ def execute_for_person(
 
 def _send_or_say_so(context: Context, started_at: int) -> list[str]:
     space = context.space
+    if is_stranded(space) and not is_daemon_running(space.store_dir):
+        return [STRANDED_NOTICE]
     if not has_unsent_write(space):
         return []
     if space.config.sync_after_write:

@@ -18,7 +18,7 @@ from waggle.core.sync.last_sync import has_remote
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
-from waggle.workqueue.workers.background_sync import TIMEOUT_S
+from waggle.workqueue.workers.background_sync import LAST_SEND_TIMEOUT_S, TIMEOUT_S
 
 
 def enroll_or_ensure_store(context: Context) -> None:
@@ -30,6 +30,7 @@ def enroll_or_ensure_store(context: Context) -> None:
     invitation = _read_invitation(context)
     if invitation is None:
         ensure_store(context)
+        _mention_logs_on_remote(context)
     else:
         enrollment.require_usable(invitation, context.space_name, context.runtime.now_ms())
         _adopt_operator(context, invitation)
@@ -67,10 +68,38 @@ def _adopt_operator(context: Context, invitation: Invitation) -> None:
         enrollment.require_no_own_tasks(context.space)
         if remote:
             remote_choice.choose_remotes(context.space, [remote], context.cwd)
+            urls = remote_choice.list_urls(context.space.objects.git.list_remotes()[remote])
+            context.emit(
+                "remote",
+                f"This worker's log goes to {remote} ({', '.join(urls)}), where it has found its "
+                "invitation. If your devices now keep their logs elsewhere, start it with that URL "
+                "in WAGGLE_REMOTE.",
+            )
     except WaggleError:
         config.update_config(store_dir, operators=operators)
         context.reopen_space()
         raise
+
+
+def _mention_logs_on_remote(context: Context) -> None:
+    """Tell a device with nothing to do that it works alone, if others sync through `origin`."""
+    space = context.space
+    has_entries = space.journal.get_head(space.name)[0] > 0
+    name = None if has_entries else _find_remote_to_choose(space)
+    if name is None:
+        return
+    transport = Transport(context.repository.common_dir, context.environ, LAST_SEND_TIMEOUT_S)
+    context.register_stop(transport.cancel)
+    remote = space.resolve_remotes([name], context.cwd)[0]
+    logs = transport.list_refs(remote, [remote.get_ref_dir(space.name)])
+    if isinstance(logs, dict) and logs:
+        context.emit(
+            "warning",
+            f"This worker works alone, and does not see the tasks that other devices keep on "
+            f"{name}, because no remote was chosen for its log. To join them, run "
+            f"`{remote_choice.format_choose_command(name)}`, or set WAGGLE_REMOTE={name} on a "
+            "throw-away machine.",
+        )
 
 
 def _find_remote_to_choose(space: LocalSpace) -> str | None:
