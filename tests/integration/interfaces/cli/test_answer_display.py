@@ -195,7 +195,7 @@ def test_a_ranking_names_untrusted_devices_and_the_command_that_trusts_them(team
     task = team.add_task("Why?", *options)
     publish(team, task, "ann", "Mine.")
     team.json("sync")
-    team.json("init", cwd=team.colleague)
+    team.json("init", "--remote", "origin", cwd=team.colleague)
     team.json("sync", cwd=team.colleague)
     publish(team, task, "bob", "Theirs.", cwd=team.colleague)
     team.json("sync", cwd=team.colleague)
