@@ -115,7 +115,7 @@ def test_an_idle_round_starts_no_process_and_reads_no_task(
     device = team.repo_root
     if kind == "untrusted":
         device = team.colleague
-        team.json("init", cwd=device)
+        team.json("init", "--remote", "origin", cwd=device)
 
     def add_and_count(count: int) -> Counter[str]:
         with waggle.open(device) as space:
