@@ -322,14 +322,13 @@ def test_unreachable_etcd_member_causes_no_doubt(
     devices: Devices, member: str, external_system: ExternalSystem
 ) -> None:
     """Nothing was sent to it, so the next member's response is conclusive."""
-    external_system.run_effect(devices.add())
     devices.ledger_address = member.replace("//", f"//127.0.0.1:{reserve_port()},")
     first, second = devices.add(), devices.add()
     assert (
         external_system.run_effect(first, "new").run
         == external_system.run_effect(second, "new").run
     )
-    assert external_system.happened == [KEY, "new"]
+    assert external_system.happened == ["new"]
 
 
 # --- Through the CLI -----------------------------------------------------------------------------
