@@ -56,5 +56,5 @@ def test_race_warns_about_a_listening_server(workspace: Workspace) -> None:
         workspace.write({".env": f"REDIS_URL=redis://:hunter2@localhost:{port}\n"})
         events = json.dumps(workspace.race("--agent", workspace.write_fixer()).events)
     assert f".env names port {port}" in events
-    assert "[services.redis]" in events
+    assert f"ports = [{port}]" in events
     assert "hunter2" not in events

@@ -47,6 +47,8 @@ _SETTING_NAME = re.compile(
 _BOOLEAN = re.compile(r"true|false", re.IGNORECASE)
 _NUMBER = re.compile(r"[+-]?(?:\d{1,10}|\d{1,4}(?:\.\d{1,4}){1,2})(?:[A-Za-z]{1,3}|%)?", re.ASCII)
 """A size, a duration or a version. More digits can be a card or an account."""
+_TIME = r"\d\d:\d\d(?::\d\d)?(?:Z|[+-]\d\d:\d\d)?"
+_DATE_OR_TIME = re.compile(rf"\d{{4}}-\d\d-\d\d(?:[T ]{_TIME})?|{_TIME}", re.ASCII)
 _SYLLABLE = r"(?:(?:[A-Z]?[a-z]{1,14}|[A-Z]{1,15})\d*|\d+[a-z]?)"
 _WORD = re.compile(
     rf"(?:file:)?(?:\.?/)?{_SYLLABLE}(?:[-_./ ]{_SYLLABLE}){{0,2}}/?|[*/.]|:memory:", re.ASCII
@@ -156,7 +158,8 @@ def _is_harmless(name: str, value: str) -> bool:
     if _suggests_secret(name):
         return False
     is_code = _CODE_SETTING.fullmatch(f"{name}={value}")
-    return bool(is_code or _NUMBER.fullmatch(value) or _is_word(value))
+    is_number = _NUMBER.fullmatch(value) or _DATE_OR_TIME.fullmatch(value)
+    return bool(is_code or is_number or _is_word(value))
 
 
 def _parse_json(text: str) -> object:

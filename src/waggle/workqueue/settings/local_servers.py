@@ -56,13 +56,25 @@ def warn_about_local_servers(sandbox: Sandbox, warn: Callable[[str], None]) -> N
     finder = ServiceFinder(project) if any(server.kind for server in found) else None
     for server in found:
         port, kind = server.port, server.kind
+        if not _can_reach(sandbox, port):
+            warn(_describe_closed_server(server))
+            continue
         peers = [item for item in found if item.kind == kind]
         table: Table = {"run": "COMMAND", "port": max(port, PORT_MIN)}
         if finder and kind:
             table = finder.build_table(server, [item for _, item in named[port]])
         is_only = kind and len(peers) == 1 and not sandbox.policy.services
         header = f"services.{kind}" if is_only else f"services.{kind or 'server'}-{port}"
-        problem, remedy = _describe_server(sandbox, server)
+        problem = (
+            "Agents can change the data of a server that is running on this machine. "
+            f"{_describe_port(server)}, and agents can reach it."
+        )
+        remedy = (
+            "To give every run its own server instead, add the table below at the end of "
+            ".waggle.toml and commit it."
+        )
+        if port in sandbox.policy.ports:
+            remedy += f" Also remove {port} from --port and from the setting `ports`."
         if not kind:
             remedy += (
                 " Replace COMMAND with one that starts the server on the port {port}, which "
@@ -73,27 +85,17 @@ def warn_about_local_servers(sandbox: Sandbox, warn: Callable[[str], None]) -> N
             warn(line)
 
 
-def _describe_server(sandbox: Sandbox, server: Container) -> tuple[str, str]:
-    """Return what the user's `server` means for runs, and the sentences before its table."""
-    port = server.port
-    fact = f"{sanitize_line(server.file)} names port {port}, where that server is listening"
-    remedy = (
-        "To give every run its own server instead, add the table below at the end of "
-        ".waggle.toml and commit it."
+def _describe_port(server: Container) -> str:
+    return f"{sanitize_line(server.file)} names port {server.port}, where that server is listening"
+
+
+def _describe_closed_server(server: Container) -> str:
+    return (
+        f"Tests that need a server on this machine may fail or hang: {_describe_port(server)}, but "
+        "the sandbox keeps agents from it. If your tests need it, give every run its own server "
+        "as docs/how-to/test-an-application.md shows, or let agents change this one's data with "
+        f"`ports = [{server.port}]` in .waggle.toml."
     )
-    if not _can_reach(sandbox, port):
-        problem = (
-            f"Tests that need a server on this machine may fail or hang. {fact}, but the sandbox "
-            "keeps agents from it. If the tests do not need it, nothing needs doing."
-        )
-        return problem, f"The setting `ports = [{port}]` would let agents change its data. {remedy}"
-    if port in sandbox.policy.ports:
-        remedy += f" Also remove {port} from --port and from the setting `ports`."
-    problem = (
-        "Agents can change the data of a server that is running on this machine. "
-        f"{fact}, and agents can reach it."
-    )
-    return problem, remedy
 
 
 def _list_settings_files(project: Project, sandbox: Sandbox) -> Iterator[str]:

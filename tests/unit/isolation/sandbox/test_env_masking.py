@@ -21,6 +21,7 @@ from waggle.isolation.sandbox.env_masking import mask_env_text
         "AUTH_URL=http://localhost:3000/api/auth?next=/home/page", "DB=redis://[::1]:6379/0",
         "DB=sqlite:///./db.sqlite3", "DB=file:./dev.db", "API=${BASE}/api/v1", "KEY=${OTHER_KEY}",
         "H=localhost\r\nDB=postgres://shop:${PW}@${H}:${PORT}/shop_test", "\ufeffA=1\r\nB=2\r\n",
+        "SINCE=2024-01-01", "UNTIL=2024-01-01T07:30:00Z", "RUN_AT=07:30",
         'CORS=["http://localhost:3000", "http://127.0.0.1"]',
     ],
 )  # fmt: skip

@@ -104,7 +104,8 @@ def test_a_closed_port_counts_only_without_services(server: socket.socket, tmp_p
     )
     assert not warn(tmp_path, port, services=same)
     assert not warn(tmp_path, port, services=other)
-    assert f"ports = [{port}]" in warn(tmp_path, port, allowed_hosts=())[1]
+    (closed,) = warn(tmp_path, port, allowed_hosts=())
+    assert f"ports = [{port}]" in closed
     assert warn(tmp_path, port, allowed_hosts=(f"localhost:{port}",))
     assert f"remove {port} from --port" in warn(tmp_path, port, services=other, ports=(port,))[1]
 
