@@ -25,6 +25,7 @@ NOT_ADVICE = {
     "isolation/sandbox/services/checks.py": ("Remove --port",),
     "workqueue/settings/local_servers.py": ("from --port and",),
     "workqueue/settings/precedence.py": ("passed it to the tests with --env",),
+    "workqueue/settings/saved_sandbox.py": ("was started with --no-sandbox",),
     "workqueue/settings/untrusted_tasks.py": ("If you passed --no-sandbox",),
     "workqueue/settings/sandbox_access.py": (
         "contradicts", "take only a variable's name", "Export the variable", "--env number",
