@@ -10,12 +10,15 @@ from waggle import Space, WaggleError
 from .world import World
 
 INIT_ADVICE = "ledger.init('origin')"
+GONE_ADVICE = "ledger.init('origin', gone=True)"
 RESTORE_ADVICE = "ledger.restore"
 
 
 def follow_ledger_advice(world: World, user: str, space: Space, call: Callable[[], object]) -> None:
     """Make `call`, and repeat it after each repair of the ledger that its error advises."""
     repairs = {
+        # The remote has moved, and has also lost a part of the ledger.
+        GONE_ADVICE: ("the ledger is restored", lambda: space.ledger.init("origin", gone=True)),
         RESTORE_ADVICE: ("the ledger is restored", space.ledger.restore),
         INIT_ADVICE: ("a new address is accepted", lambda: space.ledger.init("origin")),
     }

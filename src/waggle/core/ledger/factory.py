@@ -25,12 +25,17 @@ from waggle.core.ledger.base import (
     to_not_run_error,
 )
 from waggle.core.ledger.git_backend import GitLedger
+from waggle.core.ledger.git_layout import list_copy_tips, read_metadata
 from waggle.core.log.format.device_labels import format_device
 from waggle.core.log.journal import config
 from waggle.core.log.space import LocalSpace
 from waggle.core.log.view import trust
 
 ETCD_SCHEMES = ("etcd://", "etcds://")
+
+
+class _MissingLedgerError(WaggleError):
+    """The previous ledger was not found, and only a person can tell whether it will be back."""
 
 
 def open_ledger(space: LocalSpace, address: str = "", *, may_search: bool = True) -> Ledger:
@@ -128,12 +133,19 @@ def _add_project_to_address(space: LocalSpace, address: str) -> str:
     return f"{address.rstrip('/')}/{project}"
 
 
-def init_ledger(space: LocalSpace, address: str = "") -> Ledger:
-    """Create the ledger if it does not exist, and store its address."""
+def init_ledger(space: LocalSpace, address: str = "", *, is_previous_gone: bool = False) -> Ledger:
+    """Create the ledger if it does not exist, and store its address.
+
+    With `is_previous_gone`, this device's copy stands in for a previous ledger that is lost.
+    """
     ledger = open_ledger(space, address)
-    warning = _check_previous_ledger(space, ledger, address) if address else ""
-    if warning and space.on_notice:
-        space.on_notice(warning)
+    try:
+        if address:
+            _check_previous_ledger(space, ledger, address)
+    except _MissingLedgerError as error:
+        if not is_previous_gone:  # callers catch the class that belongs to the code
+            raise WaggleError(error.code, error.message, error.next_step) from None
+        _fill_ledger(space, ledger, _read_known_values(space))
     try:
         ledger.initialize({})
     except WaggleError as error:
@@ -165,29 +177,19 @@ def _warn_of_unfetched_logs(space: LocalSpace, ledger: Ledger) -> None:
         )
 
 
-def _check_previous_ledger(space: LocalSpace, new_ledger: Ledger, address: str) -> str:
-    """Raise if `new_ledger` lacks records of the one in use so far.
-
-    Return a warning if that one cannot be read, as when its host is gone, and otherwise "".
-    """
+def _check_previous_ledger(space: LocalSpace, new_ledger: Ledger, address: str) -> None:
+    """Raise if `new_ledger` lacks records of the one in use so far, or may lack some."""
+    old_ledger = None
     try:
         old_ledger = _open_current_ledger(space)
         if _get_place(old_ledger) == _get_place(new_ledger):
-            return ""
+            return
         old_effects = old_ledger.fetch_values(effects.PREFIX)
-    except errors.NotInitialisedError:  # there was no previous ledger
-        return ""
     except WaggleError as error:
-        return (
-            "waggle could not check whether the previous ledger has effects that this one lacks, "
-            f"and that could therefore run again. The error was: {error.problem}"
-        )
-    if _is_same_history(old_ledger, new_ledger):
-        return ""
-    with suppress(errors.DamagedError):  # it lacks even what this device has seen
-        new_effects = _fetch_effects(new_ledger)
-        if not any(_is_ahead(value, new_effects.get(key)) for key, value in old_effects.items()):
-            return ""
+        _check_unreadable_ledger(space, old_ledger, new_ledger, address, error)
+        return
+    if _is_same_history(old_ledger, new_ledger) or _has_effects(new_ledger, old_effects):
+        return
     raise make_refusal(
         "environment",
         f"the ledger at {_get_place(old_ledger)} has records that {address} lacks, so effects "
@@ -195,6 +197,105 @@ def _check_previous_ledger(space: LocalSpace, new_ledger: Ledger, address: str) 
         "nothing was changed",
         f"To take them along, run `{format_ledger_command(space.name, 'move', address)}`. That "
         "closes the old ledger, and tells the other devices of the move.",
+    )
+
+
+def _check_unreadable_ledger(
+    space: LocalSpace,
+    old_ledger: Ledger | None,
+    new_ledger: Ledger,
+    address: str,
+    error: WaggleError,
+) -> None:
+    """Raise unless `new_ledger` is known to continue `old_ledger`, which failed with `error`."""
+    if error.code == "not_initialised" and not _read_known_values(space):
+        return  # there was no previous ledger
+    old_tip = None
+    if isinstance(old_ledger, GitLedger) and error.code != "unreachable":
+        with suppress(WaggleError):
+            old_tip = old_ledger.fetch_unverified_tip()
+    problem = (
+        f"waggle cannot tell whether effects have run that {address} has no record of, and that "
+        f"would run again there, because {error.problem}"
+    )
+    if old_ledger is None or old_tip is None:
+        if _continues_known_history(space, new_ledger):
+            return
+    elif not placement.is_closed(space, old_tip):
+        if _is_same_history(old_ledger, new_ledger):
+            return
+        # It exists, so it can be accepted or restored, and then moved.
+        raise make_refusal(error.code, problem, "nothing was changed", error.next_step)
+    elif error.code != "damaged" and _is_successor(space, old_tip, new_ledger):
+        return
+    command = format_ledger_command(space.name, "init", address, "--gone")
+    raise _MissingLedgerError(
+        error.code,
+        f"{problem}; nothing was changed",
+        f"{error.next_step} If that ledger is lost for good, or there never was one, run "
+        f"`{command}`. That keeps the effects that this device knows of, but any other could run "
+        "again.",
+    )
+
+
+def _continues_known_history(space: LocalSpace, ledger: Ledger) -> bool:
+    """Return whether `ledger` exists and descends from all that this device has seen."""
+    if not isinstance(ledger, GitLedger):
+        return False
+    tip = ledger.fetch_unverified_tip()
+    if tip is None:
+        return False
+    if known_tips := _list_known_tips(space):
+        return all(space.objects.is_ancestor(known, tip) for known in known_tips)
+    # A clone that has never had a ledger may be told which of the places that it searches has it.
+    return "at" not in _load_ledger_settings(space) and placement.is_usual_place(space, ledger)
+
+
+def _is_successor(space: LocalSpace, closed_tip: str, ledger: Ledger) -> bool:
+    """Return whether the ledger that ended with `closed_tip` was moved to `ledger`."""
+    if isinstance(ledger, GitLedger):  # devices may have different names for its remote
+        exists = ledger.fetch_unverified_tip() is not None
+    else:
+        is_named = ledger.address == read_metadata(space, closed_tip).closed
+        exists = is_named or bool(ledger.fetch_values(""))
+    final_values = dict(placement.open_local_ledger(space).iter_values(closed_tip))
+    return exists and _has_effects(ledger, final_values)
+
+
+def _list_known_tips(space: LocalSpace) -> list[str]:
+    """Return the tip of this device's copy of its ledger, or of each copy that may be that one."""
+    settings = _load_ledger_settings(space)
+    if settings.get("at", "").startswith(ETCD_SCHEMES):
+        return []
+    if settings.get("at"):
+        with suppress(errors.InvalidError):  # the remote was removed or renamed
+            ledger = _open_address(space, settings["at"], settings.get("accepted"))
+            if isinstance(ledger, GitLedger) and (tip := ledger.get_copy_tip()):
+                return [tip]
+    return list_copy_tips(space)
+
+
+def _read_known_values(space: LocalSpace) -> dict[str, bytes]:
+    """Return the values in this device's copy of its ledger."""
+    reader = placement.open_local_ledger(space)
+    values: dict[str, bytes] = {}
+    for tip in _list_known_tips(space):
+        for key, value in reader.iter_values(tip):
+            is_effect = key.startswith(effects.PREFIX)
+            if key not in values or (is_effect and _is_ahead(value, values[key])):
+                values[key] = value
+    return values
+
+
+def _has_effects(ledger: Ledger, values: Mapping[str, bytes]) -> bool:
+    """Return whether `ledger` knows as much as `values` do about each effect among them."""
+    try:
+        present = _fetch_effects(ledger)
+    except errors.DamagedError:  # it lacks even what this device has seen
+        return False
+    return not any(
+        key.startswith(effects.PREFIX) and _is_ahead(value, present.get(key))
+        for key, value in values.items()
     )
 
 
@@ -262,24 +363,29 @@ def move_ledger(space: LocalSpace, new_address: str) -> int:
         _save_address(space, new_ledger)
         return len(new_ledger.fetch_values(""))
     values = old_ledger.close_and_redirect(_name_successor(space, old_ledger, new_ledger))
-    try:
-        new_ledger.initialize(values)
-    except WaggleError as error:
-        if error.code != "damaged":
-            raise
-        # `ledger restore` cannot help, because it acts on the closed ledger until the move ends.
-        new_ledger.restore(_merge_diverged_values)
-        new_ledger.initialize(values)
-        if space.on_notice:
-            space.on_notice(
-                f"The ledger at {new_ledger.address} failed verification, so waggle restored it "
-                "during the move. To see whether an effect is now in doubt, run `waggle effects`."
-            )
-    _update_outdated_effects(new_ledger, values)
+    _fill_ledger(space, new_ledger, values)
     _save_address(space, new_ledger)
     if isinstance(old_ledger, GitLedger) and not is_shared(new_ledger) and space.on_notice:
         space.on_notice(_describe_leftover(old_ledger))
     return len(values)
+
+
+def _fill_ledger(space: LocalSpace, ledger: Ledger, values: Mapping[str, bytes]) -> None:
+    """Create `ledger` with the `values` of the one that it replaces, or add those to it."""
+    try:
+        ledger.initialize(values)
+    except WaggleError as error:
+        if error.code != "damaged":
+            raise
+        # `ledger restore` cannot help, because it acts on the old ledger until this one is saved.
+        ledger.restore(_merge_diverged_values)
+        ledger.initialize(values)
+        if space.on_notice:
+            space.on_notice(
+                f"The ledger at {ledger.address} failed verification, so waggle restored it. "
+                "To see whether an effect is now in doubt, run `waggle effects`."
+            )
+    _update_outdated_effects(ledger, values)
 
 
 def _is_same_history(old_ledger: Ledger, new_ledger: Ledger) -> bool:

@@ -146,7 +146,7 @@ class GitLedger(Ledger):
         """Fetch the ledger and return all values whose keys start with `prefix`."""
         with self._lock_locally():
             tip = self._fetch_verified_tip()
-        return {key: value for key, value in self._iter_values(tip) if key.startswith(prefix)}
+        return {key: value for key, value in self.iter_values(tip) if key.startswith(prefix)}
 
     def fetch_value(self, key: str) -> bytes | None:
         """Fetch the ledger and return the value of `key`, without reading the others."""
@@ -158,7 +158,7 @@ class GitLedger(Ledger):
         """Return the values whose keys start with `prefix`, as of this device's last fetch."""
         return {
             key: value
-            for key, value in self._iter_values(self.get_verified_tip())
+            for key, value in self.iter_values(self.get_verified_tip())
             if key.startswith(prefix)
         }
 
@@ -167,15 +167,18 @@ class GitLedger(Ledger):
 
         The successor of a closed ledger is a different ledger with its own history.
         """
-        objects = self._space.objects
-        tip = objects.refs.get(self._verified_ref)
+        tip = self.get_copy_tip()
         if tip is None or read_metadata(self._space, tip).closed:
             return None
         return tip
 
     def has_local_copy(self) -> bool:
         """Return whether this device has ever verified the ledger, which may be closed by now."""
-        return self._space.objects.refs.get(self._verified_ref) is not None
+        return self.get_copy_tip() is not None
+
+    def get_copy_tip(self) -> str | None:
+        """Return the newest locally verified commit, even if it closed the ledger."""
+        return self._space.objects.refs.get(self._verified_ref)
 
     def fetch_unverified_tip(self) -> str | None:
         """Return the commit that the remote has, or None if there is no ledger."""
@@ -210,7 +213,8 @@ class GitLedger(Ledger):
         _, _, value = objects.read_bytes(tree_entry[1], VALUE_BYTES_MAX).partition(b"\n")
         return value
 
-    def _iter_values(self, tip: str | None) -> Iterator[tuple[str, bytes]]:
+    def iter_values(self, tip: str | None) -> Iterator[tuple[str, bytes]]:
+        """Yield the keys and values in the commit `tip`, without verifying it."""
         if tip is None:
             return
         shards = _READ_SHARDS.setdefault(self._space, {}).setdefault(self._verified_ref, {})
@@ -511,7 +515,7 @@ class GitLedger(Ledger):
                 closing_commit = self._create_commit([tip], {}, closed=address)
                 tip = self._push_until_settled(closing_commit, tip, deadline_ms) or closing_commit
             self._save_verified_tip(tip)
-            return dict(self._iter_values(tip))
+            return dict(self.iter_values(tip))
 
     def restore(self, resolve_conflict: ConflictResolver) -> int:
         """Merge the remote's copy and this device's, of which one may be missing.
@@ -532,10 +536,10 @@ class GitLedger(Ledger):
                     "Repeat this on a device that used the ledger. If none is left, run "
                     "`waggle sync` and then `waggle ledger init`.",
                 )
-            base_values = dict(self._iter_values(parents[0]))
+            base_values = dict(self.iter_values(parents[0]))
             changed: dict[str, bytes] = {}
             conflict_count = 0
-            for key, value in self._iter_values(remote_tip):
+            for key, value in self.iter_values(remote_tip):
                 if key not in base_values:
                     changed[key] = value
                 elif base_values[key] != value:

@@ -37,11 +37,16 @@ def hash_key_to_path(key: str) -> tuple[bytes, bytes]:
 
 def list_used_ledgers(space: LocalSpace) -> list[str]:
     """Return where each ledger on a remote was created of which this device has a copy."""
+    return [read_metadata(space, tip).at for tip in list_copy_tips(space)]
+
+
+def list_copy_tips(space: LocalSpace) -> list[str]:
+    """Return the newest commit of each copy that this device has of a ledger on a remote."""
     prefix = format_private_ref("ledger", space.name, "")
-    locations = []
+    tips = []
     for name, tip in list_private_refs(space.objects.refs, "ledger", space.name).items():
         cache_key = name.removeprefix(prefix)
         # A longer name is an unverified tip, or a ledger for another purpose.
         if "," not in cache_key and cache_key != LOCAL_CACHE_KEY:
-            locations.append(read_metadata(space, tip).at)
-    return locations
+            tips.append(tip)
+    return tips

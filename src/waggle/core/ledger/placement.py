@@ -136,6 +136,14 @@ def _list_usual_remotes(space: LocalSpace) -> list[Remote]:
     return [*log_remotes, *list_project_remotes(space.objects.git, space.config.prefix)]
 
 
+def is_usual_place(space: LocalSpace, ledger: GitLedger) -> bool:
+    """Return whether this clone would look for a ledger at the location of `ledger` by itself."""
+    return any(
+        open_remote_ledger(space, remote, None).location == ledger.location
+        for remote in _list_usual_remotes(space)
+    )
+
+
 def _open_each(
     space: LocalSpace, remotes: Sequence[Remote], on_found: Callable[[GitLedger], None]
 ) -> list[GitLedger]:
@@ -164,7 +172,7 @@ def _search(space: LocalSpace, places: Sequence[GitLedger], used: Sequence[GitLe
             command = format_ledger_command(space.name, "init", "WHERE")
             next_step = f"{error.next_step} If you know where the ledger is, run `{command}`."
             raise WaggleError(error.code, error.message, next_step) from error
-        if tip is not None and _is_closed(space, tip):
+        if tip is not None and is_closed(space, tip):
             closed.append(place)  # it names its successor
         elif tip is not None or place in used:  # it may have been deleted
             found.append(place)
@@ -181,7 +189,8 @@ def _search(space: LocalSpace, places: Sequence[GitLedger], used: Sequence[GitLe
     return [*found, *closed, *places][0]
 
 
-def _is_closed(space: LocalSpace, tip: str) -> bool:
+def is_closed(space: LocalSpace, tip: str) -> bool:
+    """Return whether the unverified commit `tip` closes its ledger."""
     try:
         return bool(read_metadata(space, tip).closed)
     except ValueError, MissingObjectError:  # its first use reports the damage

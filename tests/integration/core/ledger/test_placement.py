@@ -116,6 +116,52 @@ def test_one_of_two_ledgers_is_not_guessed(
     choose_log_remote(device, private)
     commands = expect_refusal(system, device)
     assert commands == [f"waggle ledger init {private}", "waggle ledger init origin"]
+    follow(device, commands[1])
+    assert device.ledger.address == "origin"
+
+
+@pytest.mark.parametrize("has_copy", [True, False])
+def test_ledger_that_does_not_respond_is_replaced_only_if_it_is_gone(
+    devices: Devices, system: ExternalSystem, *, has_copy: bool
+) -> None:
+    other, device = devices.add(), devices.add(init_ledger=False)
+    system.run_effect(other)
+    if has_copy:
+        device.ledger.fetch_values("")
+    settings = load_config(device.space.store_dir).ledger
+    Path(devices.url).rename(devices.directory / "away")
+    with pytest.raises(WaggleError) as raised:
+        factory.init_ledger(device.space, ".")
+    assert raised.value.code == "unreachable"
+    assert "`waggle ledger init . --gone`" in raised.value.next_step
+    assert load_config(device.space.store_dir).ledger == settings
+    expect_refusal(system, device)
+
+    factory.init_ledger(device.space, ".", is_previous_gone=True)
+    assert (device.ledger.fetch_value(f"effect/{KEY}") is not None) == has_copy
+    assert system.run_effect(device, "new").state == "done"
+
+
+@pytest.mark.parametrize("is_gone", [True, False])
+def test_ledger_that_was_created_at_another_path_is_not_replaced(
+    devices: Devices, system: ExternalSystem, *, is_gone: bool
+) -> None:
+    system.run_effect(devices.add())
+    devices.url = str(Path(devices.url).rename(devices.directory / "moved.git"))
+    fresh = devices.add(init_ledger=False)
+    with pytest.raises(WaggleError) as raised:
+        factory.init_ledger(fresh.space, ".", is_previous_gone=is_gone)
+    follow(fresh, raised.value.next_step.split("`")[1])
+    system.run_effect(fresh)
+    assert system.happened == [KEY]
+
+
+def test_closed_ledger_is_replaced_only_by_its_successor(devices: Devices, private: str) -> None:
+    first, second = devices.add(), devices.add()
+    factory.move_ledger(first.space, private)
+    with pytest.raises(WaggleError):
+        factory.init_ledger(second.space, ".")
+    assert factory.init_ledger(second.space, private).address == private
 
 
 def test_no_ledger_is_created_while_a_place_cannot_be_searched(

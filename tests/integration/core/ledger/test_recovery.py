@@ -99,7 +99,9 @@ def test_each_change_of_address_must_be_accepted(
         with pytest.raises(WaggleError, match="a different location"):
             system.run_effect(device, "new")
     shutil.rmtree(moved)  # while it can be read, the advice is to move the ledger
-    assert follow_advice(first, lambda: system.run_effect(first, "new")) == ["init", "restore"]
+    with pytest.raises(WaggleError, match="cannot tell"):
+        factory.init_ledger(first.space, "origin")
+    factory.init_ledger(first.space, "origin", is_previous_gone=True)
     assert follow_advice(second, lambda: system.run_effect(second)) == ["init"]
     for device in (second, first):
         for key in (KEY, "new"):
@@ -186,7 +188,7 @@ def test_effect_in_a_distrusted_log_is_in_doubt_in_a_new_ledger(
         create_hub(Path(address))
     # A ledger that this device can still read would have to be moved.
     set_remote(replacement, backend_devices.directory / "gone.git")
-    factory.init_ledger(replacement.space, address)
+    factory.init_ledger(replacement.space, address, is_previous_gone=True)
     system.run_effect(replacement, "new")
     system.run_effect(lost, "arrives later")
     copy_log(lost, replacement)

@@ -22,7 +22,7 @@ from waggle.core.ledger.base import (
 from waggle.core.ledger.git_backend import GitLedger
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.effects.effects import LedgerLocation
-from waggle.interfaces.commands.operation import arg, operation
+from waggle.interfaces.commands.operation import arg, operation, opt
 
 
 def _format_ledger_address(result: LedgerLocation) -> Iterator[str]:
@@ -45,6 +45,14 @@ def ledger_init(
             "exists, or else the log's remote, or else origin)",
         ),
     ] = "",
+    *,
+    gone: Annotated[
+        bool,
+        opt(
+            "the previous ledger is lost for good, or there never was one; keep the effects that "
+            "this device knows of, although any other could run again"
+        ),
+    ] = False,
 ) -> LedgerLocation:
     """Create the project's ledger, and store its address.
 
@@ -54,7 +62,15 @@ def ledger_init(
 
     The ledger holds the keys and the output of effects. Creating it does not share the log. In a
     repository without any remote, the ledger is created automatically.
+
+    WHERE is refused if it lacks effects of the previous ledger, or if waggle cannot find that out.
     """
+    if gone and not at:
+        raise WaggleError(
+            "usage",
+            "no ledger was created, because `--gone` needs the place of the new one",
+            f"Run `{format_ledger_command(context.space_name, 'init', 'WHERE', '--gone')}`.",
+        )
     planned = factory.open_ledger(context.space, at)
     place = planned.address
     note = ""
@@ -65,7 +81,8 @@ def ledger_init(
             if not at:
                 _confirm_creation(context, redact_credentials(place) + note)
             note += f". {WHAT_IS_STORED.removesuffix('.')}"
-    return LedgerLocation(at=factory.init_ledger(context.space, at).address, note=note)
+    ledger = factory.init_ledger(context.space, at, is_previous_gone=gone)
+    return LedgerLocation(at=ledger.address, note=note)
 
 
 def _confirm_creation(context: Context, place: str) -> None:
