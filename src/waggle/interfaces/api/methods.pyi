@@ -311,10 +311,11 @@ class _Ledger:
         self,
         at: str = ...,
         *,
+        gone: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> LedgerLocation:
-        """Create the project's ledger, and store its address. Only effects, locks, `task take --exclusive` and `choose --final` need a ledger. They are refused in a clone that has a git remote, until this command has named a place. Other clones find a ledger on origin or on the log's remote by themselves. It is safe to repeat this command. The ledger holds the keys and the output of effects. Creating it does not share the log. In a repository without any remote, the ledger is created automatically."""
+        """Create the project's ledger, and store its address. Only effects, locks, `task take --exclusive` and `choose --final` need a ledger. They are refused in a clone that has a git remote, until this command has named a place. Other clones find a ledger on origin or on the log's remote by themselves. It is safe to repeat this command. The ledger holds the keys and the output of effects. Creating it does not share the log. In a repository without any remote, the ledger is created automatically. WHERE is refused if it lacks effects of the previous ledger, or if waggle cannot find that out."""
     def move(
         self,
         to: str,
