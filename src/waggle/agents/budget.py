@@ -163,10 +163,15 @@ def _build_used_error(
         # The text is stored and read on later days, so it always names the day.
         renewal = format_local_time(day_end_ms, now_ms=0)
         next_step = f"It starts again at {renewal}. To continue sooner, {budget.remedy}."
-    message = f"{budget.where} is used up"
+    return BudgetUsedError("limit", describe_used_budget(state, limits), next_step)
+
+
+def describe_used_budget(state: BudgetState, limits: SpendingLimits) -> str:
+    """Return the clause that says that one of `limits`, which is in `state`, is used up."""
+    clause = f"{describe_budget(limits, state.kind).where} is used up"
     if state.spent < state.limit:
-        message += ", apart from what is kept for reviews"
-    return BudgetUsedError("limit", message, next_step)
+        clause += ", apart from what is kept for reviews"
+    return clause
 
 
 def compute_budget_use(view: ViewSnapshot, *, since_ms: int = 0, task: str | None = None) -> int:

@@ -239,16 +239,20 @@ class StartConditions(Struct, frozen=True):
         consequence = "starts no agents"
         if any(map(is_free, self.options.agents)):
             consequence = "starts only agents that cost nothing"
-        spent = budget.describe_budget(self.options.budget, "day")
-        text = f"This worker {consequence}, because {spent.where} is used up."
-        if self.options.budget.day:  # a budget of zero does not come back
+        limits = self.options.budget
+        request = budget.ShareRequest(agent="", task=None)
+        states = budget.read_budgets(self.space.read_snapshot(), limits, request, self.now_ms())
+        state = next(state for state in states if state.kind == "day")
+        text = f"This worker {consequence}, because {budget.describe_used_budget(state, limits)}."
+        if limits.day:  # a budget of zero does not come back
             day = read_budget_day(self.space.read_snapshot(), self.now_ms())
             # The text is stored and read on later days, so it always names the day.
             text += f" The budget starts again at {format_local_time(day.window.end_ms, now_ms=0)}."
         show = UserAction(
             label="Costs", command="cost", outcome="see what was spent", is_reading=True
         )
-        restart = UserAction(label=f"To continue now, {spent.remedy}")
+        remedy = budget.describe_budget(limits, "day").remedy
+        restart = UserAction(label=f"To continue now, {remedy}")
         return Reason(text, (restart, show), code="budget")
 
     def is_task_budget_spent(self, task: QueuedTask) -> bool:
