@@ -36,6 +36,11 @@ _OPTIONS: dict[GrantKind, tuple[str, str]] = {
     "host": ("--network", "HOST"),
 }
 """The option for each kind, and its placeholder. No option is offered for a socket."""
+_STANDING_VARIABLES: dict[GrantKind, str] = {
+    "read": "WAGGLE_READABLE=PATH",
+    "variable": "WAGGLE_ENV=NAME",
+}
+"""What takes the place of an option for a command that has none."""
 _PLAIN_HIDDEN_DIRS = (".cache", ".ssh")
 """The hidden directories of a home in which no container engine is known to put its socket."""
 _ENGINE_PORTS = ("2375", "2376")
@@ -86,6 +91,12 @@ def advise_access(
         sentences.append(f"Do not share {names}: that can let code leave the sandbox")
         sentences.append(_SERVICES_HINT)
     return ". ".join([*(text.removesuffix(".") for text in sentences[:-1]), *sentences[-1:]])
+
+
+def advise_standing_access(lead: str, *kinds: GrantKind) -> str:
+    """Return `lead` and the environment variables that grant `kinds`, with placeholders."""
+    advice = f"{lead} {' or '.join(_STANDING_VARIABLES[kind] for kind in kinds)}."
+    return f"{advice} {_PATH_CAUTION}" if "read" in kinds else advice
 
 
 def format_path(path: str, home: str) -> str:

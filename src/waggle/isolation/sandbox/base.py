@@ -136,9 +136,12 @@ class Sandbox(abc.ABC):
         variables, keys = self.masks.list_withheld(self.policy) if self.masks else ([], [])
         return sorted([*variables, *keys])
 
-    def describe_masks(self) -> str:
-        """Return which secrets of the project a failed command lacked, and how to grant them."""
-        return self.masks.describe(self.policy) if self.masks else ""
+    def describe_masks(self, *, has_options: bool = True) -> str:
+        """Return which secrets of the project a failed command lacked, and how to grant them.
+
+        `has_options` says whether the waggle command takes the sandbox's options.
+        """
+        return self.masks.describe(self.policy, has_options=has_options) if self.masks else ""
 
     @property
     def socket_grants(self) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from waggle.base.git.locate import Repository
 from waggle.base.utils.files import read_file, translate_write_errors, write_file
 from waggle.base.utils.text import format_truncated_list, sanitize_line
 from waggle.isolation.sandbox import forge_tokens, mounts
-from waggle.isolation.sandbox.access_advice import Grant, advise_access
+from waggle.isolation.sandbox.access_advice import Grant, advise_access, advise_standing_access
 from waggle.isolation.sandbox.env_masking import MaskedText, mask_env_text
 from waggle.isolation.sandbox.file_trees import UNAVAILABLE
 from waggle.isolation.sandbox.host_tools import is_within
@@ -98,7 +98,7 @@ class SecretMasks:
         variables = dict.fromkeys(name for text in texts for name in text.masked_names)
         return list(variables), [file.path for file in files if file.kind == "key"]
 
-    def describe(self, policy: SandboxPolicy) -> str:
+    def describe(self, policy: SandboxPolicy, *, has_options: bool = True) -> str:
         """Return what runs lack and how to grant it, for a command that has failed; or ""."""
         masked, keys = self.list_withheld(policy)
         sentences, needs = [], []
@@ -116,7 +116,12 @@ class SecretMasks:
         if not needs:
             return ""
         # The options are left open, because advice that is followed literally must not grant all.
-        advice = advise_access("To let tests and agents read one that they need, add", *needs)
+        lead = "To let tests and agents read one that they need,"
+        if has_options:
+            advice = advise_access(f"{lead} add", *needs)
+        else:
+            kinds = (need.kind for need in needs)
+            advice = advise_standing_access(f"{lead} set the environment variable", *kinds)
         return " ".join((*sentences, advice))
 
 
