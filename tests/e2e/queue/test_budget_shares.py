@@ -86,6 +86,14 @@ def test_a_worker_stops_a_client_by_its_session_file_and_continues_its_work(team
     assert get_total(team) == 2_100_000
 
 
+def test_status_names_the_budget_that_paused_an_assigned_task(team):
+    team.add_task("count", "--assignee=claude")
+    team.waggle("work", "--agent=claude", "--no-reviewer", "--budget=1.1")
+    status = team.json("status")
+    assert "kept for reviews" in status["assignments"][0]["budget_pause"]
+    assert [actor["who"] for actor in status["next_actors"]] == ["nobody"]
+
+
 def test_a_race_keeps_to_the_budget_by_the_clients_own_limit_and_resumes(team):
     set_budget(team, "task = 1")
     paused = team.waggle("race", "count", "--agent=claude", "--json")

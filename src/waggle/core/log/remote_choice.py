@@ -57,10 +57,8 @@ def resolve_remotes(store: Store, requested: Sequence[str], cwd: str) -> list[Re
     configured = git.list_remotes()
     if not settings.remotes:
         raise make_no_remote_error(configured)
-    changed = list_changed_remotes(settings, configured)
-    # A remote that was removed gets nothing, so it need not stop the others.
-    if any(name in configured for name in changed) or set(changed) == set(settings.remotes):
-        raise _make_changed_error(changed, settings, configured)
+    if blocking := list_blocking_remotes(settings, configured):
+        raise _make_changed_error(blocking[0], settings, configured)
     if any(name in configured and name not in settings.remote_urls for name in settings.remotes):
         with suppress(WaggleError):  # a name that was written by hand also works on a full disk
             save_remotes(store, settings, settings.remotes)
@@ -114,6 +112,15 @@ def list_changed_remotes(settings: Config, configured: Mapping[str, RemoteUrls])
     return changed
 
 
+def list_blocking_remotes(settings: Config, configured: Mapping[str, RemoteUrls]) -> list[str]:
+    """Return the chosen remotes that stop all syncing until a person chooses again."""
+    changed = list_changed_remotes(settings, configured)
+    if repointed := [name for name in changed if name in configured]:
+        return repointed
+    # A remote that was removed gets nothing, so it need not stop the others.
+    return changed if set(changed) == set(settings.remotes) else []
+
+
 def list_urls(urls: RemoteUrls) -> tuple[str, ...]:
     """Return the URLs that a git remote fetches from and pushes to, without credentials."""
     return tuple(dict.fromkeys(map(redact_credentials, (urls.fetch, *urls.push))))
@@ -146,9 +153,8 @@ def make_no_remote_error(configured: Mapping[str, RemoteUrls]) -> WaggleError:
 
 
 def _make_changed_error(
-    changed: Sequence[str], settings: Config, configured: Mapping[str, RemoteUrls]
+    name: str, settings: Config, configured: Mapping[str, RemoteUrls]
 ) -> WaggleError:
-    name = next((name for name in changed if name in configured), changed[0])
     earlier = ", ".join(settings.remote_urls[name])
     if name in configured:
         change = f"now points to {', '.join(list_urls(configured[name]))}"

@@ -14,6 +14,8 @@ from waggle.core.sync.replication_status import load_live_contact, read_raw_remo
 
 REPOINTED = "repointed"
 """The trouble of a chosen remote that now points to another repository."""
+REMOVED = "removed"
+"""The trouble of a chosen remote that was removed or renamed, if no other is left."""
 CURRENT_MS_MAX = 60_000
 """How long after a sync this device's data counts as current."""
 
@@ -75,15 +77,16 @@ def has_remote(space: LocalSpace) -> bool:
     return bool(space.read_sync_settings().remotes or space.remote_variable)
 
 
-def list_repointed_remotes(space: LocalSpace) -> list[str]:
-    """Return the chosen remotes that stop all syncing until a person chooses again."""
+def find_blocking_troubles(space: LocalSpace) -> dict[str, str]:
+    """Return the trouble of each remote that stops all syncing until a person chooses again."""
     settings = space.read_sync_settings()
     if space.remote_variable or not settings.remote_urls:
-        return []
-    from waggle.core.log.remote_choice import list_changed_remotes  # slow to load
+        return {}
+    from waggle.core.log.remote_choice import list_blocking_remotes  # slow to load
 
     configured = space.objects.git.list_remotes()
-    return [name for name in list_changed_remotes(settings, configured) if name in configured]
+    blocking = list_blocking_remotes(settings, configured)
+    return {name: REPOINTED if name in configured else REMOVED for name in blocking}
 
 
 def _read_git_config(space: LocalSpace) -> bytes:

@@ -14,7 +14,7 @@ from waggle.core.log.format.device_labels import format_device, label_agent
 from waggle.core.log.format.entry import format_writer
 from waggle.core.state.ignored_decisions import list_trust_actions
 from waggle.core.state.start_gate import StartBlock, list_fork_actions
-from waggle.core.sync.last_sync import REPOINTED
+from waggle.core.sync.last_sync import REMOVED, REPOINTED
 from waggle.workqueue.attention.conflict_items import iter_conflict_items
 from waggle.workqueue.attention.facts import AttentionFacts, InvalidLog
 from waggle.workqueue.attention.items import (
@@ -121,7 +121,7 @@ def _find_agent_item(agent: ClientBackoff) -> AttentionItem | None:
 def _iter_sync_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
     """Yield what keeps this device's records from the others."""
     for name, remote in facts.remotes.items():
-        if reason := _explain_failed_sync(name, remote, facts.replica):
+        if reason := _explain_failed_sync(name, remote, facts):
             item = build_item("sync", name, f"Remote {name}", reason)
             identity = build_item_id(item.kind, name, facts.replica)
             yield replace(item, id=identity, since_ms=remote.done_ms or remote.failing_ms or None)
@@ -155,10 +155,12 @@ def _iter_sync_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
         yield build_item("unpushed", facts.replica, "Candidates that are not sent", reason)
 
 
-def _explain_failed_sync(name: str, remote: RemoteStatus, replica: str) -> Reason | None:
+def _explain_failed_sync(name: str, remote: RemoteStatus, facts: AttentionFacts) -> Reason | None:
     """Return why the remote `name` needs a person, or None if it does not."""
     if not remote.trouble:
         return None
+    if remote.trouble == REMOVED:
+        return _explain_removed_remote(name, facts.suggested_remote)
     if remote.trouble == REPOINTED:
         cause = (
             f"waggle has stopped syncing, because {name} now points to another repository than the "
@@ -187,8 +189,25 @@ def _explain_failed_sync(name: str, remote: RemoteStatus, replica: str) -> Reaso
         return None
     failure = f"Every sync with {name} since {format_item_time(remote.failing_ms)} has failed."
     cause = join_sentences(failure, meaning, consequence)
-    check = UserAction(label=f"Check that device {format_device(replica)} can reach {name}")
+    check = UserAction(label=f"Check that device {format_device(facts.replica)} can reach {name}")
     return Reason(cause, (retry, check))
+
+
+def _explain_removed_remote(name: str, suggested: str) -> Reason:
+    cause = (
+        f"waggle has stopped syncing, because the remote {name}, which you chose for the log, no "
+        "longer exists under that name. Your devices do not see each other's work."
+    )
+    choose = UserAction(label="Choose another remote with `waggle init --remote URL`")
+    if suggested:
+        choose = UserAction(
+            label=f"Choose {suggested}",
+            command="init",
+            options=(("remote", suggested),),
+            outcome=f"send the log to {suggested}",
+        )
+    restore = UserAction(label=f"Or add {name} again with `git remote add`")
+    return Reason(cause, (choose, restore))
 
 
 def _build_secret_item(entry: QuarantinedEntry) -> AttentionItem:

@@ -154,6 +154,8 @@ class AttentionFacts(Struct, frozen=True, kw_only=True):
     """The effects that this device offers. They are read only if some task has an assignee."""
     start_times_ms: Mapping[str, int] = {}
     """When the queue tries each task again that is backing off."""
+    suggested_remote: str = ""
+    """If the log's remote was removed or renamed, the git remote that could take its place."""
     budget_pauses: Mapping[str, str] = {}
     """For each task whose last run a budget has paused, which budget, and how to raise it."""
     activity: Mapping[str, Activity] = {}

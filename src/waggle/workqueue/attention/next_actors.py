@@ -130,7 +130,8 @@ class _ActorRules:
             return self._find_holder(facts.holders[task])
         if facts.unfinished[task]:
             return None
-        if task in facts.assignees and not facts.block:
+        # After a pause, the task waits for a worker with a budget, whoever its assignee is.
+        if task in facts.assignees and not facts.block and task not in facts.budget_pauses:
             return self._find_assignee(facts.assignees[task])
         starter = self._find_starter(task)
         if starter.who == "nobody" and (note := facts.budget_pauses.get(task)):

@@ -408,6 +408,17 @@ def test_a_worker_in_a_fresh_clone_says_where_its_log_goes(workspace, hub):
         assert text in ran.out + ran.err
 
 
+def test_a_renamed_remote_needs_a_person(workspace):
+    workspace.choose_origin()
+    workspace.git("remote", "rename", "origin", "nas")
+    assert [item["kind"] for item in workspace.json("status")["attention"]] == ["sync"]
+    text = " ".join(workspace.waggle("status", "--verbose").out.split())
+    assert "`waggle sync`" not in text
+    assert "`waggle init --remote nas`" in text, text
+    workspace.json("init", "--remote", "nas")
+    assert workspace.json("status")["attention"] == []
+
+
 def test_a_repointed_remote_needs_a_person(workspace):
     workspace.choose_origin()
     workspace.git("remote", "set-url", "origin", str(create_hub(workspace, "public")))

@@ -270,6 +270,7 @@ def test_removed_remote_is_no_longer_shown(workspace: Workspace, tmp_path: Path)
     text = workspace.waggle("status", "--verbose").out
     assert "remote backup" in text
     assert "`waggle up`" in text
+    workspace.waggle("init", "--remote", hub)  # without any, syncing would stop
     workspace.git("remote", "remove", "backup")
     assert "backup" not in workspace.waggle("status", "--verbose").out
 

@@ -247,6 +247,12 @@ def test_a_review_is_no_news_when_another_attempt_of_its_task_ends():
     assert find_notice_subject(before) == find_notice_subject(after)
 
 
+def test_an_assigned_task_that_a_budget_has_paused_waits_for_a_worker():
+    assigned = replace(FACTS, assignees={A: "claude"})
+    assert map_actors(assigned)[A] == "agent"
+    assert map_actors(replace(assigned, budget_pauses={A: "It is used up."}))[A] == "nobody"
+
+
 def test_a_spent_budget_is_no_news_after_a_restart():
     before, after = (with_worker(FACTS, obstacle="spent", obstacle_ms=at) for at in (7, 8))
     assert find_notice_subject(before) == find_notice_subject(after)

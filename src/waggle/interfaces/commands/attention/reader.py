@@ -34,10 +34,10 @@ from waggle.core.state.reserved_questions import count_untrusted_questions
 from waggle.core.state.start_gate import find_start_block
 from waggle.core.state.tasks import Task, list_tasks_by_id, read_task_fields
 from waggle.core.sync.last_sync import (
-    REPOINTED,
+    REMOVED,
+    find_blocking_troubles,
     has_remote,
     is_removed_remote,
-    list_repointed_remotes,
     read_last_sync_ms,
 )
 from waggle.core.sync.replication_status import RemoteStatus, load_remote_statuses
@@ -155,6 +155,7 @@ def _read_device_facts(context: Context) -> AttentionFacts:
         now_ms=context.runtime.now_ms(),
         replica=space.replica,
         user_name=get_user_name(context.environ),
+        suggested_remote=_suggest_remote(space, remotes),
         has_worker=is_worker_running(space.store_dir),
         workers=read_worker_notes(space.store_dir),
         worker_records=read_worker_records(space.store_dir),
@@ -202,9 +203,18 @@ def _load_current_remotes(space: LocalSpace) -> dict[str, RemoteStatus]:
         return {}
     saved = load_remote_statuses(space)
     remotes = {name: remote for name, remote in saved.items() if not is_removed_remote(space, name)}
-    for name in list_repointed_remotes(space):
-        remotes[name] = replace(remotes.get(name, RemoteStatus(tried_ms=0)), trouble=REPOINTED)
+    for name, trouble in find_blocking_troubles(space).items():
+        remotes[name] = replace(remotes.get(name, RemoteStatus(tried_ms=0)), trouble=trouble)
     return remotes
+
+
+def _suggest_remote(space: LocalSpace, remotes: Mapping[str, RemoteStatus]) -> str:
+    """Return the git remote that could take the place of a removed one of `remotes`, or ""."""
+    if all(remote.trouble != REMOVED for remote in remotes.values()):
+        return ""
+    from waggle.base.git.remote import find_project_remote  # slow to load
+
+    return find_project_remote(space.objects.git.list_remotes()) or ""
 
 
 def _list_quarantined(space: LocalSpace) -> list[QuarantinedEntry]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, sanitize_line, shorten_id
@@ -26,9 +26,11 @@ class Assignment(Model, frozen=True, kw_only=True):
     """The agent that must work on it."""
     blockers: int
     """The number of its dependencies that must finish first."""
+    budget_pause: str = ""
+    """If a budget has paused its last run, which budget, and how to raise it."""
 
 
-def list_assignments(space: LocalSpace) -> tuple[Assignment, ...]:
+def list_assignments(space: LocalSpace, budget_pauses: Mapping[str, str]) -> tuple[Assignment, ...]:
     """Return the tasks that wait for their assignees, starting with those that are not blocked."""
     tasks = list_unstarted_assigned_tasks(space.refresh_view(), space.runtime.now_ms())
     if not tasks:
@@ -42,7 +44,11 @@ def list_assignments(space: LocalSpace) -> tuple[Assignment, ...]:
     reported_elsewhere.update(report.body.task for report in effect_reports)
     return tuple(
         Assignment(
-            task=task.id, title=task.body.title, assignee=task.body.assignee, blockers=task.blockers
+            task=task.id,
+            title=task.body.title,
+            assignee=task.body.assignee,
+            blockers=task.blockers,
+            budget_pause=budget_pauses.get(task.id, ""),
         )
         for task in sorted(tasks, key=lambda task: task.blockers > 0)
         if task.id not in reported_elsewhere and not task.body.step
@@ -56,6 +62,9 @@ def format_assignments(assignments: Sequence[Assignment]) -> Iterator[str]:
         if assignment.blockers:
             blockers = format_count(assignment.blockers, "task")
             yield f"  This task waits for {blockers} to finish, and then for {name} to start it."
+        elif note := assignment.budget_pause:
+            why = sanitize_line(note, len(note))
+            yield f"  This task is assigned to {name}, and its last run was paused: {why}"
         else:
             yield f"  This task waits for an agent or effect named {name} to start it."
     if len(assignments) > ASSIGNMENTS_SHOWN_MAX:

@@ -10,7 +10,7 @@ from waggle.base.utils.text import (
     format_epoch_ms,
     sanitize_line,
 )
-from waggle.core.sync.last_sync import REPOINTED
+from waggle.core.sync.last_sync import REMOVED, REPOINTED
 from waggle.interfaces.commands.local_time import format_time
 from waggle.workqueue.attention.facts import AttentionFacts
 
@@ -69,6 +69,8 @@ def _describe_remote(remote: RemoteShape) -> str:
         progress = f"This device has pushed {format_count(remote.own, 'entry')} to it."
     if remote.trouble == REPOINTED:
         return "It now points to another repository, so waggle does not sync with it."
+    if remote.trouble == REMOVED:
+        return "It no longer exists, so waggle does not sync."
     if remote.trouble:
         return (
             f"The last sync failed ({remote.trouble}). {progress} To try again, run `waggle sync`."

@@ -36,7 +36,7 @@ from waggle.core.state.retirement import get_retired_replicas
 from waggle.core.state.task_lists import Counts, count_tasks_by_state
 from waggle.core.state.task_stage import TaskStage
 from waggle.core.state.tasks import list_tasks_by_id
-from waggle.core.sync.last_sync import REPOINTED, LastSync, has_remote
+from waggle.core.sync.last_sync import REMOVED, REPOINTED, LastSync, has_remote
 from waggle.core.sync.replication_status import (
     Part,
     compute_replication_ranges,
@@ -389,7 +389,7 @@ def status(context: Context) -> StatusShape:
         work=facts.queue,
         effects=facts.effects,
         notices=facts.notices,
-        assignments=list_assignments(space),
+        assignments=list_assignments(space, facts.budget_pauses),
         other_targets=count_tasks_of_other_targets(space, facts.queue.onto if facts.queue else ""),
         older_devices=facts.older_devices,
         race_questions=tuple(facts.race_questions),
@@ -553,8 +553,8 @@ def _format_pending_work(result: StatusShape) -> Iterator[str]:
             f"not accepted: waggle is ignoring {format_count(unaccepted, 'entry')} that it has "
             f"received from {devices}. To see why, run `waggle members`."
         )
-    can_sync = result.has_remote and all(item.trouble != REPOINTED for item in result.remotes)
-    if can_sync and result.spread and not result.spread[-1].remotes:
+    is_stopped = any(item.trouble in {REMOVED, REPOINTED} for item in result.remotes)
+    if result.has_remote and not is_stopped and result.spread and not result.spread[-1].remotes:
         yield (
             "What this device has recorded lately is not on your remote yet. To send it there, so "
             "that other devices can get it, run `waggle sync`."
