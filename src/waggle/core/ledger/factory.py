@@ -212,7 +212,7 @@ def _check_unreadable_ledger(
         return  # there was no previous ledger
     old_tip = None
     if isinstance(old_ledger, GitLedger) and error.code != "unreachable":
-        with suppress(WaggleError):
+        with suppress(WaggleError):  # `error` already says why it cannot be read
             old_tip = old_ledger.fetch_unverified_tip()
     problem = (
         f"waggle cannot tell whether effects have run that {address} has no record of, and that "
