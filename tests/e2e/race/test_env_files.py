@@ -35,11 +35,11 @@ def test_failed_baseline_names_the_masks_and_a_grant_helps(
         if event["event"] == "warning"
     )
     candidate = workspace.race(*options, "--env", "LICENSE_KEY").get_run()["candidate"]
-    assert not workspace.json("check", candidate).get("withheld")
+    workspace.json("check", candidate)
     check = ("check", candidate, "--test", "grep -q quinc[e] .env")
     failed = workspace.waggle(*check)
-    assert "PAYMENT_KEY" in failed.out, failed
-    assert "WAGGLE_ENV=NAME" in failed.out, failed
+    assert "PAYMENT_KEY" in failed.err, failed
+    assert "WAGGLE_ENV=NAME" in failed.err, failed
     workspace.json(*check, env={"WAGGLE_ENV": "PAYMENT_KEY"})
     assert workspace.waggle("apply", candidate).status == 0
     seen = (workspace.repo_root / "seen").read_text()

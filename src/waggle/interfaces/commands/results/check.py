@@ -52,8 +52,6 @@ class Checked(Model, frozen=True, kw_only=True):
     """Where the write has been stored."""
     question: str = ""
     """For an answer, whether its question is now decided, or what that waits for."""
-    withheld: str = ""
-    """If a command failed, which secrets of the project the sandbox kept from it."""
 
 
 class CheckShape(Model, frozen=True, kw_only=True):
@@ -84,8 +82,6 @@ def _format_checks(result: Checked) -> Iterator[str]:
     if result.verdict is not None:
         yield format_verdict_sentences(result.verdict)
         yield from format_idle_files(result.verdict)
-    if result.withheld:
-        yield result.withheld
     if result.question:
         yield result.question
     if result.own:
@@ -255,16 +251,16 @@ async def _run_check(
         suite, task, candidate, ranked_commands, context.agent, build_key, is_own=is_own
     )
     checks = [_describe_check(context, *pair) for pair in runs]
-    withheld = ""
     if any(recorded.exit for recorded in checks):
-        withheld = suite.environments.base_env.sandbox.describe_masks(has_options=False)
+        sandbox = suite.environments.base_env.sandbox
+        if masks := sandbox.describe_masks(has_options=False):
+            context.emit("warning", masks, task.id)
     return Checked(
         candidate=candidate.id,
         own=is_own,
         checks=checks,
         counts=not is_own and any(recorded.command in ranked_commands for recorded in checks),
         verdict=verdict,
-        withheld=withheld,
     )
 
 
