@@ -47,7 +47,8 @@ def create_device(directory: Path, hub: Path, address: str = "") -> Path:
     git(directory, *identity, "commit", "--quiet", "--allow-empty", "--message=begin")
     initialize_store(find_repository(str(directory), os.environ), create_runtime())
     with open_space(directory) as space:
-        factory.init_ledger(space, address)
+        # A trial on etcd has no hub, so there never was a ledger on origin.
+        factory.init_ledger(space, address, is_previous_gone=bool(address))
     return directory
 
 
