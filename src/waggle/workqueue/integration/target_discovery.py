@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from functools import cache, partial
 
+from waggle.agents.records.runs import list_race_tasks
 from waggle.base.git.locate import Repository
 from waggle.base.utils.grouping import group_by
 from waggle.base.utils.ids import get_writer_replica
@@ -83,17 +84,22 @@ def derive_targets(
         if outcome != "fetched":
             return []
     list_branches = cache(partial(_list_branches, repository, target))
+    skip_queue_commits = cache(partial(_skip_queue_commits, repository))
     existing = list_branches("")
     if target.remote and not target.is_stale:  # git keeps the tracking refs of deleted branches
         listed = remote_branches.list_remote_branches(repository, target.remote, environ)
         existing = existing & {*listed.names}
     default = find_default_branch(repository, target.remote)
     attempted = {attempt.task for attempt in queue.attempts}
+    races = list_race_tasks(space.read_snapshot().db)
     entries = []
     for task, group in group_by(candidates, lambda candidate: candidate.task).items():
-        fitting = existing.intersection(*(list_branches(item.base) for item in group))
+        bases = {item.base for item in group}
+        if task not in races:  # a worker builds on commits of the queue that may never land
+            bases = {skip_queue_commits(base) for base in bases}
+        fitting = existing.intersection(*map(list_branches, bases))
         is_workers_choice = task in attempted and not queue.tasks[task].is_from_forge
-        if not fitting and not is_workers_choice:  # a race can start from an unpushed commit
+        if not (fitting or is_workers_choice or task in races):  # its base may be unpushed
             fitting = existing
         is_own = all(get_writer_replica(item.author) == space.replica for item in group)
         if is_workers_choice and is_own and target.remote:
@@ -120,12 +126,18 @@ def _choose_branch(names: Collection[str], preferred: str) -> str:
     return preferred if preferred in names else ""
 
 
+def _skip_queue_commits(repository: Repository, base: str) -> str:
+    if not open_common_git(repository).find_commit(base):
+        return base
+    return refs.find_latest_non_queue_commit(repository, base)
+
+
 def _list_branches(repository: Repository, target: Target, base: str) -> set[str]:
     """Return the branches beside `target` that could be targets, and that fit `base` if given."""
     git = open_common_git(repository)
     if base and not git.find_commit(base):
         return set()
-    filters = ["--contains", refs.find_latest_non_queue_commit(repository, base)] if base else []
+    filters = ["--contains", base] if base else []
     prefix = target.ref.removesuffix(target.name)
     rows = git.run_text("for-each-ref", "--format=%(refname)", *filters, prefix).split()
     names = {row.removeprefix(prefix) for row in rows}

@@ -6,6 +6,7 @@ start_order        which tasks may start now, and in which order
 joining            when a second agent may attempt a running task
 snapshot           the queue's state together with the branches built from it
 target_queue       narrows the queue to one target
+race_bases         the races that started from commits which a target lacks
 reverted_races     the races that wait because a person has reverted their change
 working_set        leaves settled tasks out of a refresh
 question_cache     lets a worker keep the waiting questions of its last snapshot

@@ -41,6 +41,7 @@ from waggle.workqueue.records.branch import RECORDING_AGENT, LandingRecord
 from waggle.workqueue.records.targets import Targets
 from waggle.workqueue.scheduling import landings, lost_landings, status_cache
 from waggle.workqueue.scheduling.landings import TargetLandings
+from waggle.workqueue.scheduling.race_bases import find_races_outside_target
 from waggle.workqueue.scheduling.reverted_races import explain_reverted_races
 
 _NO_OUTCOME_REASON = (
@@ -110,9 +111,11 @@ class TargetQueueLoader(Struct, frozen=True):
         queue = load_queue_state(space, tests, only)
         checks = set[RemoteCheck]()
         target, history, observed = self._observe_branch(queue, onto, checks)
-        derived = self._derive_missing_targets(queue, target, observed.targets, checks)
+        outside = find_races_outside_target(space, queue, target, observed.targets)
+        derived = self._derive_missing_targets(queue, target, {*observed.targets, *outside}, checks)
         by_task = observed.targets | derived
         tasks = _place_tasks(space, queue, target, by_task)
+        tasks |= {task: _withhold_race(queue, task, base, target) for task, base in outside.items()}
         on_target = []
         absent: dict[str, LandingRecord] = {}
         in_doubt = dict.fromkeys(observed.unreadable, LandingDoubt(_UNREADABLE_REASON))
@@ -219,11 +222,11 @@ class TargetQueueLoader(Struct, frozen=True):
         )
 
     def _derive_missing_targets(
-        self, queue: QueueState, target: Target, known: Mapping[str, str], checks: set[RemoteCheck]
+        self, queue: QueueState, target: Target, skipped: Collection[str], checks: set[RemoteCheck]
     ) -> dict[str, str]:
-        """Return the targets of the tasks that could land although they are not in `known`."""
+        """Return the targets of the tasks that could land, other than the `skipped` ones."""
         repository = self.space.repository
-        candidates = _list_candidates_without_target(queue, known)
+        candidates = _list_candidates_without_target(queue, skipped)
         if not candidates:
             return {}
         derived = dict.fromkeys((candidate.task for candidate in candidates), "")
@@ -335,12 +338,12 @@ def _build_landing_check(record: LandingRecord) -> RemoteCheck:
 
 
 def _list_candidates_without_target(
-    queue: QueueState, known: Mapping[str, str]
+    queue: QueueState, skipped: Collection[str]
 ) -> list[QueuedCandidate]:
     return [
         candidate
         for candidate in queue.candidates.values()
-        if candidate.task not in known and (candidate.is_acceptable or candidate.awaits_choice)
+        if candidate.task not in skipped and (candidate.is_acceptable or candidate.awaits_choice)
         if candidate.task in queue.tasks and not queue.tasks[candidate.task].dropped
     ]
 
@@ -380,12 +383,34 @@ def _place_tasks(
             )
         else:
             continue
-        outcome = f"put the task in the queue for {target.name}"
-        label = f"Queue it for {target.name}"
-        place = build_edit_action(task.id, label, ("onto", target.name), outcome=outcome)
-        notice = TaskNotice(Reason(reason, (place, build_drop_action(task.id))))
+        notice = TaskNotice(_offer_target(task.id, reason, target))
         tasks[task.id] = _leave_to_person(placed, notice)
     return tasks
+
+
+def _offer_target(task: str, cause: str, target: Target) -> Reason:
+    """Return `cause` with the commands that put `task` into the queue of `target`, or drop it."""
+    outcome = f"put the task in the queue for {target.name}"
+    label = f"Queue it for {target.name}"
+    place = build_edit_action(task, label, ("onto", target.name), outcome=outcome)
+    return Reason(cause, (place, build_drop_action(task)))
+
+
+def _withhold_race(queue: QueueState, task_id: str, base: str, target: Target) -> QueuedTask:
+    """Return the task of a race as it stays out of the queue of `target`, which lacks `base`."""
+    task = queue.tasks[task_id]
+    if task.done_manually:
+        return replace(task, is_withheld=True)
+    branch = f"{target.remote}/{target.name}" if target.remote else target.name
+    cause = (
+        f"This task stays out of the queue for {target.name}, because its race started from "
+        f"commit {base[:12]}, which waggle did not find on {branch}."
+    )
+    reason = _offer_target(task_id, cause, target)
+    is_approved = any(item.approved for item in queue.candidates.values() if item.task == task_id)
+    if task_id in queue.holders and not is_approved:
+        return _withhold(task, reason)  # the race is running, or its person is still choosing
+    return _leave_to_person(task, TaskNotice(reason))
 
 
 def _withhold_reverted_races(
