@@ -64,3 +64,13 @@ def test_a_race_from_an_unpushed_commit_of_main_lands_after_the_push(project: Qu
     project.git("push", "-q", "origin", "main")
     project.json("land")
     assert "a.txt" in project.files("origin/main")
+
+
+def test_a_worker_asks_the_remote_for_a_default_branch_that_git_has_not_recorded(project) -> None:
+    project.git("remote", "set-head", "origin", "--delete")
+    project.git("switch", "-qc", "paper")
+    project.commit({"draft.txt": "embargoed"})
+    project.task("open('note.txt', 'w').write('x')")
+    project.work(*TEST)
+    assert project.files("waggle/next") > project.files("origin/main")
+    assert "draft.txt" not in project.files("waggle/next")

@@ -128,12 +128,14 @@ def poll_worker_targets(space: LocalSpace, transport: Transport, notes: Sequence
 
 
 def list_remote_branches(
-    repository: Repository, remote: str, environ: Mapping[str, str]
+    repository: Repository,
+    remote: str,
+    environ: Mapping[str, str],
+    timeout_s: float = TRANSFER_TIMEOUT_S,
 ) -> RemoteBranches:
     """Ask `remote` for its branches. There are none if it does not answer."""
-    result = run_transfer(
-        repository, environ, "ls-remote", "--symref", remote, "HEAD", "refs/heads/*"
-    )
+    transport = Transport(repository.common_dir, environ, timeout_s)
+    result = transport.run_command(("ls-remote", "--symref", remote, "HEAD", "refs/heads/*"))
     names, default = list[str](), ""
     for row in result.stdout.decode(errors="replace").split("\n"):
         value, _, ref = row.partition("\t")

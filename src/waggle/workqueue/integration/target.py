@@ -114,6 +114,24 @@ def find_default_branch(repository: Repository, remote: str | None) -> str:
     return remote_default or _read_current_branch(repository)
 
 
+def learn_remote_default(repository: Repository, environ: Mapping[str, str]) -> None:
+    """Ask the remote for its default branch and record that, unless git already has.
+
+    Before git 2.48, a repository that was pushed instead of cloned has no such record. A queue
+    would then build on whichever branch is checked out, which may be private.
+    """
+    git = open_common_git(repository)
+    remote = choose_remote(git)
+    if remote is None or _read_remote_default(git, remote):
+        return
+    listed = remote_branches.list_remote_branches(
+        repository, remote, environ, timeout_s=remote_branches.STALL_S
+    )
+    if listed.default:
+        prefix = f"refs/remotes/{remote}/"
+        git.run("symbolic-ref", f"{prefix}HEAD", f"{prefix}{listed.default}")
+
+
 def _fetch_branch(
     repository: Repository, requested: str, environ: Mapping[str, str], list_timeout_s: float | None
 ) -> Target:

@@ -290,6 +290,17 @@ def _predict_programs(config: TestConfig, specs: tuple[str | None, ...]) -> Star
     return "maybe"  # a question may have a check
 
 
+def _fetch_first_target(context: Context, requested: str) -> target.Target:
+    """Fetch the branch `requested`, or else the remote's default branch, and warn about it."""
+    if not requested:
+        target.learn_remote_default(context.repository, context.environ)
+    onto = target.fetch_target_branch(
+        context.repository, requested, context.environ, list_timeout_s=STALL_S
+    )
+    _warn_about_target(context, onto, is_requested=bool(requested))
+    return onto
+
+
 def _process_queue(
     context: Context,
     request: WorkRequest,
@@ -299,10 +310,7 @@ def _process_queue(
 ) -> tuple[QueueRunResult, Snapshot]:
     context.on_event = wrap_with_event_log(context.space, _wrap_listener_with_titles(context))
     repository = context.repository
-    onto = target.fetch_target_branch(
-        repository, request.onto or "", context.environ, list_timeout_s=STALL_S
-    )
-    _warn_about_target(context, onto, is_requested=bool(request.onto))
+    onto = _fetch_first_target(context, request.onto or "")
     loaded_policy = _read_first_policy(context, onto, may_wait=until_ms == NO_END_MS)
     effective_policy = resolve_policy(context, request, loaded_policy, onto.commit)
     settings = build_work_settings(context, request, onto.name)
