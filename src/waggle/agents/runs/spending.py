@@ -35,7 +35,8 @@ def peek_at_usage(reader: TranscriptReader, command: AgentCommand, home: str) ->
 
     `reader` itself stays as it is, because the client may still print the same usage.
     """
-    if reader.has_final_usage or get_client(command.client).reports_cost:
+    counts_for_itself = get_client(command.client).reports_cost and not command.price
+    if reader.has_final_usage or counts_for_itself:
         return reader
     peek = TranscriptReader(None, _get_no_time, previous=reader.summary)
     peek.usage = copy.deepcopy(reader.usage)

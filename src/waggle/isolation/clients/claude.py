@@ -153,6 +153,12 @@ def _read_session(reader: TranscriptReader, read_files: ReadFiles) -> None:
     """Record the usage of a run that ended before it printed it."""
     if not reader.has_final_usage:
         text = read_files(".claude/projects", f"{reader.summary.session}.jsonl")
+        # It prints a message before its output tokens are known, and saves it afterwards.
+        for row in iter_records(text, "assistant"):
+            message = row["message"] if row.get("type") == "assistant" else {}
+            if message.get("usage") and reader.usage.tokens.has_step(message.get("id")):
+                tokens = _count_tokens(message["usage"], *_USAGE_FIELDS)
+                reader.record_step_usage(message["id"], tokens)
         *_, state = (row for row in iter_records(text, "cost-state") if row["type"] == "cost-state")
         tokens = sum(_count_tokens_by_model(state["modelUsage"]).values(), TokenCounts())
         reader.record_recovered_usage(tokens, dollars_to_microusd(float(state["totalCostUSD"])))

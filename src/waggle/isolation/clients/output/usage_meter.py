@@ -35,6 +35,10 @@ class UsageCounter:
         total = self._closed + self._reported + self._steps_sum
         return min(total, AMOUNT_MAX) if self._is_known else None
 
+    def has_step(self, step: str | None) -> bool:
+        """Return whether `step` was added after the latest running total."""
+        return step in self._steps
+
     def add_step(self, step: str | None, amount: int) -> None:
         """Add one step. A step that is reported again under the same ID is counted once."""
         step, amount = step or f"step {len(self._steps)}", max(0, amount)

@@ -310,6 +310,25 @@ def test_usage_of_a_terminated_client_is_recovered(
         assert (reader.summary.tokens, reader.summary.cost_microusd) == (40, microusd)
 
 
+def test_output_tokens_of_a_killed_claude_come_from_its_session(tmp_path: Path) -> None:
+    def build_message(name: str, output_tokens: int) -> object:
+        usage = {"input_tokens": 100, "output_tokens": output_tokens}
+        return {"type": "assistant", "message": {"id": name, "content": [], "usage": usage}}
+
+    printed = (build_message("first", 1), build_result_event(600, 1), build_message("second", 1))
+    reader = read_output("claude", *printed)
+    reader.update_summary(session="abcdefgh-1")
+    reader.has_final_usage = False
+    saved = tmp_path / ".claude/projects/p/abcdefgh-1.jsonl"
+    saved.parent.mkdir(parents=True)
+    saved.write_text(
+        "\n".join(json.dumps(build_message(name, 500)) for name in ("first", "second"))
+    )
+    for _ in range(2):
+        read_session_files(reader, "claude", str(tmp_path))
+        assert reader.summary.tokens == 1200
+
+
 @pytest.mark.parametrize(
     "value", ["[" * 100_000, "[" + "[]," * 300_000, '"' + "x" * LINE_BYTES_MAX + '"'], ids=len
 )
