@@ -55,6 +55,8 @@ class BudgetState(Struct, frozen=True, kw_only=True):
     kind: Literal["day", "task", "table"]
     limit: int
     spent: int
+    estimated: int = 0
+    """The part of `spent` that is an estimate for runs whose cost is unknown."""
     held: int = 0
     """The shares of other running agents."""
     usual: int = 0
@@ -97,10 +99,12 @@ def read_budgets(
             if usage.cost_microusd
             and (usage.command, not usage.is_query) == (request.agent, request.is_author)
         ]
+        estimated = _estimate_unpriced(view, usages)
         return BudgetState(
             kind=kind,
             limit=limit,
-            spent=_sum_budget_use(view, usages, since_ms) + request.unlogged,
+            spent=_sum_known_costs(view, usages, since_ms) + estimated + request.unlogged,
+            estimated=estimated,
             held=sum(share.microusd for share in held if task in {None, share.task}),
             usual=sum(own) // max(1, len(own)),
         )
@@ -171,12 +175,16 @@ def describe_used_budget(state: BudgetState, limits: SpendingLimits) -> str:
     clause = f"{describe_budget(limits, state.kind).where} is used up"
     if state.spent < state.limit:
         clause += ", apart from what is kept for reviews"
+    if state.estimated:  # `waggle cost` leaves this out of its total
+        amount = format_dollars(state.estimated)
+        clause += f" (counting an estimated {amount} for runs of unknown cost)"
     return clause
 
 
 def compute_budget_use(view: ViewSnapshot, *, since_ms: int = 0, task: str | None = None) -> int:
     """Return what trusted devices spent since `since_ms` or on `task`, in microdollars."""
-    return _sum_budget_use(view, _list_trusted_usage(view, since_ms, task), since_ms)
+    usages = _list_trusted_usage(view, since_ms, task)
+    return _sum_known_costs(view, usages, since_ms) + _estimate_unpriced(view, usages)
 
 
 def _list_trusted_usage(view: ViewSnapshot, since_ms: int, task: str | None) -> list[Usage]:
@@ -184,11 +192,14 @@ def _list_trusted_usage(view: ViewSnapshot, since_ms: int, task: str | None) -> 
     return [usage for usage in usages if view.trusts(usage.replica)]
 
 
-def _sum_budget_use(view: ViewSnapshot, usages: Sequence[Usage], since_ms: int) -> int:
-    unpriced = [usage for usage in usages if _count_unpriced_tokens(usage)]
-    estimate = estimate_microusd(unpriced, _list_trusted_usage(view, 0, None)) if unpriced else 0
+def _sum_known_costs(view: ViewSnapshot, usages: Sequence[Usage], since_ms: int) -> int:
     carried = sum_carried_costs(view, since_ms) if since_ms else 0
-    return max(0, sum(usage.cost_microusd or 0 for usage in usages) - carried) + estimate
+    return max(0, sum(usage.cost_microusd or 0 for usage in usages) - carried)
+
+
+def _estimate_unpriced(view: ViewSnapshot, usages: Sequence[Usage]) -> int:
+    unpriced = [usage for usage in usages if _count_unpriced_tokens(usage)]
+    return estimate_microusd(unpriced, _list_trusted_usage(view, 0, None)) if unpriced else 0
 
 
 def estimate_microusd(unpriced: Sequence[Usage], history: Iterable[Usage]) -> int:

@@ -5,7 +5,8 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from waggle.agents.budget import SMALLEST_SHARE_PARTS, BudgetState
+from waggle.agents.budget import SMALLEST_SHARE_PARTS, BudgetState, describe_used_budget
+from waggle.isolation.clients.pricing import SpendingLimits
 
 
 @pytest.mark.parametrize(
@@ -45,3 +46,8 @@ def test_shares_fit_into_the_remainder_and_soon_use_it_up(seed):
         assert sum(running) <= state.compute_remainder(is_author=True)
     assert starts <= SMALLEST_SHARE_PARTS
     assert state.compute_share(is_author=False, jobs=1) > 0, "a review is still paid for"
+
+
+def test_a_used_budget_names_the_amount_that_is_only_estimated():
+    state = BudgetState(kind="day", limit=10**7, spent=9 * 10**6, estimated=2 * 10**6)
+    assert "$2.00" in describe_used_budget(state, SpendingLimits(day=state.limit))

@@ -30,9 +30,10 @@ class DeniedHosts:
 
     def append_to_note(self, note: str) -> str:
         """Return the `note` of a run that has no candidate to show the denied hosts on."""
-        denials = describe_denied_hosts(self.hosts) if self.hosts else ""
+        if not self.hosts:
+            return note
         # A summary shows only the last line, which must keep the reason why the run ended.
-        return "; ".join(filter(None, (note, denials)))
+        return "; ".join(filter(None, (note.removesuffix("."), describe_denied_hosts(self.hosts))))
 
     def _add(self, host: str, on_denied: Callable[[Sequence[str]], None]) -> None:
         if host not in self.hosts and len(self.hosts) < DENIED_HOSTS_MAX:

@@ -406,11 +406,12 @@ def _withhold_race(queue: QueueState, task_id: str, base: str, target: Target) -
         f"This task stays out of the queue for {target.name}, because its race started from "
         f"commit {base[:12]}, which waggle did not find on {branch}."
     )
-    reason = _offer_target(task_id, cause, target)
     is_approved = any(item.approved for item in queue.candidates.values() if item.task == task_id)
     if task_id in queue.holders and not is_approved:
-        return _withhold(task, reason)  # the race is running, or its person is still choosing
-    return _leave_to_person(task, TaskNotice(reason))
+        # The race is running, or its person is still choosing.
+        cause += " To land one of its candidates, you also have to pick it with `waggle approve`."
+        return _withhold(task, _offer_target(task_id, cause, target))
+    return _leave_to_person(task, TaskNotice(_offer_target(task_id, cause, target)))
 
 
 def _withhold_reverted_races(

@@ -147,6 +147,11 @@ def _format_next_steps(result: Initialised) -> Iterator[str]:
             "device's work and decisions (you can list several ids):"
         )
         yield f"  {result.trust_command}"  # four spaces would mark it as a proposed setting
+        if not result.remotes:
+            yield (
+                "The log stays on this device until you choose a remote for it. To share it with "
+                "those devices, run `waggle sync` in a terminal on each."
+            )
     if result.remotes:
         yield f"syncs with: {', '.join(result.remotes)}"
     if result.draft and result.draft.failing_tests:

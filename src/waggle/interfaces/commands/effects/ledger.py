@@ -138,6 +138,8 @@ def ledger_restore(context: Context) -> LedgerLocation:
         at=ledger.address,
         note=(
             f". It was restored, and {format_count(difference_count, 'entry')} differed between "
-            "its copies. To see whether an effect is now in doubt, run `waggle effects`"
+            "its copies. An effect that only another device knows of could still run again, so "
+            "first run this command on every other device that has run effects. To see whether an "
+            "effect is now in doubt, run `waggle effects`"
         ),
     )
