@@ -248,6 +248,7 @@ def test_removal_steps_leave_nothing_of_waggle(clones: Clones, prefix: str) -> N
     config.write_text(re.sub(r"(?m)^(# )?prefix = .*", f'prefix = "{prefix}"', config.read_text()))
     clones.git("branch", "waggle-notes")
     clones.git("push", "-q", "origin", "main", "waggle-notes")
+    clones.git("remote", "set-head", "origin", "main")  # git's own record, which a worker adds
     repositories = (clones.repo_root, clones.hub)
     refs_before = [clones.git("show-ref", cwd=path) for path in repositories]
     clones.json("init", "--agent", "claude")
