@@ -31,8 +31,8 @@ def make_target_moving_task(project: QueueProject, files: dict[str, str]) -> str
     hub = str(project.directory / "hub.git")
     project.git("switch", "-q", "-c", "later")
     later = project.commit(files)
-    project.git("clone", "-q", "--bare", ".", hub)
     project.git("switch", "-q", "main")
+    project.git("clone", "-q", "--bare", ".", hub)
     project.git("remote", "add", "origin", hub)
     move = ["git", f"--git-dir={hub}", "update-ref", "refs/heads/main", later]
     return f"import subprocess; subprocess.run({move}, check=True); open('a.txt', 'w').write('')"
