@@ -12,6 +12,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.sync import catch_up
 from waggle.interfaces.api.effects_after import OpenSpace
 from waggle.interfaces.commands.cancellable import CancellableThread
+from waggle.interfaces.commands.unsent_writes import is_stranded
 
 EXCHANGE_LIMIT_S = 10.0
 POLL_INTERVAL_S = 0.01
@@ -19,7 +20,7 @@ POLL_INTERVAL_S = 0.01
 
 async def fetch_at_start(open_space: OpenSpace) -> None:
     """Fetch the logs, so that a program begins with the corrections that have been pushed."""
-    if problem := await _run_exchange(open_space, catch_up.fetch_logs):
+    if problem := await _run_exchange(open_space, _fetch_logs):
         warnings.warn(
             join_sentences(
                 "waggle could not fetch everything that other devices have recorded, so this "
@@ -28,6 +29,17 @@ async def fetch_at_start(open_space: OpenSpace) -> None:
             ),
             stacklevel=1,
         )
+
+
+def _fetch_logs(space: LocalSpace, limit_s: float) -> str:
+    """Fetch the logs. Return why entries may be missing, or ""."""
+    # The user's shell may have WAGGLE_REMOTE, which a service does not inherit.
+    if is_stranded(space) and not space.read_sync_settings().live:
+        return (
+            "This device works with others, but no remote is chosen for its log. "
+            "Choose one with `waggle init --remote REMOTE`, or set WAGGLE_REMOTE for this program."
+        )
+    return catch_up.fetch_logs(space, limit_s)
 
 
 async def send_at_end(open_space: OpenSpace) -> None:

@@ -35,12 +35,13 @@ def _is_awaited(space: LocalSpace) -> bool:
 
 
 def is_stranded(space: LocalSpace) -> bool:
-    """Return whether the log has no remote, in a clone with a git remote and others' logs."""
+    """Return whether the log has no remote, in a clone with a git remote and other devices."""
     if is_table_name(space.name) or space.read_sync_settings().remotes or space.remote_variable:
         return False
     own = {space.journal.replica, *space.journal.list_former_replicas()}
     has_other_logs = not own.issuperset(get_accepted_seqs(space.refresh_view()))
-    return has_other_logs and bool(space.objects.git.list_remotes())
+    has_others = has_other_logs or space.read_snapshot().has_peers
+    return has_others and bool(space.objects.git.list_remotes())
 
 
 def has_worker(space: LocalSpace) -> bool:

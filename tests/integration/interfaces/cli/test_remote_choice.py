@@ -116,7 +116,8 @@ def test_commands_that_sync_by_themselves_leave_origin_alone(workspace, hub):
         async with waggle.open(workspace.repo_root) as space:
             space.task.add("from a program")
 
-    asyncio.run(run_program())
+    with pytest.warns(UserWarning, match="waggle init --remote"):  # it trusts another device
+        asyncio.run(run_program())
     assert not has_log(workspace, hub)
     assert workspace.json("status")["has_remote"] is False
 
