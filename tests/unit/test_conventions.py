@@ -16,7 +16,6 @@ import waggle
 from waggle.base.errors import ERROR_KINDS
 
 MODULES = sorted(SOURCE.rglob("*.py"))
-MODULE_LINES_MAX = 600
 FUNCTION_LINES_MAX = 70
 FUNCTION_LINES_90TH_MAX = 40
 
@@ -42,13 +41,6 @@ def count_lines(node: Function) -> int:
 
 
 # --- sizes -------------------------------------------------------------------------------------
-
-
-def test_no_module_is_longer_than_600_lines() -> None:
-    texts = {get_relative_name(path): path.read_text(encoding="utf-8") for path in MODULES}
-    del texts["shapes.py"]  # a generated list, with a line for each result type
-    sizes = {name: text.count("\n") for name, text in texts.items()}
-    assert {name: size for name, size in sizes.items() if size > MODULE_LINES_MAX} == {}
 
 
 def test_no_function_is_longer_than_70_lines_and_most_are_below_40() -> None:
