@@ -87,6 +87,7 @@ from waggle.core.votes.candidate_entries import AttachedCommits, Brought, Candid
 from waggle.core.votes.checks import Check
 from waggle.core.votes.choices import ResultChosen
 from waggle.core.votes.comparisons import Comparison
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.findings import RankingFinding, RivalFailure
 from waggle.core.votes.question_records import BallotRequest, JudgeAnnouncement
 from waggle.core.votes.rulings import Rejection, Ruling
@@ -361,6 +362,7 @@ __all__ = [
     "DistinguishingTest",
     "Distrust",
     "DoctorReport",
+    "Doubt",
     "DraftedSettings",
     "Durable",
     "EffectApproval",

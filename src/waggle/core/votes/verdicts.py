@@ -12,6 +12,7 @@ from typing import Annotated, ClassVar, Literal
 
 import msgspec
 from msgspec import Meta
+from msgspec.structs import replace
 
 from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import prepare_type
@@ -19,6 +20,7 @@ from waggle.base.utils.text import format_test_names
 from waggle.core.log.format.entry import Body, Count, Entry, Id
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import Tables, build_upsert_sql, encode_json_array
+from waggle.core.votes.doubts import DOUBTS_MAX, Doubt, describe_doubt
 from waggle.core.votes.skipped_tests import (
     SkippedTests,
     append_skipped_count,
@@ -105,6 +107,13 @@ class Verdict(Model, frozen=True, kw_only=True):
     """How many tests failed on the candidate."""
     skipped_tests: SkippedTests | None = None
     """The tests that were skipped on the candidate; None if none were, or that was not recorded."""
+    doubts: Annotated[tuple[Doubt, ...], Meta(max_length=DOUBTS_MAX)] = ()
+    """What keeps the change from landing by itself. No reviewer can clear a doubt."""
+
+    @property
+    def needs_person(self) -> bool:
+        """Whether one of its doubts makes the change wait for a person's approval."""
+        return any(doubt.needs_approval for doubt in self.doubts)
 
     @property
     def rewritten_tests(self) -> tuple[str, ...]:
@@ -115,18 +124,29 @@ class Verdict(Model, frozen=True, kw_only=True):
     def is_accepted(self) -> bool:
         """Whether the candidate may land without the operator's approval."""
         if self.kind == "needs_review":
-            return bool(self.approved_by)
+            return not self.awaits_review
         return self.kind in {"verified", "unverified", "no_code_change"}
 
     @property
     def awaits_review(self) -> bool:
         """Whether only a missing approval keeps the candidate from being accepted."""
-        return self.kind == "needs_review" and not self.approved_by
+        return self.kind == "needs_review" and (self.needs_person or not self.approved_by)
+
+
+def add_doubts(verdict: Verdict, doubts: Iterable[Doubt]) -> Verdict:
+    """Return `verdict` with `doubts`. One that needs an approval turns a pass into a review."""
+    if verdict.kind in {"failed", "needs_input"}:
+        return verdict
+    verdict = replace(verdict, doubts=tuple(dict.fromkeys((*verdict.doubts, *doubts))))
+    if verdict.kind == "needs_review" or not verdict.needs_person:
+        return verdict
+    first = next(doubt for doubt in verdict.doubts if doubt.needs_approval)
+    return replace(verdict, kind="needs_review", reason=describe_doubt(first)[:REASON_CHARS_MAX])
 
 
 def format_verdict_label(verdict: Verdict) -> str:
     """Return the verdict's name as users read it, such as `no code change`."""
-    if verdict.kind == "needs_review" and verdict.approved_by:
+    if verdict.kind == "needs_review" and verdict.is_accepted:
         return "reviewed"
     return verdict.kind.replace("_", " ")
 

@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.utils.text import format_count, format_test_names, truncate_at_word
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.verdicts import (
     NAME_CHARS_MAX,
     NAMES_MAX,
@@ -22,6 +23,7 @@ from waggle.core.votes.verdicts import (
     REASON_CHARS_MAX,
     Verdict,
     VerdictKind,
+    add_doubts,
 )
 from waggle.isolation.worktree.commits import format_paths, to_display_path
 from waggle.testrunner.changes.stray_files import StrayKind, list_leftovers
@@ -116,6 +118,7 @@ class Evidence(Struct, frozen=True, kw_only=True):
     missing_check: str = ""
     """Which of the task's tests cannot run on this device, or which check did not finish."""
     caveats: tuple[str, ...] = ()
+    doubts: tuple[Doubt, ...] = ()
 
 
 class RunRequest(Struct, frozen=True):
@@ -138,7 +141,7 @@ def decide_verdict(evidence: Evidence) -> Verdict | RunRequest:
     missing = explain_missing_comparison(evidence.runs, evidence.excuses)
     if missing and verdict.kind not in {"failed", "needs_input"}:
         verdict = _make_untested_verdict(missing)
-    return _add_common_evidence(verdict, evidence)
+    return _add_common_evidence(add_doubts(verdict, evidence.doubts), evidence)
 
 
 def _apply_rules(evidence: Evidence) -> Verdict:

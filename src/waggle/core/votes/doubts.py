@@ -1,0 +1,80 @@
+"""The doubts about a change: what waggle has seen that keeps a pass from being believed.
+
+A doubt is stored as a code with names, and worded when it is shown. Every doubt keeps its change
+from landing by itself, and most also make it wait for a person's approval.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Annotated, Literal
+
+from msgspec import Meta
+
+from waggle.base.utils.model import Model
+from waggle.base.utils.text import format_test_names, format_truncated_list
+from waggle.core.log.format.entry import Count
+
+DoubtCode = Literal[
+    "left_out",
+    "intermittent_tests",
+    "unchanged_revision",
+    "reviewer_rejected",
+    "missing_ci_steps",
+    "unreviewed_merge",
+]
+DOUBTS_MAX = 20
+DOUBT_NAMES_MAX = 50
+DOUBT_NAME_CHARS_MAX = 200
+NAMES_SHOWN = 3
+_LANDED_BY_HAND: frozenset[DoubtCode] = frozenset(
+    {"reviewer_rejected", "missing_ci_steps", "unreviewed_merge"}
+)
+"""The doubts that a person may pass by running `waggle land`. All others need an approval."""
+_Name = Annotated[str, Meta(max_length=DOUBT_NAME_CHARS_MAX)]
+
+
+class Doubt(Model, frozen=True, kw_only=True):
+    """One reason why a change does not land by itself."""
+
+    code: Annotated[str, Meta(max_length=50)]
+    """What waggle has seen, such as `left_out`. A code that it does not know needs an approval."""
+    names: Annotated[tuple[_Name, ...], Meta(max_length=DOUBT_NAMES_MAX)] = ()
+    """The files, tests, steps or agents that the doubt is about."""
+    total: Count = 0
+    """How many steps the project's CI has, for `missing_ci_steps`."""
+
+    @property
+    def needs_approval(self) -> bool:
+        """Whether the change waits for `waggle approve`, and not only for a person to land it."""
+        return self.code not in _LANDED_BY_HAND
+
+
+def make_doubt(code: DoubtCode, names: Iterable[str] = (), total: int = 0) -> Doubt:
+    """Return the doubt `code` about `names`, cut to what the log can store."""
+    stored = [name[:DOUBT_NAME_CHARS_MAX] for name in names]
+    return Doubt(code=code, names=tuple(stored[:DOUBT_NAMES_MAX]), total=total)
+
+
+def describe_doubt(doubt: Doubt) -> str:
+    """Return the sentences that say what waggle has seen."""
+    names = format_truncated_list(doubt.names, NAMES_SHOWN)
+    match doubt.code:
+        case "left_out":
+            return f"The change lacks some of what its agent wrote, namely {names}."
+        case "intermittent_tests":
+            tests = format_test_names(doubt.names, NAMES_SHOWN)
+            return f"Some tests now fail at times, and never failed without the change: {tests}."
+        case "unchanged_revision":
+            return "The agent was asked for changes, but left the change exactly as it was."
+        case "reviewer_rejected":
+            return f"The reviewer {names} rejected the change."
+        case "missing_ci_steps":
+            ran = doubt.total - len(doubt.names)
+            return f"{ran} of {doubt.total} steps of CI ran. These did not: {names}."
+        case "unreviewed_merge":
+            return (
+                f"Two changes added lines at the same place in {names}. waggle kept both, and no "
+                "reviewer has checked that they fit together."
+            )
+    return f"A newer version of waggle has a doubt about the change ({doubt.code})."

@@ -1,0 +1,19 @@
+"""The one list of doubts about a change, which every landing obeys and every view shows."""
+
+from __future__ import annotations
+
+from waggle.core.votes.doubts import Doubt
+from waggle.workqueue.integration.model import QueuedCandidate, QueueState
+
+
+def list_change_doubts(
+    queue: QueueState, candidate: QueuedCandidate, kept_both: tuple[str, ...] = ()
+) -> tuple[Doubt, ...]:
+    """Return the doubts about `candidate` that nobody has settled.
+
+    `kept_both` are the files in which merging it kept two insertions at the same place.
+    """
+    doubts = list(candidate.verdict.doubts if candidate.verdict else ())
+    if candidate.approved:
+        doubts = [doubt for doubt in doubts if not doubt.needs_approval]
+    return tuple(doubts)
