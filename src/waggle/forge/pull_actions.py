@@ -23,6 +23,7 @@ from waggle.forge.round import Round
 from waggle.isolation.merge.tree_merge import MergeConflict
 from waggle.workqueue.integration.push_errors import PushRefusedError
 from waggle.workqueue.landing.landing import HookRejectedError
+from waggle.workqueue.landing.push_hook import BranchPush
 from waggle.workqueue.records.forge_entries import ForgePull
 from waggle.workqueue.workers.hook_checks import record_hook_rejection
 
@@ -83,7 +84,8 @@ class PushBranch(Action, frozen=True, kw_only=True):
         expected = self.head.commit if self.head else ""
         try:
             base, tip = self._build_commits(git, snapshot.target.commit)
-            commit = round_.rewrite(base, tip, expected, snapshot.target.commit)
+            push = BranchPush(target=snapshot.target, branch=self.branch, old=expected, new=tip)
+            commit = round_.rewrite(base, push)
             if self.number is None or _find_open_pull(round_, self.number):
                 git.push_branch(self.branch, commit, expected)
         except WaggleError as error:

@@ -15,6 +15,7 @@ from waggle.forge.driver import ForgeDriver
 from waggle.forge.errors import ForgeError
 from waggle.forge.model import BOT_SUFFIX, Comment
 from waggle.isolation.merge.tree_merge import MergeCache
+from waggle.workqueue.landing.push_hook import BranchPush
 from waggle.workqueue.records.forge import TaskIssueLink, list_accounts, read_issue_links
 from waggle.workqueue.records.forge_entries import ForgeAccount, ForgePull
 from waggle.workqueue.scheduling.snapshot import Snapshot, take_snapshot
@@ -23,8 +24,8 @@ from waggle.workqueue.settings.forge_settings import ForgeSettings, is_repositor
 FORGE_AGENT = Agent(name="waggle-forge")
 """The author of the reconciler's entries."""
 
-CommitRewriter = Callable[[str, str, str, str], str]
-"""Applies hooks and signing: (base, tip, previous tip of the branch, target) -> new tip."""
+CommitRewriter = Callable[[str, BranchPush], str]
+"""Applies hooks and signing to the commits of a push that follow a base; returns the new tip."""
 
 _MARKER = re.compile(r"^<!-- waggle:[0-9a-f]{24} -->\s*\Z", re.MULTILINE)
 """Only a whole last line counts, so a reply that quotes waggle's comment has no marker."""
@@ -63,7 +64,7 @@ class Round:
         self.tests = tests
         self.onto = onto
         self.is_dry_run = is_dry_run
-        self.rewrite: CommitRewriter = rewrite or (lambda _base, tip, _previous, _target: tip)
+        self.rewrite: CommitRewriter = rewrite or (lambda _base, push: push.new)
         self.confirm_lease: Callable[[], None] = lambda: None
         """Raises `busy` if another device has taken over the lease."""
         self.merge_cache = MergeCache(space.repository)

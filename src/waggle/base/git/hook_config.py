@@ -15,6 +15,7 @@ from waggle.base.git.config_cache import ConfigEntry
 
 HOOK_NAMES = ("pre-commit", "prepare-commit-msg", "commit-msg")
 """The hooks that can refuse a commit, in the order in which git runs them."""
+PRE_PUSH = "pre-push"
 HOOK_FILES_OFF = ("-c", f"core.hooksPath={os.devnull}")
 FALSE_VARIABLE = "GIT_WAGGLE_FALSE"
 """The environment variable that must be `false` for the options of `build_hook_overrides`."""

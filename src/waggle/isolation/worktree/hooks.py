@@ -1,4 +1,4 @@
-"""The user's commit hooks: where they are, and how a sandboxed checkout gets them.
+"""The user's hooks for commits and pushes: where they are, and how a checkout gets them.
 
 A hook is a file, or a command in git's configuration. The program that such a command starts by its
 path is treated like a hook file.
@@ -11,28 +11,41 @@ import os
 import re
 import shlex
 import shutil
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from waggle.base.git.hook_config import HOOK_NAMES, ConfiguredHook
+from waggle.base.git.hook_config import HOOK_NAMES, PRE_PUSH, ConfiguredHook
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git
+from waggle.base.utils.files import read_file
 from waggle.isolation.worktree import commits, husky, run_dirs
 from waggle.isolation.worktree.run_dirs import Worktree
 
+_LEFTHOOK_FILES = (
+    f"{prefix}lefthook{scope}.{extension}"
+    for prefix in ("", ".", ".config/")
+    for scope in ("", "-local")
+    for extension in ("yml", "yaml", "toml", "json", "jsonc")
+)
 _MANAGER_FILES = (
-    ".husky", ".pre-commit-config.yaml", "lefthook.yml", "lefthook.yaml", ".lefthook.yml",
-    ".lefthook",
+    ".husky", ".pre-commit-config.yaml", ".lefthook", ".lefthook-local", *_LEFTHOOK_FILES,
 )  # fmt: skip
 """Tracked paths from which hook managers read what to run."""
 _ASSIGNMENT = re.compile(r"[A-Za-z_]\w*=")
 _HOME_VARIABLE = re.compile(r"\$(HOME\b|\{HOME\})(?=\"?/)")
+_LFS_PUSH_HOOK = re.compile(
+    rb"""#!/bin/sh
+(command -v git-lfs >/dev/null 2>&1 \|\| \{ (echo|printf) >&2( "[^"`$]*")+; exit 2; \}
+)?git lfs pre-push "\$@"\s*"""
+)
+"""The hook that `git lfs install` writes, whose message differs from version to version."""
 _REPOSITORY_ROOT = "$(git rev-parse --show-toplevel)"
 
 
 class CommitHooks(Struct, frozen=True, kw_only=True):
-    """The commit hooks of a repository on this machine."""
+    """The hooks that a repository has on this machine for a commit, or for a push."""
 
     names: tuple[str, ...]
     """The events that have a hook of either kind."""
@@ -58,20 +71,40 @@ def find_commit_hooks(
     repository: Repository, base: str | None = None, environ: Mapping[str, str] | None = None
 ) -> CommitHooks:
     """Find the hooks that git would run for a commit on `base`, or else in the user's checkout."""
+    return _find_hooks(repository, base, environ, HOOK_NAMES)
+
+
+def find_push_hooks(repository: Repository, base: str, environ: Mapping[str, str]) -> CommitHooks:
+    """Find the hooks that git would run for a push of commits that are based on `base`."""
+    hooks = _find_hooks(repository, base, environ, (PRE_PUSH,))
+    path = os.path.join(hooks.directory, PRE_PUSH)
+    # waggle does the job of Git LFS's hook itself, unless the hook would miss its program.
+    is_lfs_hook = is_readable_file(path) and _LFS_PUSH_HOOK.fullmatch(read_file(path))
+    if is_lfs_hook and shutil.which("git-lfs") and not hooks.configured:
+        hooks = replace(hooks, names=())
+    return replace(hooks, startup_files=(), startup_hook="")
+
+
+def _find_hooks(
+    repository: Repository,
+    base: str | None,
+    environ: Mapping[str, str] | None,
+    events: Sequence[str],
+) -> CommitHooks:
     git = Git(repository.git_dir, repository.work_tree, environ)
     directory = _find_hook_directory(repository, git)
     in_git_dir = _get_path_within(directory, repository.common_dir)
     in_work_tree = None if in_git_dir else _get_path_in_work_tree(repository, directory)
-    paths = {name: os.path.join(directory, name) for name in HOOK_NAMES}
+    paths = {name: os.path.join(directory, name) for name in events}
     names = {name for name, path in paths.items() if _is_hook(path)}
     if base and in_work_tree:
-        hook_paths = (os.path.join(in_work_tree, name) for name in HOOK_NAMES)
+        hook_paths = (os.path.join(in_work_tree, name) for name in events)
         rows = git.run_text("ls-tree", "-z", "--full-tree", base, "--", *hook_paths).split("\0")
         runnable = (row for row in rows if row.startswith(("100755", commits.LINK)))
         names |= {os.path.basename(row.partition("\t")[2]) for row in runnable}
-    first_file = next((name for name in HOOK_NAMES if name in names), "")
+    first_file = next((name for name in events if name in names), "")
     startup_files = husky.list_startup_files(directory, git.environ) if first_file else ()
-    configured = [hook for name in HOOK_NAMES for hook in git.list_configured_hooks(name)]
+    configured = [hook for name in events for hook in git.list_configured_hooks(name)]
     names |= {hook.event for hook in configured}
     programs = _list_programs(repository, configured, git.environ.get("HOME", ""))
     linked = [_get_path_in_work_tree(repository, path) for path in (*paths.values(), *programs)]
@@ -80,7 +113,7 @@ def find_commit_hooks(
         linked += [path.removeprefix(root) for path in programs if path.startswith(root)]
     own_directory = None if in_work_tree == os.curdir else in_work_tree
     return CommitHooks(
-        names=tuple(name for name in HOOK_NAMES if name in names),
+        names=tuple(name for name in events if name in names),
         directory=directory,
         checkout_path=f".git/{in_git_dir}" if in_git_dir else in_work_tree,
         definitions=tuple(filter(None, (own_directory, *linked, *_MANAGER_FILES))),
@@ -89,13 +122,6 @@ def find_commit_hooks(
         startup_files=startup_files,
         startup_hook=first_file if startup_files else "",
     )
-
-
-def has_push_hook(repository: Repository, environ: Mapping[str, str]) -> bool:
-    """Return whether git would run a `pre-push` hook in the user's checkout."""
-    git = Git(repository.git_dir, repository.work_tree, environ)
-    path = os.path.join(_find_hook_directory(repository, git), "pre-push")
-    return _is_hook(path) or bool(git.list_configured_hooks("pre-push"))
 
 
 def _find_hook_directory(repository: Repository, git: Git) -> str:
@@ -152,10 +178,16 @@ def get_checkout_path(repository: Repository, path: str) -> str | None:
 def _is_hook(path: str) -> bool:
     if not (os.path.isfile(path) and os.access(path, os.X_OK)):
         return False
+    script = _find_husky_script(path)
+    return script is None or os.path.exists(script)
+
+
+def _find_husky_script(path: str) -> str | None:
+    """Return the script that the hook `path` runs if it exists, or None unless husky wrote it."""
     # husky installs a stub for every hook, which runs the script of its name one level up.
     directory, name = os.path.split(path)
     is_stub = os.path.basename(directory) == "_" and os.path.exists(f"{directory}/h")
-    return not is_stub or os.path.exists(os.path.join(os.path.dirname(directory), name))
+    return os.path.join(os.path.dirname(directory), name) if is_stub else None
 
 
 def _get_path_within(path: str, root: str) -> str | None:
@@ -216,6 +248,12 @@ def install_hooks(repository: Repository, hooks: CommitHooks, checkout: Worktree
             path = os.path.join(checkout_path, os.path.relpath(source, directory))
             if run_dirs.is_path_free(checkout.tree, path):
                 _install_file(repository, source, checkout, path)
+    # A stub succeeds without its script, which the user may not have committed.
+    scripts = (_find_husky_script(os.path.join(hooks.directory, name)) for name in hooks.names)
+    for script in filter(is_readable_file, filter(None, scripts)):
+        place = get_checkout_path(repository, script)
+        if place and run_dirs.is_path_free(checkout.tree, place):
+            _install_file(repository, script, checkout, place)
     targets = [os.path.realpath(os.path.join(hooks.directory, name)) for name in hooks.names]
     if external_paths:
         external_paths += filter(os.path.exists, targets)

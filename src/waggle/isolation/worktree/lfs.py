@@ -73,7 +73,7 @@ def find_pointers(repository: Repository, files: Iterable[FileChange]) -> dict[s
 
 
 # --- uploading -----------------------------------------------------------------------------------
-# git-lfs uploads from its pre-push hook, but waggle's pushes run no hooks.
+# git-lfs uploads from its pre-push hook, but waggle runs hooks without a network.
 
 
 def push_objects(

@@ -38,7 +38,7 @@ class PushRefusal(Struct, frozen=True, kw_only=True):
 
 
 class PushRefusedError(NotAllowedError):
-    """A remote has refused a push, and would refuse it again."""
+    """A remote or the `pre-push` hook has refused a push, and would refuse it again."""
 
     refusal: PushRefusal
 

@@ -10,7 +10,6 @@ import asyncio
 import hashlib
 import os
 import re
-import shlex
 import shutil
 import weakref
 from collections.abc import Sequence
@@ -18,13 +17,11 @@ from collections.abc import Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.git.hook_config import list_hook_names
 from waggle.base.git.locate import Repository
-from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.files import read_file
 from waggle.base.utils.process import read_last_lines
 from waggle.base.utils.text import format_duration, sanitize_line
-from waggle.isolation.sandbox import host_tools, mounts
+from waggle.isolation.sandbox import mounts
 from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.isolation.sandbox.variables import filter_variables
 from waggle.isolation.worktree import agent_home, commits, run_dirs
@@ -32,16 +29,10 @@ from waggle.isolation.worktree.hooks import (
     CommitHooks,
     commit_with_base_hook_definitions,
     digest_hooks,
-    expand_home_variable,
     find_commit_hooks,
-    get_checkout_path,
-    install_hooks,
-    is_readable_file,
 )
 from waggle.isolation.worktree.run_dirs import Worktree
 from waggle.testrunner.runs import runner
-from waggle.testrunner.runs.command_paths import expand_home_in_command
-from waggle.testrunner.runs.command_results import OUTPUT_LINES_MAX
 from waggle.testrunner.runs.run_cache import list_lasting_variables, read_last_install_time_ms
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache
@@ -51,32 +42,25 @@ from waggle.workqueue.integration.commit_message import (
     list_waggle_trailers,
 )
 from waggle.workqueue.landing.hook_records import HookRecords, MessageEdit
+from waggle.workqueue.landing.hook_sandbox import (
+    ABSOLUTE_PATH,
+    HOOKS_TIMEOUT_S,
+    INSTALL_STEP,
+    NOT_STARTED_STATUSES,
+    QUOTED_LINES_MAX,
+    find_missing_tool,
+    quote_output,
+    read_hook_settings,
+    read_scripts,
+    run_hook_script,
+)
 from waggle.workqueue.settings.git_policy import find_required_signoff_trailer
 from waggle.workqueue.settings.skip_hooks import apply_skip_hooks
 
-HOOKS_TIMEOUT_S = 600.0
-"""The time limit for all hooks of one commit together."""
-_OUTPUT_LINES = 30
 _DIFF_BYTES_MAX = 2000
 _PRE_COMMIT = "pre-commit"
 _RUN_LOCKS = weakref.WeakValueDictionary[str, asyncio.Lock]()
-_ABSOLUTE_PATH = re.compile(r"(?<![\w.}$)])/[\w.+@/-]+")
 _COMMAND_NAME = re.compile(r"\w[\w.+-]*")
-_MISSING_TOOL = re.compile(
-    r"^([\w./]\S*: ((line )?\d+: )?\S+: (command )?not found"
-    r"|\S*env: \S+: No such file or directory"
-    r"|(fatal|error): cannot (run|exec) .*"
-    r"|(Executable )?`\S+` not found.*"
-    r"|\S*python[\d.]*: No module named \S+"
-    r"|An unexpected error has occurred: CalledProcessError: .*"  # pre-commit installs a hook
-    r"|\S+ (Task failed to spawn: .*|.* failed without output \(ENOENT\)\.)"  # lint-staged
-    r"|\s*fatal: unable to access .*"
-    r"|npm (error|ERR!) (code (EAI_AGAIN|ENOTFOUND|ECONNREFUSED|ENETUNREACH)|could not determ.*))$",
-    re.MULTILINE,
-)
-"""What shells, git and hook managers print when a program is missing or must be downloaded."""
-_HOOK_SETTING = re.compile(r"core\.(whitespace|commentchar)=.*|(hooks|gerrit)\.\w+=(true|false)")
-"""Settings that hooks commonly read and that cannot hold a secret."""
 _PATCH_POSITION = re.compile(rb"^(@@ .*|index .*\n(?=--- ))", re.MULTILINE)
 """The parts of a patch that depend on the rest of a text file. Binary files keep their ids."""
 _SCRIPT = """\
@@ -272,7 +256,7 @@ def _open_records(
     changes = commits.list_file_changes(repository, base, commit)
     variables = filter_variables(test_env.environ, policy.variables.__contains__, network=False)
     environment = (
-        _read_hook_settings(repository),
+        read_hook_settings(repository),
         _describe_named_programs(test_env, hooks),
         test_env.sandbox.name,
         [sorted(granted) for granted in (policy.readable, policy.writable, policy.ports)],
@@ -296,26 +280,12 @@ def _digest_patch(repository: Repository, base: str, commit: str) -> str:
     return hashlib.sha256(_PATCH_POSITION.sub(b"@@", patch)).hexdigest()
 
 
-def _read_hook_settings(repository: Repository) -> dict[str, str]:
-    settings = run_dirs.read_git_config(repository).items()
-    return {name: value for name, value in settings if _HOOK_SETTING.fullmatch(f"{name}={value}")}
-
-
-def _read_scripts(test_env: TestEnvironment, hooks: CommitHooks) -> list[str]:
-    """Return the text of each hook file, and of each configured command and its program."""
-    hook_files = [(hooks.directory, name) for name in hooks.names]
-    other_files = (*hooks.programs, *hooks.startup_files)
-    hook_files += [os.path.split(os.path.realpath(path)) for path in other_files]
-    scripts = [os.fsdecode(agent_home.read_small_file(*place) or b"") for place in hook_files]
-    return scripts + [_expand_home(hook.command, test_env.home) for hook in hooks.configured]
-
-
 def _describe_named_programs(
     test_env: TestEnvironment, hooks: CommitHooks
 ) -> list[tuple[str, int]]:
     """Return the programs that `hooks` name, by path or on PATH, with when they last changed."""
-    text = "\n".join(_read_scripts(test_env, hooks))
-    words = {*_ABSOLUTE_PATH.findall(text), *_COMMAND_NAME.findall(text)}
+    text = "\n".join(read_scripts(test_env, hooks))
+    words = {*ABSOLUTE_PATH.findall(text), *_COMMAND_NAME.findall(text)}
     search_path = os.pathsep.join(filter(os.path.isabs, os.get_exec_path(test_env.environ)))
     programs = filter(None, (shutil.which(word, path=search_path) for word in sorted(words)))
     return [(program, os.stat(program).st_ctime_ns) for program in programs]
@@ -358,25 +328,12 @@ async def _run_hooks_on_staged(
     repository = test_env.repository
     base, commit, staged = change
     checkout = await runner.check_out_commit(test_env, dir_path, staged)
-    visible_paths = await asyncio.to_thread(
-        _install_hooks_and_runner, test_env, hooks, checkout, message
-    )
-    state = test_env.sandbox.to_sandbox_path(checkout, os.path.join(checkout.tmp, "hooks"))
+    files = {"message": message.encode(errors="replace")}
+    if hooks.startup_hook in hooks.names:
+        files["startup"] = b"\n".join(map(read_file, hooks.startup_files))
     directory = hooks.checkout_path or hooks.directory
-    skipped = " ".join(hooks.skipped)
-    arguments = (state, base, staged, directory, skipped, hooks.startup_hook, *hooks.names)
-    command = shlex.join(["sh", f"{state}/run", *arguments])
-    variables = {"PRE_COMMIT_HOME": f"{state}/pre-commit"}
-    process_end = await runner.run_in_sandbox(
-        test_env,
-        checkout,
-        command,
-        log,
-        HOOKS_TIMEOUT_S,
-        hidden_mounts=visible_paths,
-        extra_env=variables,
-        has_project_variables=False,  # HUSKY=0, as CI sets it, would turn the user's hooks off
-    )
+    arguments = (base, staged, directory, " ".join(hooks.skipped), hooks.startup_hook, *hooks.names)
+    process_end = await run_hook_script(test_env, hooks, checkout, _SCRIPT, arguments, files, log)
     changes = await asyncio.to_thread(commits.list_file_changes, repository, base, commit)
     outcome = _interpret_hook_run(
         checkout, process_end, log, [change.path for change in changes if change.is_deleted]
@@ -385,92 +342,6 @@ async def _run_hooks_on_staged(
     reached_later_hook = _read_state(checkout, "hook").strip() in hooks.names[1:]
     has_passed = hooks.names[0] == _PRE_COMMIT and (reached_later_hook or not process_end.exit)
     return replace(outcome, has_passed_pre_commit=has_passed)
-
-
-def _install_hooks_and_runner(
-    test_env: TestEnvironment, hooks: CommitHooks, checkout: Worktree, message: str
-) -> list[str]:
-    """Give `checkout` the hooks and the script that runs them; return the paths it must see."""
-    repository = test_env.repository
-    visible_paths = install_hooks(repository, hooks, checkout)
-    settings = "".join(
-        f"{shlex.join(['git', 'config', name, value])}\n"
-        for name, value in _read_hook_settings(repository).items()
-    )
-    commands = [_expand_home(hook.command, test_env.home) for hook in hooks.configured]
-    runner_script = settings + _build_hook_configuration(test_env, hooks, commands)
-    runner_script += _provide_programs(repository, hooks, checkout) + _SCRIPT
-    files = {
-        "run": runner_script.encode(errors="surrogateescape"),
-        "message": message.encode(errors="replace"),
-    }
-    if hooks.startup_hook in hooks.names:
-        files["startup"] = b"\n".join(map(read_file, hooks.startup_files))
-    for name, data in files.items():
-        agent_home.create_if_missing(checkout.tmp, f"hooks/{name}", data, 0o600)
-    # Installed hooks name their interpreter by its absolute path, which need not be on PATH.
-    for script in _read_scripts(test_env, hooks):
-        programs = _ABSOLUTE_PATH.findall(script)
-        visible_paths += host_tools.find_command_installations(
-            programs, checkout.tree, test_env.home
-        )
-    return visible_paths + _share_pre_commit_cache(test_env, checkout)
-
-
-def _expand_home(command: str, home: str) -> str:
-    return expand_home_in_command(expand_home_variable(command, home), home)
-
-
-def _build_hook_configuration(
-    test_env: TestEnvironment, hooks: CommitHooks, commands: Sequence[str]
-) -> str:
-    """Return a script that gives a checkout exactly the configured `hooks`, with `commands`."""
-    repository = test_env.repository
-    entries = Git(repository.git_dir, repository.work_tree, test_env.environ).list_config()
-    # The sandbox sees the system's configuration, whose hooks the user may have switched off.
-    settings = [(f"hook.{name}.event", "") for name in list_hook_names(entries)]
-    for hook, command in zip(hooks.configured, commands, strict=True):
-        settings += [
-            (f"hook.{hook.name}.event", hook.event),
-            (f"hook.{hook.name}.command", command),
-            (f"hook.{hook.name}.enabled", "true"),
-            (f"hook.{hook.event}.enabled", "true"),
-        ]
-    lines = [shlex.join(["git", "config", "--add", name, value]) for name, value in settings]
-    # An older git in the sandbox would skip the hooks without a word.
-    events = dict.fromkeys(hook.event for hook in hooks.configured)
-    lines += [f"git hook list {event} >/dev/null" for event in events]
-    return "".join(f"{line} || exit\n" for line in lines)
-
-
-def _provide_programs(repository: Repository, hooks: CommitHooks, checkout: Worktree) -> str:
-    """Return a script that adds the untracked programs of configured hooks to the checkout.
-
-    Only the sandbox can tell which are missing, because it mounts directories such as `.venv`.
-    """
-    script = ""
-    for number, program in enumerate(filter(is_readable_file, hooks.programs)):
-        path = get_checkout_path(repository, program)
-        if path is None:
-            continue
-        copy = f"program-{number}"
-        mode = os.stat(program).st_mode & 0o700
-        agent_home.create_if_missing(checkout.tmp, f"hooks/{copy}", read_file(program), mode)
-        target, directory = shlex.quote(f"./{path}"), shlex.quote(os.path.dirname(f"./{path}"))
-        script += f'[ -e {target} ] || {{ mkdir -p {directory} && cp "$1/{copy}" {target}; }}\n'
-    return script
-
-
-def _share_pre_commit_cache(test_env: TestEnvironment, checkout: Worktree) -> list[str]:
-    """Let the pre-commit framework use its installed hooks, through a copy of its database."""
-    caches = test_env.environ.get("XDG_CACHE_HOME") or os.path.join(test_env.home, ".cache")
-    cache = test_env.environ.get("PRE_COMMIT_HOME") or os.path.join(caches, "pre-commit")
-    database, copy = os.path.join(cache, "db.db"), os.path.join(checkout.tmp, "hooks/pre-commit")
-    if not os.path.isfile(database):
-        return []
-    os.mkdir(copy)
-    shutil.copy(database, copy)
-    return [cache]
 
 
 def _read_state(checkout: Worktree, name: str, bytes_max: int = agent_home.FILE_BYTES_MAX) -> str:
@@ -488,33 +359,24 @@ def _interpret_hook_run(
         rejection = "" if clean_message(message) else "the commit hooks left an empty message"
         return HookOutcome(message=message, rejection=rejection)
     # The progress of an earlier hook would push this one's error out of the stored reason.
-    _, _, own_output = read_last_lines(log, _OUTPUT_LINES).rpartition(
+    _, _, own_output = read_last_lines(log, QUOTED_LINES_MAX).rpartition(
         f"waggle runs the {hook} hook."
     )
-    output = _quote_output(own_output.strip("\n"))
-    missing = _MISSING_TOOL.search(read_last_lines(log, OUTPUT_LINES_MAX))
-    cause = (
-        missing[0] if missing else output if process_end.exit in {126, 127} or not hook else None
-    )
+    output = quote_output(own_output.strip("\n"))
+    cause = find_missing_tool(log)
+    if cause is None and (process_end.exit in NOT_STARTED_STATUSES or not hook):
+        cause = output
     if diff := _read_state(checkout, "diff", _DIFF_BYTES_MAX):
         rejection = f"the {hook} hook rewrote files; make these edits part of the change"
-        output += _quote_output(diff)
+        output += quote_output(diff)
     elif process_end.timed_out:
         rejection = f"the {hook} hook did not finish within {format_duration(HOOKS_TIMEOUT_S)}"
     elif cause is not None and not any(path in cause for path in deleted):
         return HookOutcome(
             message=message,
             blocker=f"The {hook or 'commit'} hook cannot run in waggle's sandbox.{output}",
-            next_step=(
-                "Hooks have no network in the sandbox, so install what the hook needs beforehand "
-                "(for the pre-commit framework, run `pre-commit install-hooks`). Then put it on "
-                "PATH, or name its directory in the environment variable WAGGLE_READABLE."
-            ),
+            next_step=INSTALL_STEP,
         )
     else:
         rejection = f"the {hook} hook refused the commit (exit status {process_end.exit})"
     return HookOutcome(message=message, rejection=rejection + output)
-
-
-def _quote_output(output: str) -> str:
-    return "".join(f"\n  {sanitize_line(line, 300)}" for line in output.splitlines())

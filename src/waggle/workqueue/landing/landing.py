@@ -25,11 +25,12 @@ from waggle.base.utils.process import Job
 from waggle.base.utils.text import quote_title, sanitize_line, shorten_id
 from waggle.isolation.worktree import run_dirs
 from waggle.isolation.worktree.commits import open_common_git
-from waggle.isolation.worktree.hooks import find_commit_hooks, has_push_hook
+from waggle.isolation.worktree.hooks import find_commit_hooks
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
 from waggle.workqueue.integration.branch import parse_landed_candidates, parse_trailers
 from waggle.workqueue.integration.commit_message import append_trailers, reword_revert
+from waggle.workqueue.integration.push_errors import PushRefusedError
 from waggle.workqueue.integration.refs import move_refs_to_rewritten_tip
 from waggle.workqueue.landing.commit_hooks import (
     FULL_SCOPE,
@@ -39,6 +40,7 @@ from waggle.workqueue.landing.commit_hooks import (
     run_commit_hooks,
 )
 from waggle.workqueue.landing.host_notices import HostNotice
+from waggle.workqueue.landing.push_hook import BranchPush, run_push_hook
 from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.settings.git_policy import find_required_signoff_trailer, requires_signature
 
@@ -98,7 +100,8 @@ async def land_commits(
 ) -> MovedTarget:
     """Have `mover` land the tested `tip`, after hooks and signing.
 
-    Raise the same errors as applying the policy and moving the target. The target moves atomically.
+    Raise the same errors as applying the policy, running the `pre-push` hook and moving the target.
+    The target moves atomically.
     """
     scope = HookScope(target=mover.target.commit) if may_skip_hooks else FULL_SCOPE
     rewritten = await rewrite_with_hooks_and_signing(
@@ -110,16 +113,21 @@ async def land_commits(
         environments=environments,
         scope=scope if run_hooks else None,
     )
-    repository, commit = test_env.repository, rewritten.commit
+    repository, commit, skipped = test_env.repository, rewritten.commit, rewritten.skipped_hooks
     if run_hooks:
         await asyncio.to_thread(announce_startup_files, repository, environ, mover.warn)
-    if run_hooks and mover.target.remote:
-        await asyncio.to_thread(announce_skipped_push_hook, repository, environ, mover.warn)
+        target = mover.target
+        push = BranchPush(target=target, branch=target.name, old=target.commit, new=commit)
+        try:
+            skipped += await run_push_hook(test_env, push, directory, environments)
+        except PushRefusedError as error:
+            await asyncio.to_thread(mover.record_refusal, error)
+            raise
     notice = await asyncio.to_thread(mover.move_and_record, commit, environ)
     await asyncio.to_thread(
         move_refs_to_rewritten_tip, repository, mover.target.selector, tip, commit
     )
-    return MovedTarget(commit, notice, rewritten.skipped_hooks)
+    return MovedTarget(commit, notice, skipped)
 
 
 def describe_skipped_hooks(names: Sequence[str]) -> str:
@@ -138,19 +146,6 @@ def announce_startup_files(
     if hooks.startup_files:
         problem, next_step = describe_startup_files(hooks)
         warn(f"{problem[0].upper()}{problem[1:]}. {next_step}")
-
-
-def announce_skipped_push_hook(
-    repository: Repository, environ: Mapping[str, str], warn: Callable[[str], None]
-) -> None:
-    """Call `warn` if the user has a `pre-push` hook, which waggle's pushes skip."""
-    if has_push_hook(repository, environ):
-        warn(
-            "waggle pushes without running your pre-push hook, because the hook could run "
-            "agents' code outside the sandbox. To have the hook's checks run before changes "
-            "land, add them to `tests` or `slow_tests` in .waggle.toml. Commit that file to the "
-            "branch that the changes land on, and push it."
-        )
 
 
 async def rewrite_with_hooks_and_signing(

@@ -1,4 +1,4 @@
-"""The landings that a remote has refused, such as those on a protected branch.
+"""The landings whose push a remote or the `pre-push` hook has refused.
 
 Like a host's notice, the explanation stays in the store and out of the permanent log.
 """
@@ -15,7 +15,7 @@ from waggle.base.utils import local_files
 
 
 class RefusedLanding(Struct, frozen=True, kw_only=True):
-    """This clone's last push of a target, which the remote has refused."""
+    """This clone's last push of a target, which the remote or the hook has refused."""
 
     onto: str
     reason: Reason

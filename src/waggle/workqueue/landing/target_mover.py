@@ -79,8 +79,12 @@ class TargetMover(Struct, frozen=True, kw_only=True):
             self._record_and_send(space, ResultLanded, commit)
         return notice
 
+    def record_refusal(self, error: PushRefusedError) -> None:
+        """Keep the refusal of this landing's push for the list of what needs a person."""
+        with self.open_space() as space:
+            self._record_refusal(space, error)
+
     def _record_refusal(self, space: LocalSpace, error: PushRefusedError) -> None:
-        """Keep the remote's refusal for the list of what needs a person."""
         refusal = error.refusal
         problem = end_sentence(clean_host_text(space, error.message))
         cause = f"The last attempt to land changes on {self.target.name} failed: {problem}"

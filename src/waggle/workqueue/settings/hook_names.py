@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from waggle.base.git.hook_config import HOOK_NAMES
+from waggle.base.git.hook_config import HOOK_NAMES, PRE_PUSH
 from waggle.base.utils.text import sanitize_line
 
+_NAMES = (*HOOK_NAMES, PRE_PUSH)
 _MANAGER_GLOBS = (".pre-commit-config.yaml", "lefthook.y*ml", ".lefthook.yml")
 
 
@@ -15,10 +16,10 @@ def explain_invalid_names(value: object) -> str:
     if not isinstance(value, list):
         return 'skip_hooks must be a list of hooks, as in skip_hooks = ["pre-commit"]'
     for name in value:
-        if name not in HOOK_NAMES:
+        if name not in _NAMES:
             return (
                 f"skip_hooks: {sanitize_line(repr(name), 80)} is not the name of a hook that "
-                f"waggle runs; it runs only {', '.join(HOOK_NAMES)}"
+                f"waggle runs; it runs only {', '.join(_NAMES)}"
             )
     return ""
 

@@ -9,7 +9,7 @@ from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.errors import WaggleError
 from waggle.base.utils.text import join_sentences, sanitize_line
 from waggle.forge.failure_text import describe_failure
-from waggle.forge.round_hooks import RoundOptions
+from waggle.forge.round_hooks import RefusedPush, RoundOptions
 from waggle.interfaces.commands.attention.forge_reader import read_forge_waits
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge import rounds
@@ -47,6 +47,7 @@ class ForgePoller:
         self._check_attention = check_attention
         self._waits: list[ForgeWait] = []
         self._warnings: set[str] = set()
+        self._refused_pushes: dict[str, RefusedPush] = {}
         self._may_have_waits = True
         """Whether the store may have any. An earlier worker may have left them."""
         self._reported: dict[tuple[str, str], bool] = {}
@@ -71,6 +72,7 @@ class ForgePoller:
             build_test_env=lambda: self._factory.test_env,
             wait_s=LEASE_WAIT_S,
             warnings=self._warnings,
+            refused_pushes=self._refused_pushes,
         )
         self._is_round_unfinished = True
         self._result = self._reconcile(round_options)

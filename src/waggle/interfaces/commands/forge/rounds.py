@@ -20,6 +20,7 @@ from waggle.workqueue.landing.landing import describe_skipped_hooks
 
 if TYPE_CHECKING:
     from waggle.forge.reconciler import ReportedAction
+    from waggle.workqueue.landing.push_hook import BranchPush
 
 MESSAGE_CHARS_MAX = 2000
 
@@ -67,10 +68,9 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
     """Run a round, emit its actions and return its problems. Raise if no driver can be opened."""
     from waggle.forge import reconciler  # slow to load, and most workers have no forge
 
-    def rewrite(base: str, tip: str, previous_tip: str, target: str) -> str:
-        commits = (base, tip, previous_tip, target)
+    def rewrite(base: str, push: BranchPush) -> str:
         rewritten = context.run_async(
-            prepare_rewrite(context.checkout, context.space, options, *commits)
+            prepare_rewrite(context.checkout, context.space, options, base, push)
         )
         if rewritten.skipped_hooks:
             context.emit("forge", describe_skipped_hooks(rewritten.skipped_hooks))

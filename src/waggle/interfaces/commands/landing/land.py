@@ -57,7 +57,6 @@ from waggle.workqueue.landing import landing_plan, saved_settings
 from waggle.workqueue.landing.commit_hooks import HookScope
 from waggle.workqueue.landing.landing import (
     MovedTarget,
-    announce_skipped_push_hook,
     announce_startup_files,
     land_commits,
     rewrite_with_hooks_and_signing,
@@ -69,6 +68,7 @@ from waggle.workqueue.landing.pull_request_branch import (
     update_and_push_branch,
 )
 from waggle.workqueue.landing.pull_request_text import build_pull_request_text, summarize_tests
+from waggle.workqueue.landing.push_hook import BranchPush, run_push_hook
 from waggle.workqueue.landing.race_landing import plan_race_landing, require_winner_to_pass_clean
 from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -164,7 +164,7 @@ def land(
             "NAME",
         ),
     ] = None,
-    no_verify: Annotated[bool, opt("do not run your git commit hooks on the changes")] = False,
+    no_verify: Annotated[bool, opt("do not run your commit hooks or your pre-push hook")] = False,
     onto: OntoOpt = None,
     allow_stale_log: Annotated[
         bool,
@@ -180,7 +180,8 @@ def land(
     moves to exactly the code that was tested, or does not move at all. The commits go through your
     commit hooks, and are signed and signed off if git is configured for that.
 
-    If your branch is on a remote, this pushes to the remote and leaves your local branch as it is.
+    If your branch is on a remote, this runs your pre-push hook, pushes to the remote, and leaves
+    your local branch as it is.
 
     With `--as NAME`, your branch does not move. waggle pushes all accepted changes, or the one
     candidate that you name, to the branch NAME, and prints a text for a pull request.
@@ -432,16 +433,7 @@ def _push_branch(
     else:
         candidate = context.resolve_candidate(candidate)
         refuse_text(load_candidate(context, candidate), "nothing was pushed")
-        task = get_task_id(context.space.refresh_view(), candidate)
-        snapshot = refresh_queue_snapshot(context, onto or find_task_target(context.space, task))
-        queued = snapshot.queue.tasks[task]
-        if queued.is_for_other_target:
-            raise WaggleError(
-                "invalid",
-                f"nothing was pushed, because the change {shorten_id(candidate)} is meant for the "
-                f"branch {queued.onto}, not for {snapshot.target.name}",
-                f"Run the command again with{format_onto_option(queued.onto)}.",
-            )
+        snapshot = _take_snapshot_for_candidate(context, candidate, onto)
         planned = _test_and_plan_single_landing(context, snapshot, candidate)
     if planned.commit == snapshot.target.commit:
         return replace(
@@ -471,20 +463,40 @@ def _push_branch(
     text = build_pull_request_text(
         context.space, snapshot.queue, planned.results, planned.taken_back, summary
     )
+    skipped = rewritten.skipped_hooks
     if run_hooks:
         announce_startup_files(repository, context.environ, partial(context.emit, "warning"))
-    if run_hooks and branch.remote:
-        announce_skipped_push_hook(repository, context.environ, partial(context.emit, "warning"))
+        push = BranchPush(
+            target=snapshot.target, branch=name, old=branch.remote_commit, new=rewritten.commit
+        )
+        skipped += context.run_async(
+            run_push_hook(environments.base_env, push, directory, environments)
+        )
     update_and_push_branch(repository, branch, rewritten.commit, context.environ)
     return replace(
         planned,
         branch=name,
         commit=rewritten.commit,
-        skipped_hooks=rewritten.skipped_hooks,
+        skipped_hooks=skipped,
         before=branch.commit,
         text=text,
         in_pull_requests=in_pull_requests,
     )
+
+
+def _take_snapshot_for_candidate(context: Context, candidate: str, onto: str) -> Snapshot:
+    """Return the queue that has `candidate`. Raise `invalid` if `onto` names another target."""
+    task = get_task_id(context.space.refresh_view(), candidate)
+    snapshot = refresh_queue_snapshot(context, onto or find_task_target(context.space, task))
+    queued = snapshot.queue.tasks[task]
+    if queued.is_for_other_target:
+        raise WaggleError(
+            "invalid",
+            f"nothing was pushed, because the change {shorten_id(candidate)} is meant for the "
+            f"branch {queued.onto}, not for {snapshot.target.name}",
+            f"Run the command again with{format_onto_option(queued.onto)}.",
+        )
+    return snapshot
 
 
 def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidate: str) -> Landed:

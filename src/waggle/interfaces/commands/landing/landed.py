@@ -79,7 +79,7 @@ class Landed(Model, frozen=True, kw_only=True):
     warned: tuple[WarnedChange, ...] = ()
     """Those of `results` that have warnings."""
     skipped_hooks: tuple[str, ...] = ()
-    """The commit hooks that did not run because of the setting `skip_hooks`."""
+    """The git hooks that did not run because of the setting `skip_hooks`."""
     reverted: tuple[RevertedChange, ...] = ()
     """Why each of `taken_back` is reverted, and which candidate its task has afterwards."""
 
