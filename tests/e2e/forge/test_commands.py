@@ -116,19 +116,22 @@ def test_renamed_repository_keeps_its_tasks(forge_project: ForgeProject) -> None
     assert driver.find_repository_id(former) == driver.get_repository_id()
 
 
-def test_worker_warns_once_about_a_pre_push_hook(forge_project: ForgeProject) -> None:
+def test_the_pre_push_hook_stops_a_pull_request(forge_project: ForgeProject) -> None:
     project = forge_project
     project.activate_forge()
-    for title in ("Add notes", "Add more notes"):
-        project.world.create_issue(title)
-    hook = project.repo_root / ".git" / "hooks" / "pre-push"
+    project.world.create_issue("Add notes")
+    runs, hook = project.marks / "pushes", project.repo_root / ".git" / "hooks" / "pre-push"
     hook.parent.mkdir(exist_ok=True)
-    hook.write_text("#!/bin/sh\nexit 1\n")
+    hook.write_text(f"#!/bin/sh\ncat >>{runs}\nexit 1\n")
     hook.chmod(0o755)
-    agent = project.write_agent("agent", "import os; open(os.urandom(4).hex(), 'w').write('x')")
-    outcome = project.waggle("work", "--agent", agent)
-    assert len(list_open_pulls(project.world)) == 2
-    assert (outcome.out + outcome.err).count("without running your pre-push hook") == 1
+    agent = project.write_agent("agent", "open('notes', 'w').write('x')")
+    project.waggle("work", "--agent", agent, "--writable", str(project.marks))
+    assert not list_open_pulls(project.world)
+    assert len(runs.read_text().splitlines()) == 1
+    assert "pre-push" in project.waggle("status").out
+    hook.write_text("#!/bin/sh\n")
+    project.json("forge", "sync")
+    assert len(list_open_pulls(project.world)) == 1
 
 
 def test_comment_on_a_failed_task_quotes_the_hook(

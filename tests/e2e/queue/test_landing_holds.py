@@ -126,7 +126,7 @@ def test_a_decision_that_arrives_during_the_hooks_stops_the_landing(team, monkey
     def decide(*_args):
         assert team.start(*decisions[command]).finish().status == 0
 
-    monkeypatch.setattr(landing, "announce_skipped_push_hook", decide)
+    monkeypatch.setattr(landing, "announce_startup_files", decide)
     ran = team.waggle("land")
     assert (ran.status, team.list_changes()) == (9, set())
 

@@ -79,12 +79,22 @@ def test_the_follow_up_of_a_follow_up_waits_for_a_person(team):
     assert team.work()["started"] == 1
 
 
-def test_every_push_of_a_branch_says_that_it_skips_the_pre_push_hook(team):
-    team.write({".git/hooks/pre-push": "#!/bin/sh\nexit 1\n"})
+def test_no_landing_pushes_past_the_pre_push_hook(team):
+    team.write({".git/hooks/pre-push": "#!/bin/sh\n! grep -e heads/main -e heads/closed\n"})
     (team.repo_root / ".git/hooks/pre-push").chmod(0o755)
+    team.commit({".waggle.toml": 'tests = ["true"]\nplaceholder_tests = true\nsignoff = true\n'})
+    team.git("push", "-q", "--no-verify", "origin", "main")
     team.add_task("first")
-    outcomes = [team.waggle("work", "--agent", team.agent, "--land")]
-    record_finished_task(team, "second")
-    outcomes += [team.waggle("land", "--as", "topic"), team.waggle("land", "--json")]
-    warning = "without running your pre-push hook"
-    assert all(warning in ran.out + ran.err for ran in outcomes), outcomes
+    assert "`skip_hooks`" in team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
+    assert "pre-push" in team.waggle("status").out
+    _, error = team.expect_error("land")
+    assert (error["code"], team.list_changes()) == ("not_allowed", set())
+    shown = error["message"].split()[-3]
+    assert "Signed-off-by" in team.git("log", "-1", shown), "it sees the rewritten commit"
+
+    assert team.expect_error("land", "--as", "closed")[1]["code"] == "not_allowed"
+    assert not team.git("ls-remote", "origin", "closed")
+    team.json("land", "--as", "topic")
+    team.json("land", "--no-verify")
+    assert team.list_changes("topic") == team.list_changes() == {"first"}
+    assert "pre-push" not in team.waggle("status").out

@@ -15,7 +15,7 @@ from waggle.base.git.locate import find_repository
 from waggle.isolation.sandbox import backend
 from waggle.isolation.sandbox.policy import SandboxPolicy
 from waggle.testrunner.runs import runner
-from waggle.workqueue.landing import commit_hooks
+from waggle.workqueue.landing import hook_sandbox
 from waggle.workqueue.landing.commit_hooks import (
     HookOutcome,
     HookScope,
@@ -155,7 +155,7 @@ def test_a_missing_tool_is_not_the_candidates_fault_unless_it_removed_it(project
 
 
 def test_a_hook_that_hangs_is_stopped(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(commit_hooks, "HOOKS_TIMEOUT_S", 0.5)
+    monkeypatch.setattr(hook_sandbox, "HOOKS_TIMEOUT_S", 0.5)
     project.add_hook(".git/hooks/pre-commit", "sleep 600")
     assert "did not finish" in project.try_change({"b.txt": "b\n"}).rejection
 

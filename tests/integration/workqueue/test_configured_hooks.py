@@ -10,7 +10,6 @@ from tests.support.queue.hook_project import CHECK_WHITESPACE, MESSAGE, TRAILER,
 
 from waggle.agents.runs.instructions import build_commit_hook_prompt_hint
 from waggle.base.git.locate import find_repository
-from waggle.isolation.worktree.hooks import has_push_hook
 from waggle.workqueue.landing.commit_hooks import HookOutcome
 
 pytestmark = NEEDS_NEW_GIT
@@ -73,11 +72,3 @@ def test_a_sandbox_whose_git_ignores_the_hooks_passes_nothing(project: Project) 
     project.add_hook(project.home / "old/bin/git", old_git)  # waggle's own calls start with -c
     project.env["PATH"] = f"{project.home}/old/bin:{project.env['PATH']}"
     assert "cannot run in waggle's sandbox" in project.try_change({"b.txt": "b\n"}).blocker
-
-
-def test_a_push_hook_is_found(project: Project) -> None:
-    repository = find_repository(str(project.repo_root), {})
-    configure_hook(project.repo_root, "test", "false", "pre-push")
-    assert has_push_hook(repository, project.env)
-    project.git("config", "hook.test.enabled", "false")
-    assert not has_push_hook(repository, project.env)

@@ -39,13 +39,16 @@ class Project(Host):
         self.git("-c", "core.hooksPath=/dev/null", "commit", "-q", "-m", "work")
         self.base = self.git("rev-parse", "HEAD")
 
-    def try_change(self, files: dict[str, str | None], message: str = MESSAGE) -> HookOutcome:
+    def make_change(self, files: dict[str, str | None]) -> str:
         self.write({path: text for path, text in files.items() if text is not None})
         for path in (path for path, text in files.items() if text is None):
             (self.repo_root / path).unlink()
         self.git("add", "--", *files)
         commit = self.git("commit-tree", self.git("write-tree"), "-p", self.base, "-m", "change")
         self.git("reset", "-q", "--hard")
+        return commit
+
+    def build_test_env(self) -> runner.TestEnvironment:
         repository = find_repository(str(self.repo_root), {})
         self.runs_dir.mkdir(parents=True, exist_ok=True)
         sandbox = backend.select_sandbox(
@@ -55,7 +58,11 @@ class Project(Host):
             self.env,
             choice="auto" if self.sandboxed else "none",
         )
-        test_env = runner.TestEnvironment(repository=repository, sandbox=sandbox, environ=self.env)
+        return runner.TestEnvironment(repository=repository, sandbox=sandbox, environ=self.env)
+
+    def try_change(self, files: dict[str, str | None], message: str = MESSAGE) -> HookOutcome:
+        commit = self.make_change(files)
+        test_env = self.build_test_env()
         directory, log = str(self.runs_dir / "hooks"), str(self.directory / "hooks.log")
         change = (self.base, commit, message)
         return asyncio.run(run_commit_hooks(test_env, *change, directory, log, scope=self.scope))

@@ -47,7 +47,7 @@ def load_prompt_diff(
 
 
 def _measure_written_files(raw_patch: bytes, generated: Collection[str]) -> int:
-    parts = [part.decode(errors="replace") for part in split_patch_by_file(raw_patch)]
+    parts = [_decode_part(part) for part in split_patch_by_file(raw_patch)]
     return sum(
         len(part) for part in parts if _find_role(part, (), generated) != _FileRole.GENERATED
     )
@@ -66,7 +66,7 @@ def format_diff_tests_first(
     """
     roles = {}
     for raw_part in split_patch_by_file(raw_patch):
-        part = raw_part.decode(errors="replace").replace("\0", "\ufffd")
+        part = _decode_part(raw_part)
         roles[part] = _find_role(part, edited_tests, generated)
     parts = sorted(roles, key=lambda part: roles[part])
     written = [part for part in parts if roles[part] != _FileRole.GENERATED]
@@ -88,6 +88,11 @@ def format_diff_tests_first(
         shown.append(part if len(part) <= limit else f"{part[:limit]}\n[This file is truncated.]\n")
         chars_left -= min(len(part), limit)
     return "".join(shown)
+
+
+def _decode_part(part: bytes) -> str:
+    """Return `part` with symbols for the bytes that a model could not see or tell apart."""
+    return part.decode(errors="backslashreplace").replace("\0", "\ufffd").replace("\r", "␍")
 
 
 def _find_role(part: str, edited_tests: Collection[str], generated: Collection[str]) -> _FileRole:

@@ -23,8 +23,8 @@ SIMILARITY_MIN = 0.4
 """Lines that are less similar than this are treated as unrelated."""
 _TOKEN = re.compile(r"\w+|\s+|.")
 _HUNK = re.compile(r"@@ -(\d+)(?:,(\d+))? \+")
-_CHANGE = re.compile(r"(?=[-+])((?:-.*\n)*)(?:\\.*\n)?((?:\+.*\n)*)(\\.*\n)?")
-"""Captures the removed lines, the added lines and a "No newline at end of file" marker."""
+_CHANGE = re.compile(r"(?=[-+])((?:-.*\n)*)(?:\\.*\n)?((?:\+.*\n)*)")
+"""Captures the removed and the added lines, around any "No newline at end of file" marker."""
 PAIRED_MIN = 40
 Span = tuple[int, int]
 
@@ -90,8 +90,6 @@ def parse_edits(patch: str, max_added: int = sys.maxsize) -> list[Edit]:
                     : min(added_count, max_added)
                 ]
             ]
-            if change[3] and len(lines) == added_count and change[1].endswith(f"-{lines[-1]}\n"):
-                lines.append(change[3].rstrip("\n"))  # the marker is the only difference
             edits += _split_linewise(Edit(base_index, removed_count, tuple(lines)), added_count)
             offset, base_index, max_added = (
                 change.end(),

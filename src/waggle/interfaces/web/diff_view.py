@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import groupby
@@ -11,11 +12,13 @@ from msgspec import UNSET, Struct, UnsetType
 from msgspec.structs import replace
 
 from waggle.base.git.locate import Repository
+from waggle.base.utils.text import escape_invisible
 from waggle.interfaces.web.diff_align import AlignedRow, Cell, align_edits, parse_edits
 from waggle.interfaces.web.highlight import detect_language, highlight_lines, split_runs_at_marks
 from waggle.isolation.worktree.commits import (
     ABSENT,
     LINK,
+    SUBMODULE,
     get_object_sizes,
     read_blobs,
     run_diff_tree,
@@ -45,6 +48,22 @@ _GENERATED_PATH = re.compile(
 )
 """Generated files, which nobody reads line by line."""
 _DATA_LANGUAGES = frozenset({"", "json", "markdown", "xml", "yaml"})
+_KINDS = {EXECUTABLE: "executable file", LINK: "symlink", SUBMODULE: "submodule"}
+_PATH_ESCAPES = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n", "\t": "\\t"})
+_UNTERMINATED_LINE = re.compile(r"^([-+]).*\n\\", re.MULTILINE)
+"""Captures the sign of a changed line that ends its file without a line break."""
+
+
+class _RawChange(Struct, frozen=True):
+    """A row of `git diff-tree --raw`."""
+
+    old_mode: str
+    mode: str
+    old_blob: str
+    blob: str
+    status: str
+    old_path: str
+    path: str
 
 
 class CandidateFileChange(Struct, frozen=True, kw_only=True):
@@ -52,8 +71,10 @@ class CandidateFileChange(Struct, frozen=True, kw_only=True):
 
     path: str
     old_blob: str
-    """Empty if the file is not in the base."""
+    """Empty if the base has no lines of the file to show. For a submodule, it is a commit."""
+    old_mode: str
     blob: str
+    mode: str
     description: str
     """A description of the change to the file itself, such as "deleted"."""
     patch: str
@@ -61,6 +82,11 @@ class CandidateFileChange(Struct, frozen=True, kw_only=True):
     removed: int
     skip_reason: str
     """The reason why no lines are shown, if any."""
+
+    @property
+    def label(self) -> str:
+        """The path as a page shows it."""
+        return quote_path(self.path)
 
 
 @lru_cache(8)
@@ -80,21 +106,35 @@ def read_changed_files(
         old_path = path = next(fields)
         if status[0] in "RC":
             path = next(fields)
+        change = _RawChange(old_mode, mode, old_blob, blob, status, old_path, path)
         # Git prints a type change, such as a file that became a symlink, as two patches.
-        sections = [next(parts, b"").partition(b"\n@@") for _ in range(1 + (status == "T"))]
-        bodies = [body for _, _, body in sections if body]
-        is_binary = any(b"\nbinary, " in header for header, _, _ in sections)
-        changes[old_path] = CandidateFileChange(
-            path=path,
-            old_blob="" if old_mode == ABSENT else old_blob,
-            blob=blob,
-            description=_describe_file_status(status, old_mode, mode, old_path),
-            patch=_join_hunks(bodies),
-            added=sum(body.count(b"\n+") for body in bodies),
-            removed=sum(body.count(b"\n-") for body in bodies),
-            skip_reason="binary file" if is_binary else "",
-        )
+        own_parts = [next(parts, b"") for _ in range(1 + (status == "T"))]
+        changes[old_path] = _build_file_change(change, own_parts)
     return changes
+
+
+def _build_file_change(change: _RawChange, parts: Sequence[bytes]) -> CandidateFileChange:
+    sections = [part.partition(b"\n@@") for part in parts]
+    bodies = [body for _, _, body in sections if body]
+    are_binary = [b"\nbinary, " in header for header, _, _ in sections]
+    is_binary = any(are_binary)
+    description = _describe_file(change, is_empty=not (bodies or is_binary))
+    has_old_lines = change.old_mode != ABSENT
+    if is_binary and bodies:  # the other half of this type change has lines to show
+        description += " (the file is binary, and not shown)"
+        has_old_lines = not are_binary[0]
+    return CandidateFileChange(
+        path=change.path,
+        old_blob=change.old_blob if has_old_lines else "",
+        old_mode=change.old_mode,
+        blob=change.blob,
+        mode=change.mode,
+        description=description,
+        patch=_join_hunks(bodies),
+        added=sum(body.count(b"\n+") for body in bodies),
+        removed=sum(body.count(b"\n-") for body in bodies),
+        skip_reason="binary file" if is_binary and not bodies else "",
+    )
 
 
 def _join_hunks(bodies: Sequence[bytes]) -> str:
@@ -104,16 +144,33 @@ def _join_hunks(bodies: Sequence[bytes]) -> str:
     return f"@@{(first + remainder).decode(errors='surrogateescape')}"
 
 
-def _describe_file_status(status: str, old_mode: str, mode: str, old_path: str) -> str:
-    if status[0] == "R":
-        return f"renamed from {to_display_path(old_path)}"
-    if status == "D":
-        return "deleted"
-    if mode == LINK != old_mode:
-        return "now a symlink" if status == "T" else "new symlink"
-    if mode == EXECUTABLE != old_mode:
-        return "new executable" if status == "A" else "now executable"
-    return "new" if status == "A" else ""
+def _describe_file(change: _RawChange, *, is_empty: bool) -> str:
+    """Return all that happens to a file, apart from the edits of its lines."""
+    old_kind, kind = _KINDS.get(change.old_mode, "file"), _KINDS.get(change.mode, "file")
+    empty = "empty " if is_empty else ""
+    if change.mode == ABSENT:
+        return f"deleted {empty}{old_kind}"
+    if change.old_mode == ABSENT:
+        return f"new {empty}{kind}"
+    facts = []
+    if change.path != change.old_path:
+        facts.append(f"renamed from {quote_path(change.old_path)}")
+    if (old_kind, kind) == ("file", "executable file"):
+        facts.append("now executable")
+    elif (old_kind, kind) == ("executable file", "file"):
+        facts.append("no longer executable")
+    elif old_kind != kind:
+        facts.append(f"changed from {old_kind} to {kind}")
+    elif change.mode == SUBMODULE:
+        facts.append("submodule")
+    return ", ".join(facts)
+
+
+def quote_path(path: str) -> str:
+    """Return `path` as it is, or quoted with escapes if a page could show another name alike."""
+    escaped = escape_invisible(path.translate(_PATH_ESCAPES))
+    is_plain = escaped == path == " ".join(path.split())
+    return path if is_plain else f'"{escaped}"'
 
 
 class RenderedCell(Struct, frozen=True):
@@ -124,6 +181,8 @@ class RenderedCell(Struct, frozen=True):
     pieces: Sequence[tuple[str, bool, str]]
     more: int
     """The number of characters omitted from the line."""
+    lacks_newline: bool = False
+    """Whether this is a removed or added line that ends its file without a line break."""
 
 
 class RenderedRow(Struct, frozen=True):
@@ -144,6 +203,8 @@ class ComparedFile(Struct, frozen=True, kw_only=True):
     right: CandidateFileChange | None
     warning: str
     """If one of the user's tools runs or obeys this file, which tool and how."""
+    is_split: bool = False
+    """Whether the other candidate's change to the file is a separate entry."""
     hunks: Sequence[Sequence[RenderedRow]] = ()
     omitted: int = 0
     """The number of changed lines that are not shown."""
@@ -154,7 +215,14 @@ class ComparedFile(Struct, frozen=True, kw_only=True):
     def is_same(self) -> bool:
         """Whether both candidates make the same change to the file."""
         left, right = self.left, self.right
-        return bool(left and right and (left.path, left.blob) == (right.path, right.blob))
+        if not (left and right):
+            return False
+        return (left.path, left.blob, left.mode) == (right.path, right.blob, right.mode)
+
+    @property
+    def label(self) -> str:
+        """The path as a page shows it."""
+        return next(side.label for side in (self.left, self.right) if side)
 
     @property
     def is_cut(self) -> bool:
@@ -206,6 +274,8 @@ def build_side_by_side(
             sides[side] = read_changed_files(git_dir, bases[side], commit)
             sensitive |= _find_sensitive_files(git_dir, bases[side], commit)
     files = [_build_compared_file(pair, sensitive) for pair in _pair_changes(*sides)]
+    entries = Counter(item.path for item in files)
+    files = [replace(item, is_split=entries[item.path] > 1) for item in files]
     # The two entries of one file stay together.
     priorities = {item.path: _compute_review_priority_key(item) for item in files}
     files.sort(key=lambda item: priorities[item.path], reverse=True)
@@ -225,12 +295,19 @@ def _pair_changes(
 ) -> Iterator[tuple[CandidateFileChange | None, CandidateFileChange | None]]:
     """Yield both sides' changes to each file."""
     for path in dict.fromkeys([*left, *right]):
-        if path in left and path in right and left[path].old_blob != right[path].old_blob:
-            # Edits of different versions of a file have no lines on which they could be aligned.
+        if path in left and path in right and not _can_align(left[path], right[path]):
             yield left[path], None
             yield None, right[path]
         else:
             yield left.get(path), right.get(path)
+
+
+def _can_align(left: CandidateFileChange, right: CandidateFileChange) -> bool:
+    """Return whether two changes edit the same lines, and one would not hide those of the other."""
+    if left.old_blob != right.old_blob:
+        return False
+    hides_lines = left.skip_reason or right.skip_reason
+    return not (hides_lines and any(side.added or side.removed for side in (left, right)))
 
 
 def _build_compared_file(
@@ -279,20 +356,28 @@ def _attach_hunks(
     texts = _read_blob_lines(git_dir, tuple(filter(None, blobs)))
     rendered = []
     for file in files:
-        blob = _get_base_blob(file)
-        if file.skip_reason or blob not in texts:
+        base = texts.get(_get_base_blob(file))
+        if commit := _get_base_submodule(file):
+            base = [f"Subproject commit {commit}"]  # as git's patch has it
+        if file.skip_reason or base is None:
             rendered.append(
                 replace(file, skip_reason=file.skip_reason or "too large to show side by side")
             )
             continue
-        filled = _render_file(file, texts[blob], skip, min(file_lines_max, lines_left), chars_max)
+        filled = _render_file(file, base, skip, min(file_lines_max, lines_left), chars_max)
         lines_left -= file.lines - skip - filled.omitted
         rendered.append(filled)
     return rendered
 
 
 def _get_base_blob(file: ComparedFile) -> str:
-    return next((side.old_blob for side in (file.left, file.right) if side), "")
+    side = file.left or file.right
+    return side.old_blob if side and side.old_mode != SUBMODULE else ""
+
+
+def _get_base_submodule(file: ComparedFile) -> str:
+    side = file.left or file.right
+    return side.old_blob if side and side.old_mode == SUBMODULE else ""
 
 
 @lru_cache(4)
@@ -324,11 +409,39 @@ def _render_file(
             hunks[-1].append(row)
         seen += row.changed_line_count
     language_name = detect_language(file.path)
-    return replace(
-        file,
-        hunks=[_highlight_rows(language_name, hunk, chars_max) for hunk in hunks],
-        omitted=file.lines - seen,
-    )
+    rendered = [_highlight_rows(language_name, hunk, chars_max) for hunk in hunks]
+    if rendered:  # the last line of a file is in its last hunk
+        left_ends, right_ends = (
+            _find_unterminated_lines(side, len(base)) for side in (file.left, file.right)
+        )
+        rendered[-1] = [
+            RenderedRow(
+                row.number,
+                _mark_if_unterminated(row.left, row.number, left_ends),
+                _mark_if_unterminated(row.right, row.number, right_ends),
+            )
+            for row in rendered[-1]
+        ]
+    return replace(file, hunks=rendered, omitted=file.lines - seen)
+
+
+def _find_unterminated_lines(
+    change: CandidateFileChange | None, base_length: int
+) -> set[tuple[str, int]]:
+    """Return the kind and number of each changed line that has no line break."""
+    if change is None:
+        return set()
+    last_lines = {
+        "-": ("gone", base_length),
+        "+": ("new", base_length - change.removed + change.added),
+    }
+    return {last_lines[sign] for sign in _UNTERMINATED_LINE.findall(change.patch)}
+
+
+def _mark_if_unterminated(
+    cell: RenderedCell, base_number: int | None, unterminated: set[tuple[str, int]]
+) -> RenderedCell:
+    return replace(cell, lacks_newline=(cell.kind, base_number or cell.number) in unterminated)
 
 
 def _highlight_rows(

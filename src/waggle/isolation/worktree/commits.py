@@ -80,6 +80,11 @@ FILES_MAX = 2_000_000
 CHANGED_MAX = 250_000
 """The limit for the files and directories that differ between two commits."""
 DEPTH_MAX = 256
+DIFF_TREE = (
+    "-c", "core.quotePath=false", "-c", "diff.suppressBlankEmpty=false",
+    "diff-tree", "-r", "--no-ext-diff", "--no-textconv", "--ignore-submodules=none",
+)  # fmt: skip
+"""Overrides the few settings that plumbing obeys. `.gitmodules` could hide a submodule's change."""
 _TreePair = tuple[str | None, str | None]
 """The tree IDs of a directory before and after a change; None if it does not exist."""
 _SIZE_CHECKED: set[tuple[str, str | None, str]] = set()
@@ -91,13 +96,10 @@ times.
 def run_diff_tree(repository: Repository, base: str | None, commit: str, *options: str) -> bytes:
     """Return the output of `git diff-tree` for two commits, after `enforce_changed_file_limit`.
 
-    This is a plumbing command, so the user's `git diff` settings do not affect it.
+    The user's `git diff` settings do not affect it.
     """
     enforce_changed_file_limit(repository, base, commit)
-    args = ("diff-tree", "-r", "--no-ext-diff", "--no-textconv", *options)
-    return open_common_git(repository).run(
-        "-c", "core.quotePath=false", *args, base or EMPTY_TREE, commit
-    )
+    return open_common_git(repository).run(*DIFF_TREE, *options, base or EMPTY_TREE, commit)
 
 
 def run_ls_tree(repository: Repository, commit: str, *options: str) -> bytes:

@@ -94,9 +94,26 @@ def _omit_binary_content(part: bytes) -> bytes:
     return header + b"\nbinary, %d bytes of difference: --text shows them\n" % len(content)
 
 
+def list_changed_lines(patch: bytes) -> list[str]:
+    """Return the lines of `patch` that differ, and the headers of files that change otherwise."""
+    changed = []
+    for part in split_patch_by_file(patch):
+        header, _, hunks = part.decode(errors="backslashreplace").partition("\n@@ ")
+        title, *facts = header.removesuffix("\n").split("\n")
+        if facts := [fact for fact in facts if not fact.startswith(("index ", "--- ", "+++ "))]:
+            changed += [title, *facts]
+        previous = ""
+        for row in hunks.split("\n")[1:]:
+            # A backslash says that the line before it has no line break.
+            if row.startswith(("+", "-")) or (row[:1] == "\\" and previous[:1] != " "):
+                changed.append(row)
+            previous = row
+    return changed
+
+
 def build_diffstat(repository: Repository, base: str | None, commit: str) -> bytes:
-    """Return the size of the change per file, like `git diff --stat`."""
-    return commits.run_diff_tree(repository, base, commit, "--stat", "-M", "--text")
+    """Return the size of the change per file, like `git diff --stat --summary`."""
+    return commits.run_diff_tree(repository, base, commit, "--stat", "--summary", "-M", "--text")
 
 
 def measure_change(repository: Repository, base: str | None, commit: str) -> tuple[int, int, int]:

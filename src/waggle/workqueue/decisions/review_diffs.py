@@ -81,12 +81,11 @@ def read_review_diff(
 
 def _diff_paths(repository: Repository, base: str | None, commit: str, paths: list[str]) -> bytes:
     # Without --text, one NUL byte would hide a whole file.
-    options = ("-r", "-p", "-M", "--text", "--no-color", "--no-ext-diff", "--no-textconv")
+    options = ("-p", "-M", "--text", "--no-color")
     pathspecs = (f":(literal){path}" for path in paths)
     return commits.open_common_git(repository).run(
-        "-c", "core.quotePath=false", "diff-tree", *options, base or EMPTY_TREE, commit,
-        "--", *pathspecs,
-    )  # fmt: skip
+        *commits.DIFF_TREE, *options, base or EMPTY_TREE, commit, "--", *pathspecs
+    )
 
 
 def _list_diff_lines_without_headers(part: bytes) -> list[str]:

@@ -133,12 +133,6 @@ def test_splitting_at_marks_preserves_every_character(text: str, mark: tuple[int
     assert "".join(fragment for _, is_marked, fragment in result if is_marked) == text[slice(*span)]
 
 
-def test_missing_final_newline_is_shown_if_it_is_the_only_change() -> None:
-    note = "\\ No newline at end of file"
-    assert parse_edits(f"@@ -1 +1 @@\n-bee\n+bee\n{note}") == [Edit(0, 1, ("bee", note))]
-    assert parse_edits(f"@@ -1 +1 @@\n-bee\n+wasp\n{note}") == [Edit(0, 1, ("wasp",))]
-
-
 def test_long_line_for_line_change_is_paired_by_line() -> None:
     old, new = ([f"{side} {n}" for n in range(PAIRED_MIN + 1)] for side in ("old", "new"))
     patch = "@@ -1,41 +1,41 @@\n" + "".join(f"-{item}\n" for item in old)

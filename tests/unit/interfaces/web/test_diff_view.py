@@ -52,11 +52,11 @@ def test_each_file_has_a_status_description(project: Path) -> None:
     descriptions = {path: item.left.description for path, item in files.items() if item.left}
     assert descriptions == {
         "away.py": "renamed from moved.py",
-        "linked.py": "now a symlink",
+        "linked.py": "changed from file to symlink",
         "run.py": "now executable",
-        "gone.py": "deleted",
+        "gone.py": "deleted file",
         "bee.png": "",
-        HOSTILE_NAME: "new",
+        HOSTILE_NAME: "new file",
         "edited.py": "",
     }
     assert files["bee.png"].skip_reason

@@ -55,7 +55,9 @@ def test_commands_of_a_hook_manager(config: str, unchecked: list[str] | None) ->
     assert list_unchecked_commands(TrackedHook("yml", is_script=False), config, CHECKS) == unchecked
 
 
-@pytest.mark.parametrize("value", ["true", '"pre-commit"', '["precommit"]', '["pre-push"]', "[{}]"])
+@pytest.mark.parametrize(
+    "value", ["true", '"pre-commit"', '["precommit"]', '["post-commit"]', "[{}]"]
+)
 def test_an_invalid_value_is_refused_with_a_valid_name(value: str) -> None:
     with pytest.raises(WaggleError, match=r"line 2: skip_hooks.*pre-commit"):
         parse_policy(f"signoff = true\nskip_hooks = {value}\n".encode())

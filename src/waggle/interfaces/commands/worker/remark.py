@@ -24,7 +24,14 @@ from waggle.base.actions import UserAction
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_truncated_list, quote_title, sanitize_line, shorten_id
+from waggle.base.utils.text import (
+    escape_invisible,
+    format_truncated_list,
+    quote_title,
+    sanitize_line,
+    shorten_id,
+    truncate_text,
+)
 from waggle.core.events import RunStatus
 from waggle.core.log.format.device_labels import label_agent
 from waggle.core.log.space import Draft
@@ -54,7 +61,7 @@ from waggle.interfaces.commands.tasks.text_edits import has_worker
 from waggle.interfaces.commands.worker.run_text import format_failed_run
 from waggle.interfaces.commands.worker.single_run import run_single_attempt
 from waggle.isolation.worktree import commits
-from waggle.isolation.worktree.diff import build_patch, format_change_size
+from waggle.isolation.worktree.diff import build_patch, format_change_size, list_changed_lines
 from waggle.workqueue.integration.goal_chains import read_person_decision
 from waggle.workqueue.text_changes import require_open_task
 
@@ -135,7 +142,7 @@ def _format_new_candidate(
     files = format_truncated_list(result.files, 3)
     yield f"{names[new.id]} revised the change for {quote_title(result.title)}."
     yield f"Compared with {names[old.id]}, it changed {files or 'no files'} ({result.changed})."
-    yield from (f"  {sanitize_line(row)}" for row in result.lines)
+    yield from (f"  {truncate_text(escape_invisible(row), 200)}" for row in result.lines)
     width = max(map(len, names.values()))
     for candidate in (new, old):
         yield f"  {names[candidate.id]:<{width}}  {candidate.tested}"
@@ -475,10 +482,5 @@ def _has_passed(candidate: BallotCandidate, *, is_from_queue: bool) -> bool:
 
 def _list_changed_lines(repository: Repository, old: str, new: str) -> list[str]:
     """Return the lines that differ, or nothing if there are too many to show."""
-    rows = build_patch(repository, old, new).decode(errors="replace").split("\n")
-    in_hunk, changed = False, []
-    for row in rows:
-        in_hunk = row.startswith("@@ ") or (in_hunk and not row.startswith("diff --git "))
-        if in_hunk and row[:1] in {"+", "-"}:
-            changed.append(row)
+    changed = list_changed_lines(build_patch(repository, old, new))
     return changed if len(changed) <= CHANGED_LINES_MAX else []
