@@ -146,7 +146,7 @@ def check_side(
     assert seen == {name for name in old | new if old.get(name) != new.get(name)}
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("HOOK_SEEDS", 12))))
+@pytest.mark.parametrize("seed", range(12))
 def test_no_view_hides_a_part_of_a_change(tmp_path: Path, seed: int) -> None:
     rng = random.Random(seed)
     git(tmp_path, "init", "-q")

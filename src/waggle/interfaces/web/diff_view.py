@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import groupby
@@ -87,6 +86,9 @@ class CandidateFileChange(Struct, frozen=True, kw_only=True):
     def label(self) -> str:
         """The path as a page shows it."""
         return quote_path(self.path)
+
+
+type _ChangePair = tuple[CandidateFileChange | None, CandidateFileChange | None]
 
 
 @lru_cache(8)
@@ -273,9 +275,10 @@ def build_side_by_side(
         if commit:
             sides[side] = read_changed_files(git_dir, bases[side], commit)
             sensitive |= _find_sensitive_files(git_dir, bases[side], commit)
-    files = [_build_compared_file(pair, sensitive) for pair in _pair_changes(*sides)]
-    entries = Counter(item.path for item in files)
-    files = [replace(item, is_split=entries[item.path] > 1) for item in files]
+    files = [
+        _build_compared_file(pair, sensitive, is_split=is_split)
+        for pair, is_split in _pair_changes(*sides)
+    ]
     # The two entries of one file stay together.
     priorities = {item.path: _compute_review_priority_key(item) for item in files}
     files.sort(key=lambda item: priorities[item.path], reverse=True)
@@ -292,33 +295,35 @@ def build_side_by_side(
 
 def _pair_changes(
     left: Mapping[str, CandidateFileChange], right: Mapping[str, CandidateFileChange]
-) -> Iterator[tuple[CandidateFileChange | None, CandidateFileChange | None]]:
-    """Yield both sides' changes to each file."""
+) -> Iterator[tuple[_ChangePair, bool]]:
+    """Yield both sides' changes to each file, and whether those take two entries."""
     for path in dict.fromkeys([*left, *right]):
         if path in left and path in right and not _can_align(left[path], right[path]):
-            yield left[path], None
-            yield None, right[path]
+            yield (left[path], None), True
+            yield (None, right[path]), True
         else:
-            yield left.get(path), right.get(path)
+            yield (left.get(path), right.get(path)), False
 
 
 def _can_align(left: CandidateFileChange, right: CandidateFileChange) -> bool:
     """Return whether two changes edit the same lines, and one would not hide those of the other."""
-    if left.old_blob != right.old_blob:
-        return False
-    hides_lines = left.skip_reason or right.skip_reason
-    return not (hides_lines and any(side.added or side.removed for side in (left, right)))
+    return (left.old_blob, left.skip_reason) == (right.old_blob, right.skip_reason)
 
 
 def _build_compared_file(
-    pair: tuple[CandidateFileChange | None, CandidateFileChange | None],
-    sensitive: Mapping[str, str],
+    pair: _ChangePair, sensitive: Mapping[str, str], *, is_split: bool
 ) -> ComparedFile:
     paths = [to_display_path(side.path) for side in pair if side]
     skip_reason = next((side.skip_reason for side in pair if side and side.skip_reason), "")
     warning = next((sensitive[path] for path in paths if path in sensitive), "")
     return ComparedFile(
-        n=0, path=paths[0], left=pair[0], right=pair[1], warning=warning, skip_reason=skip_reason
+        n=0,
+        path=paths[0],
+        left=pair[0],
+        right=pair[1],
+        warning=warning,
+        is_split=is_split,
+        skip_reason=skip_reason,
     )
 
 
