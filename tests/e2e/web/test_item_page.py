@@ -55,6 +55,32 @@ def assert_readable(page: Page) -> None:
     assert Axe().run(page).violations_count == 0
 
 
+def test_a_review_shows_what_is_not_in_the_lines(web_project: WebProject, page: Page) -> None:
+    web_project.write({"run.sh": "true\n"})
+    (web_project.repo_root / "run.sh").chmod(0o755)
+    (web_project.repo_root / "link").symlink_to("notes")
+    web_project.commit({**SHOP, "notes": "a\nb\n", "dos": "a\n"})
+    web_project.json("task", "add", "Tidy up", "--review")
+    script = (
+        "import os; os.chmod('run.sh', 0o644); os.remove('link'); open('link', 'w').write('notes')\n"
+        "open('notes', 'w').write('a\\nb'); open('dos', 'w').write('a\\r\\n'); open('new ', 'w')"
+    )
+    web_project.waggle("work", "--agent", web_project.write_agent("ann", script), *TEST)
+    open_item(web_project, page, "review")
+    page.screenshot(path="/tmp/hook_item.png", full_page=True)  # TMP
+    shown = {
+        "run.sh": "no longer executable",
+        "link": "changed from symlink to file",
+        "notes": "bNo newline at end of file",
+        "dos": "a\\r",
+        '"new "': "new empty file",
+    }
+    for name, text in shown.items():
+        title = page.locator(".file-name code", has_text=name)
+        expect(page.locator(".diff-file", has=title)).to_contain_text(text)
+    assert_readable(page)
+
+
 def test_a_review_shows_its_diff_and_says_what_is_cut(web_project: WebProject, page: Page) -> None:
     web_project.commit(SHOP)
     files = {
