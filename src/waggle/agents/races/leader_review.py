@@ -17,8 +17,11 @@ from waggle.agents.runs.task_text import list_answer_files
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.core.votes.ballot import BallotCandidate
+from waggle.core.votes.doubts import make_doubt
 from waggle.core.votes.outcome import Outcome
+from waggle.core.votes.verdicts import add_doubts
 from waggle.core.votes.warning_list import read_flags
+from waggle.testrunner.verdicts.gate import record_verdict
 
 
 def describe_open_choice(outcome: Outcome) -> str:
@@ -45,9 +48,9 @@ def list_advisers(race: Race, outcome: Outcome) -> list[str]:
 async def grade_leader(
     space: LocalSpace, task: Task, reviewer: PairReviewer, leader: BallotCandidate
 ) -> None:
-    """Record a grade for `leader`. A rejection becomes the highest risk.
+    """Record a grade for `leader`. A rejection becomes the highest risk, and a doubt.
 
-    Only a judge's rejection is recorded as one, which stops `--land`.
+    Only a judge's rejection is recorded as a vote against it.
     """
     if not (leader.base and leader.commit and leader.verdict):
         return
@@ -67,6 +70,8 @@ async def grade_leader(
     if vote.rejects:
         doubt = " ".join(f"The reviewer would reject it. {vote.check or vote.reason}".split())
         vote = replace(vote, risk="high", check=single_review.clean_reason(doubt))
+        rejection = make_doubt("reviewer_rejected", [vote.by.name])
+        record_verdict(space, leader.id, add_doubts(leader.verdict, [rejection]))
     if task.body.electorate:  # an abstention would use up a designated voter's first vote
         vote = replace(vote, by=replace(vote.by, name="race-reviewer"))
     is_advice = reviewer.is_adviser or not vote.rejects

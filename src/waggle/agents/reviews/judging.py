@@ -23,9 +23,11 @@ from waggle.base.utils.ids import get_writer_replica
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal.journal import Written
 from waggle.core.log.space import LocalSpace
-from waggle.core.state.tasks import Task, read_allowed_and_denied_globs
+from waggle.core.state.tasks import Task, find_task, read_allowed_and_denied_globs
 from waggle.core.votes.checks import HIDDEN_TEST_LABEL, MUTATED_TESTS
+from waggle.core.votes.doubts import list_omission_doubts
 from waggle.core.votes.verdicts import Verdict, read_verdicts
+from waggle.core.votes.warning_list import read_flags
 from waggle.testrunner.changes.stray_files import load_stray_files, may_ask_for_script
 from waggle.testrunner.runs.runner import TestRun
 from waggle.testrunner.suites import baselines, recording
@@ -107,7 +109,10 @@ def load_origin(space: LocalSpace, task: Task, candidate: str, author: str, base
         outcome = replace(outcome, rejection=HIDDEN_TESTS_FAIL)
     if earlier:  # some may be slow tests, which do not run again
         outcome = replace(outcome, unexcused_failures=frozenset(earlier.unexcused_failures))
-    return Origin(base=base, name=candidate[:12], outcome=outcome)
+    # Another run of the tests settles no doubt, even if it is luckier.
+    doubts = [doubt for doubt in earlier.doubts if doubt.is_settled_by_approval] if earlier else []
+    doubts += list_omission_doubts(read_flags(view, candidate))
+    return Origin(base=base, name=candidate[:12], outcome=replace(outcome, doubts=tuple(doubts)))
 
 
 async def judge_candidate(suite: SuiteRunner, task: Task, commit: str, origin: Origin) -> Judgement:
@@ -115,6 +120,7 @@ async def judge_candidate(suite: SuiteRunner, task: Task, commit: str, origin: O
 
     Raise `environment` if the tests cannot run on this machine.
     """
+    task = find_task(suite.space.refresh_view(), task.id)  # it may have been edited during the run
     outcome = await add_unresolved_conflicts(
         suite.space, task.id, origin.base, commit, origin.outcome
     )

@@ -36,7 +36,7 @@ from waggle.base.utils.text import end_sentence, format_truncated_list, sanitize
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.log.view.snapshot import ViewSnapshot
-from waggle.core.state.tasks import Task
+from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes import rulings
 from waggle.core.votes.briefings import Risk, parse_risk
 from waggle.core.votes.candidate_entries import (
@@ -241,11 +241,12 @@ def get_log_name(reviewer: str, subject: str) -> str:
 
 
 def load_task_text(space: LocalSpace, task: Task, chars_max: int = ANSWERS_CHARS_MAX) -> str:
-    """Return `task` as a reviewer gets it: with its note, and all that the user has said since.
+    """Return `task` as it is now, with its note and all that the user has said, for a reviewer.
 
     `chars_max` is the budget for the answers of its dependencies.
     """
     view = space.read_snapshot()
+    task = find_task(view.db, task.id)
     answers = format_answers(list_questions(view, task.id))
     messages = "".join(
         _MESSAGE.format(to="one agent only" if item.agent else "the agents", text=item.text)

@@ -41,7 +41,7 @@ from waggle.base.utils.waiting import finish_despite_cancellation
 from waggle.core.events import EndStatus
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
-from waggle.core.votes.warning_list import OMISSION_START
+from waggle.core.votes.doubts import OMISSION_START
 from waggle.core.winners.publishing import AuthorKind, Claims, hash_task_prompt
 from waggle.isolation.clients.files import ClientWarning
 from waggle.isolation.clients.output import answer_reader, answer_text, final_message
@@ -317,10 +317,8 @@ class AttemptRunner(AgentRun):
         commit, oversized = await asyncio.to_thread(self._drop_oversized_files, full_commit)
         flags = await asyncio.to_thread(self._build_warning_flags, process_end, commit)
         if oversized:
-            flags.append(
-                "The change may be incomplete, because waggle left out files that are too large "
-                f"for a candidate: {format_paths(oversized)}."
-            )
+            names = format_paths(oversized)
+            flags.append(f"{OMISSION_START}files that are too large for a candidate: {names}.")
         try:
             submission = Submission(
                 commit=commit,

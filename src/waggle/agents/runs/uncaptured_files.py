@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import glob
 import os
+import re
 from collections.abc import Collection, Sequence
 from urllib.parse import quote, unquote
 
@@ -24,9 +25,15 @@ from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.worktree import capture
 from waggle.isolation.worktree.commits import to_display_path
 from waggle.isolation.worktree.run_dirs import Worktree
+from waggle.testrunner.changes.path_classifier import LOCK_FILES
 
 NAMES_SHOWN_MAX = 5
 """The maximum number of names that are listed for each kind of work."""
+_LOCAL_FILE = re.compile(
+    r"\.(?:bak|orig|rej|tmp|db|sqlite3?)(?:-journal|-shm|-wal)?$|(?:^|/)\.env(?:\.[^/]*)?$"
+    r"|\.egg-info/|(?:^|/)\.(?:claude|codex|idea|vscode)/"
+)
+"""Backups, local databases, and the settings of one machine, which projects ignore on purpose."""
 _MARKER_FILE = "leftover.json"
 _IGNORED_PATHS_FILE = "leftover-paths.json"
 """The ignored files, percent-encoded. It exists only if they are all the work that was missed."""
@@ -38,7 +45,7 @@ class UncapturedWork(Struct, frozen=True):
     kept: Sequence[str] = ()
     """Everything that the run directory is kept for."""
     missed: Sequence[str] = ()
-    """The same without what looks like build output, which is not worth a warning."""
+    """What may be source, so that the candidate needs review."""
 
 
 def find_artifact_lists(task_dir: str) -> list[str]:
@@ -83,8 +90,19 @@ def record_uncaptured_work(
         write_private_file(path, msgspec.json.encode(descriptions).decode())
     else:
         remove_if_present(path)  # the marker of an earlier check
-    sources = [file for file in files if not build_output.is_build_output(tree.tree, file)]
-    return UncapturedWork(descriptions, _describe_work(submodules, sources, names))
+    sources = [file for file in files if _may_be_source(tree.tree, file)]
+    missed = _describe_work(submodules, sources, names)
+    if exposed := capture.find_exposed_files(repository, tree):
+        listed = format_truncated_list([to_display_path(file) for file in exposed], NAMES_SHOWN_MAX)
+        missed.append(f"files that git ignores in your checkout: {listed}")
+    return UncapturedWork(descriptions, missed)
+
+
+def _may_be_source(root: str, path: str) -> bool:
+    """Return whether the ignored file `path` is none of those that ordinary work leaves behind."""
+    if os.path.basename(path).lower() in LOCK_FILES or _LOCAL_FILE.search(path):
+        return False
+    return not build_output.is_build_output(root, path)
 
 
 def _describe_work(

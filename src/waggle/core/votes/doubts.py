@@ -27,9 +27,10 @@ DOUBTS_MAX = 20
 DOUBT_NAMES_MAX = 50
 DOUBT_NAME_CHARS_MAX = 200
 NAMES_SHOWN = 3
-_LANDED_BY_HAND: frozenset[DoubtCode] = frozenset(
-    {"reviewer_rejected", "missing_ci_steps", "unreviewed_merge"}
-)
+OMISSION_START = "The change does not include some of what the agent made, namely "
+"""Starts the flags that a candidate is published with if it lacks work, before it is judged."""
+_BEYOND_THE_CHANGE = frozenset({"missing_ci_steps", "unreviewed_merge"})
+_LANDED_BY_HAND = _BEYOND_THE_CHANGE | {"reviewer_rejected"}
 """The doubts that a person may pass by running `waggle land`. All others need an approval."""
 _Name = Annotated[str, Meta(max_length=DOUBT_NAME_CHARS_MAX)]
 
@@ -45,6 +46,11 @@ class Doubt(Model, frozen=True, kw_only=True):
     """How many steps the project's CI has, for `missing_ci_steps`."""
 
     @property
+    def is_settled_by_approval(self) -> bool:
+        """Whether it is about the change itself, which a person who approves it has seen."""
+        return self.code not in _BEYOND_THE_CHANGE
+
+    @property
     def needs_approval(self) -> bool:
         """Whether the change waits for `waggle approve`, and not only for a person to land it."""
         return self.code not in _LANDED_BY_HAND
@@ -56,17 +62,26 @@ def make_doubt(code: DoubtCode, names: Iterable[str] = (), total: int = 0) -> Do
     return Doubt(code=code, names=tuple(stored[:DOUBT_NAMES_MAX]), total=total)
 
 
-def describe_doubt(doubt: Doubt) -> str:
+def list_omission_doubts(flags: Iterable[str]) -> tuple[Doubt, ...]:
+    """Return a doubt for each of a candidate's `flags` that names missing work."""
+    omissions = [flag for flag in flags if flag.startswith(OMISSION_START)]
+    return tuple(
+        make_doubt("left_out", [flag.removeprefix(OMISSION_START).removesuffix(".")])
+        for flag in omissions
+    )
+
+
+def describe_doubt(doubt: Doubt) -> str:  # noqa: PLR0911 - one return for each code
     """Return the sentences that say what waggle has seen."""
     names = format_truncated_list(doubt.names, NAMES_SHOWN)
     match doubt.code:
         case "left_out":
-            return f"The change lacks some of what its agent wrote, namely {names}."
+            return f"{OMISSION_START}{'; '.join(doubt.names)}."
         case "intermittent_tests":
             tests = format_test_names(doubt.names, NAMES_SHOWN)
             return f"Some tests now fail at times, and never failed without the change: {tests}."
         case "unchanged_revision":
-            return "The agent was asked for changes, but left the change exactly as it was."
+            return "The agent was asked to revise the change, but left it as it was."
         case "reviewer_rejected":
             return f"The reviewer {names} rejected the change."
         case "missing_ci_steps":

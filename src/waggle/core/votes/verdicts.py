@@ -137,7 +137,8 @@ def add_doubts(verdict: Verdict, doubts: Iterable[Doubt]) -> Verdict:
     """Return `verdict` with `doubts`. One that needs an approval turns a pass into a review."""
     if verdict.kind in {"failed", "needs_input"}:
         return verdict
-    verdict = replace(verdict, doubts=tuple(dict.fromkeys((*verdict.doubts, *doubts))))
+    distinct = dict.fromkeys((*verdict.doubts, *doubts))
+    verdict = replace(verdict, doubts=tuple(distinct)[:DOUBTS_MAX])
     if verdict.kind == "needs_review" or not verdict.needs_person:
         return verdict
     first = next(doubt for doubt in verdict.doubts if doubt.needs_approval)
@@ -194,6 +195,9 @@ def iter_evidence_lines(verdict: Verdict, names_max: int = NAMES_MAX) -> Iterato
 
 def iter_warning_lines(verdict: Verdict, names_max: int) -> Iterator[str]:
     """Yield the part of the evidence that even a list of changes must show."""
+    for sentence in map(describe_doubt, verdict.doubts):
+        if sentence != verdict.reason:
+            yield sentence
     if verdict.added_packages:
         yield f"added packages: {_format_stored_names(verdict.added_packages, names_max)}"
     if verdict.stray_files:

@@ -1,7 +1,7 @@
 """The one list of warnings about a change, for the reviewer and for whoever lands it.
 
 It joins what waggle saw of the agent's run (the candidate's flags), what the tests could not show
-(the verdict), and what the merge queue resolved by itself. No warning holds a change.
+(the verdict), and the doubts about it. Only the doubts hold a change; see doubts.py.
 """
 
 from __future__ import annotations
@@ -19,27 +19,26 @@ from waggle.base.utils.text import (
 )
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.votes.candidates import get_origin, read_stored_flags
+from waggle.core.votes.doubts import OMISSION_START, Doubt, describe_doubt
 from waggle.core.votes.stored_reasons import explain_caveat
 from waggle.core.votes.verdicts import CAVEAT_LABEL, Verdict, iter_warning_lines
 
 NAMES_SHOWN = 3
 CHANGES_SHOWN = 5
 QUOTE_BYTES_MAX = 200
-OMISSION_START = "The change does not include some of what the agent made, namely "
-"""Flags are stored in the log as sentences, so their first words are all that tells their kind."""
 STRAY_FILES_START = "The change adds stray files"
+"""Flags are stored in the log as sentences, so their first words are all that tells their kind."""
 
 
 def list_warnings(
-    verdict: Verdict | None, flags: Sequence[str] = (), kept_both: Sequence[str] = ()
+    verdict: Verdict | None, flags: Sequence[str] = (), doubts: Sequence[Doubt] = ()
 ) -> list[str]:
     """Return the warnings about a change, the most important first, each as one printable line.
 
-    `kept_both` are the files in which merging it kept two insertions at the same place.
+    `doubts` are those that the merge queue has about it, besides the ones in `verdict`.
     """
-    warnings = list_omissions(flags)
-    if kept_both:
-        warnings.append(describe_kept_both(kept_both))
+    all_doubts = (*(verdict.doubts if verdict else ()), *doubts)
+    warnings = [*list_omissions(flags), *map(describe_doubt, all_doubts)]
     for flag in flags:
         is_in_verdict = verdict and verdict.stray_files and flag.startswith(STRAY_FILES_START)
         if flag not in warnings and not is_in_verdict:
@@ -51,14 +50,14 @@ def list_warnings(
     if verdict:
         explained = replace(verdict, caveats=tuple(map(explain_caveat, verdict.caveats)))
         warnings += iter_warning_lines(explained, NAMES_SHOWN)
-    return [sanitize_line(warning, len(warning)) for warning in warnings]
+    return [sanitize_line(warning, len(warning)) for warning in dict.fromkeys(warnings)]
 
 
 def list_page_warnings(
-    verdict: Verdict | None, flags: Sequence[str] = (), kept_both: Sequence[str] = ()
+    verdict: Verdict | None, flags: Sequence[str] = (), doubts: Sequence[Doubt] = ()
 ) -> list[str]:
     """Return what `list_warnings` does for a web page, where a color replaces the label."""
-    warnings = list_warnings(verdict, flags, kept_both)
+    warnings = list_warnings(verdict, flags, doubts)
     return [warning.removeprefix(CAVEAT_LABEL) for warning in warnings]
 
 

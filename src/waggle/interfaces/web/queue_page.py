@@ -129,7 +129,7 @@ def _read_queue(context: Context) -> dict[str, object]:
 
 
 def _list_change_warnings(change: QueuedTaskState) -> list[str]:
-    return list_page_warnings(change.verdict, change.flags, change.kept_both)
+    return list_page_warnings(change.verdict, change.flags, change.doubts)
 
 
 def list_common_warnings(warnings_by_change: Sequence[Sequence[str]]) -> list[str]:
@@ -142,7 +142,7 @@ def list_common_warnings(warnings_by_change: Sequence[Sequence[str]]) -> list[st
 
 def is_calm(change: QueuedTaskState) -> bool:
     """Return whether `change` is known to matter little. A change without a grade is not."""
-    if list_omissions(change.flags):
+    if change.doubts or list_omissions(change.flags):
         return False
     if change.briefing.risk:
         return change.briefing.risk == "low"

@@ -1,6 +1,6 @@
-"""Recognize the ignored files that a build or a test run leaves, which need no warning.
+"""Recognize the ignored files that a build or a test run leaves, which are not missing work.
 
-This goes by names, so it decides only what people are told, and never what is deleted.
+This goes by names, so it decides only whether a change needs review, and never what is deleted.
 """
 
 from __future__ import annotations

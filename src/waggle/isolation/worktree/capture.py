@@ -180,6 +180,17 @@ def _flatten_nested_repos(
         flattened |= nested
 
 
+def find_exposed_files(repository: Repository, tree: Worktree) -> list[str]:
+    """Return the user's ignored files that git no longer ignores in `tree`, which stay left out."""
+    origins = provided_files.read_origins(tree.run_dir)
+    copied = {path: origin for path, origin in origins.items() if origin.checkout}
+    if not copied:
+        return []
+    git = TreeGit(repository, tree)
+    untracked = git.run("ls-files", "-z", "--others", "--exclude-standard").split(b"\0")[:-1]
+    return sorted(provided_files.find_exposed(git, copied, untracked))
+
+
 def find_changed_submodules(repository: Repository, tree: Worktree) -> list[str]:
     """Return the submodules in which an agent changed files, which `capture_tree` omits.
 

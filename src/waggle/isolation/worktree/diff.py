@@ -132,9 +132,15 @@ def format_diff_for_prompt(repository: Repository, before: str, after: str) -> s
 def is_same_change(repository: Repository, first: tuple[str, str], second: tuple[str, str]) -> bool:
     """Return whether two pairs of commits differ by the same lines, wherever those lines are."""
     try:
-        return _compute_patch_id(repository, *first) == _compute_patch_id(repository, *second)
+        return _read_edits(repository, *first) == _read_edits(repository, *second)
     except WaggleError:  # one of them is unreadable, so they cannot be compared
         return False
+
+
+def _read_edits(repository: Repository, base: str, commit: str) -> list[bytes]:
+    """Return the patch without its positions. A patch id would also ignore indentation."""
+    patch = commits.run_diff_tree(repository, base, commit, "-p", "-U0", "--binary")
+    return [line for line in patch.split(b"\n") if not line.startswith((b"@@ ", b"index "))]
 
 
 def identify_change(repository: Repository, base: str, commit: str) -> str:

@@ -179,6 +179,7 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
         extended_tests=keep_safe(verdict.extended_tests),
         added_packages=keep_safe(verdict.added_packages),
         stray_files=keep_safe(verdict.stray_files),
+        doubts=tuple(replace(doubt, names=keep_safe(doubt.names)) for doubt in verdict.doubts),
         skipped_tests=remove_secret_skips(space, verdict.skipped_tests),
     )
 

@@ -15,6 +15,7 @@ from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_local_time, shorten_id
 from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.votes.briefings import Briefing
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.verdicts import Verdict
 from waggle.workqueue.goals.goal_state import GoalStatus
@@ -133,6 +134,8 @@ class AttentionItem(Model, frozen=True, kw_only=True, omit_defaults=True):
     """The warnings that `candidate` was published with."""
     kept_both: tuple[str, ...] = ()
     """The files in which merging `candidate` kept both its lines and those of another change."""
+    doubts: tuple[Doubt, ...] = ()
+    """What keeps `candidate` from landing by itself."""
     finding: RankingFinding = RankingFinding()
     """What the task's candidates show about each other."""
     briefing: Briefing = Briefing()

@@ -8,6 +8,7 @@ from waggle.agents.runs.paused_agents import ClientBackoff
 from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.model import Model
 from waggle.core.votes.briefings import Briefing
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.verdicts import Verdict
@@ -45,6 +46,8 @@ class WaitingTask(Model, frozen=True, kw_only=True):
     """The warnings that `result` was published with, such as work that it lacks."""
     kept_both: tuple[str, ...] = ()
     """The files in which merging `result` kept both its lines and those of another change."""
+    doubts: tuple[Doubt, ...] = ()
+    """What keeps `result` from landing by itself."""
 
 
 class DeniedAccess(Model, frozen=True, kw_only=True):

@@ -183,6 +183,7 @@ def _add_details(item: AttentionItem, task: WaitingTask) -> AttentionItem:
         verdict=task.verdict,
         flags=task.flags,
         kept_both=task.kept_both,
+        doubts=task.doubts,
         finding=task.finding,
         briefing=task.briefing,
         offered_answers=task.offered_answers,

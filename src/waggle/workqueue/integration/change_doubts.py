@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from waggle.core.votes.doubts import Doubt
 from waggle.workqueue.integration.model import QueuedCandidate, QueueState
 
@@ -15,5 +17,17 @@ def list_change_doubts(
     """
     doubts = list(candidate.verdict.doubts if candidate.verdict else ())
     if candidate.approved:
-        doubts = [doubt for doubt in doubts if not doubt.needs_approval]
+        doubts = [doubt for doubt in doubts if not doubt.is_settled_by_approval]
+    del queue, kept_both
     return tuple(doubts)
+
+
+def map_branch_doubts(
+    queue: QueueState, kept_both: Mapping[str, tuple[str, ...]]
+) -> dict[str, tuple[Doubt, ...]]:
+    """Return the doubts about each candidate in a branch's `kept_both` that has any."""
+    return {
+        candidate: doubts
+        for candidate, paths in kept_both.items()
+        if (doubts := list_change_doubts(queue, queue.candidates[candidate], paths))
+    }

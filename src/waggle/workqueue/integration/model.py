@@ -21,6 +21,7 @@ from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.task_actions import TaskNotice
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.briefings import Risk
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.verdicts import Verdict
@@ -336,7 +337,9 @@ class AttemptPlan(Struct, frozen=True, kw_only=True):
     """The paragraph that names the other tasks in progress."""
     rebases: str | None = None
     refused_changes: tuple[tuple[str, str], ...] = ()
-    """The base and commit of each candidate for the task that a person or a reviewer rejected."""
+    """The base and commit of each candidate for the task that was rejected or sent back."""
+    doubts: tuple[Doubt, ...] = ()
+    """The doubts about the candidate that it `rebases`, which a rebase does not settle."""
     rebased_change: tuple[str, str] | None = None
     """The base and commit of the candidate that it `rebases`."""
     was_approved: bool = False

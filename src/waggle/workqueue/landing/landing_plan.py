@@ -20,6 +20,7 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.log.space import LocalSpace
+from waggle.core.votes.doubts import Doubt, describe_doubt
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.stored_reasons import describe_failing_tests, explain_reason
 from waggle.isolation.merge.tree_merge import (
@@ -32,6 +33,7 @@ from waggle.isolation.merge.tree_merge import (
 from waggle.isolation.worktree import commits
 from waggle.workqueue.integration.blame import explain_test_count_shortfall, list_unpassed_goals
 from waggle.workqueue.integration.branch import build_candidate_commit
+from waggle.workqueue.integration.change_doubts import map_branch_doubts
 from waggle.workqueue.integration.landing_rules import LandingRules
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import BranchPrefix, QueueState
@@ -60,6 +62,8 @@ class LandingPlan(Struct, frozen=True, kw_only=True):
     candidates: list[str]
     kept_both: Mapping[str, tuple[str, ...]]
     """As in `Branch`."""
+    doubts: Mapping[str, tuple[Doubt, ...]]
+    """The doubts about each of `candidates` that has any."""
     already_failing: tuple[str, ...] = ()
     """Tests that fail on `tip` and are excused because the target failed them too."""
     skipped_tests: SkippedTests | None = None
@@ -222,10 +226,25 @@ def merge_race_candidate(
             f"To read the change, run `waggle diff {name}`. If it is right, run `waggle apply "
             f"{name}` to copy it into your working tree.",
         )
+    _require_no_doubts(candidate, plan.doubts.get(candidate, ()))
     if settings.slow_tests or (head != race_base and settings.tests):
         prefix = BranchPrefix(onto=head, tip=tip, candidates=(winner,))
         _require_tests_passed(run_tests(settings, prefix))
     return plan
+
+
+def _require_no_doubts(candidate: str, doubts: Sequence[Doubt]) -> None:
+    """Raise `failed` if there are `doubts` about the winner of a race."""
+    if not doubts:
+        return
+    name, sentences = shorten_id(candidate), " ".join(map(describe_doubt, doubts))
+    raise WaggleError(
+        "failed",
+        f"the change {name} does not land by itself. {sanitize_line(sentences, len(sentences))} "
+        "Your branch was not changed",
+        f"To read the change, run `waggle diff {name}`. If it is right, run `waggle apply {name}` "
+        "to copy it into your working tree.",
+    )
 
 
 def count_awaiting_review(snapshot: Snapshot, included: Sequence[str] = ()) -> int:
@@ -336,4 +355,5 @@ def _merge_candidates_onto(
             )
     written = write_commits(repository, onto, new_commits)
     tip = written[-1].commit if written else onto
-    return LandingPlan(tip=tip, candidates=list(candidates), kept_both=kept_both)
+    doubts = map_branch_doubts(queue, kept_both)
+    return LandingPlan(tip=tip, candidates=list(candidates), kept_both=kept_both, doubts=doubts)

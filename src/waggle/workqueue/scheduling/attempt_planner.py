@@ -16,6 +16,7 @@ from waggle.core.votes.briefings import ChangeReview, format_review_for_prompt, 
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import format_diff_for_prompt
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.workqueue.integration.change_doubts import list_change_doubts
 from waggle.workqueue.integration.failure_output import format_output_for_prompt
 from waggle.workqueue.integration.goal_chains import find_goal
 from waggle.workqueue.integration.loader import get_vendor
@@ -195,6 +196,7 @@ class AttemptPlanner:
         reason = snapshot.review_branch.exclusion_clauses.get(old.id, "")
         clash = describe_clash(self._test_env.repository, old, plan.base, reason)
         shared_commit = old.commit if old.published_change else None
+        doubts = list_change_doubts(snapshot.queue, old)
 
         begun = [
             item
@@ -209,6 +211,7 @@ class AttemptPlanner:
             plan,
             rebases=old.id,
             rebased_change=(old.base, old.commit),
+            doubts=tuple(doubt for doubt in doubts if doubt.is_settled_by_approval),
             shared_commit=shared_commit,
             was_approved=old.approved or bool(old.verdict and old.verdict.approved_by),
             initial_change=progress,
@@ -386,7 +389,9 @@ def _list_refused_changes(
     snapshot: Snapshot, task: str, rejected_by_reviewer: Collection[str]
 ) -> tuple[tuple[str, str], ...]:
     own = (item for item in snapshot.queue.candidates.values() if item.task == task)
-    refused = (item for item in own if item.rejected or item.id in rejected_by_reviewer)
+    refused = (
+        item for item in own if item.rejected or item.is_outdated or item.id in rejected_by_reviewer
+    )
     return tuple((item.base, item.commit) for item in refused if item.commit)
 
 

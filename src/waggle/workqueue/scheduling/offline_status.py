@@ -95,7 +95,7 @@ def _mark_unsearched_as_unknown(status: CachedStatus, snapshot: Snapshot) -> Cac
     )
     unknown = {
         task: replace(status.tasks[task], notice="", notice_parts=None, unknown=reason)
-        for task, doubt in snapshot.list_doubts().items()
+        for task, doubt in snapshot.list_landing_doubts().items()
         if not doubt.started_at
     }
     return replace(status, tasks={**status.tasks, **unknown})

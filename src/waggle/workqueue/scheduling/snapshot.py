@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from sys import intern
 
 from msgspec import Struct
@@ -16,6 +16,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import add_all_dependents
 from waggle.core.task_actions import TaskNotice
 from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.stored_reasons import describe_failing_tests
 from waggle.isolation.merge.tree_merge import MergeCache
@@ -27,6 +28,7 @@ from waggle.workqueue.integration.blame import (
     mark_blamed_candidates,
 )
 from waggle.workqueue.integration.branch import Branch
+from waggle.workqueue.integration.change_doubts import list_change_doubts, map_branch_doubts
 from waggle.workqueue.integration.landing_rules import build_checked_branches
 from waggle.workqueue.integration.loader import add_test_results
 from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, QueueState
@@ -76,7 +78,9 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     local: Snapshot | None = None
     """The branch without the tasks from a forge, if `waggle/next` contains any."""
     unattended: Snapshot | None = None
-    """That branch without the candidates that may have landed before, if there are any."""
+    """That branch without the candidates that only a person lands, if there are any."""
+    left_to_person: Mapping[str, tuple[Doubt, ...]] = {}
+    """The candidates that `unattended` lacks because of doubts about them, with those doubts."""
     settled: Mapping[str, str] = {}
     """The state of each finished task that was not loaded, and that all other fields lack."""
     waiting_questions: Mapping[str, AnswerDecision] = {}
@@ -98,7 +102,22 @@ class Snapshot(Struct, frozen=True, kw_only=True):
         """Return this snapshot with only what a worker may land by itself."""
         return self.unattended or self.for_landing()
 
-    def list_doubts(self) -> dict[str, LandingDoubt]:
+    @property
+    def change_doubts(self) -> dict[str, tuple[Doubt, ...]]:
+        """The doubts about each candidate on the branch that has any."""
+        return map_branch_doubts(self.queue, self.branch.kept_both)
+
+    def list_change_doubts(self, candidate: str | None) -> tuple[Doubt, ...]:
+        """Return the doubts about `candidate`, wherever it is; none if it has landed."""
+        queued = self.queue.candidates.get(candidate or "")
+        if queued is None or queued.id in self.branch.landed:
+            return ()
+        if queued.id in self.left_to_person:
+            return self.left_to_person[queued.id]
+        kept_both = self.review_branch.kept_both.get(queued.id, ())
+        return list_change_doubts(self.queue, queued, kept_both)
+
+    def list_landing_doubts(self) -> dict[str, LandingDoubt]:
         """Return the tasks on the branch whose change may have landed before, with the reason."""
         candidates = self.queue.candidates
         merged = {candidates[item].task: item for item in self.branch.candidates}
@@ -123,7 +142,7 @@ class Snapshot(Struct, frozen=True, kw_only=True):
             if scheduled.state == "waiting" and not scheduled.waits_for:
                 other_hold = TaskNotice(Reason(scheduled.reason))
                 notices.setdefault(task, scheduled.owed_review or other_hold)
-        for task, doubt in self.list_doubts().items():
+        for task, doubt in self.list_landing_doubts().items():
             notices[task] = self._explain_doubt(doubt)
         return notices
 
@@ -312,11 +331,27 @@ def _derive_from_loaded(
     from_forge &= {candidate.task for candidate in queue_state.candidates.values()}
     if any(candidate.task in from_forge for candidate in merged):
         snapshot = replace(snapshot, local=build_without(from_forge))
-    if in_doubt := snapshot.list_doubts():
-        snapshot = replace(snapshot, unattended=build_without(from_forge.union(in_doubt)))
+    snapshot = _add_unattended_branch(snapshot, lambda tasks: build_without(from_forge | tasks))
     # A worker holds several snapshots at a time, which share these strings.
     settled = {intern(task): intern(item.state) for task, item in working_set.settled.items()}
     return replace(snapshot, settled=settled, remote_checks=loaded.remote_checks)
+
+
+def _add_unattended_branch(
+    snapshot: Snapshot, build_without: Callable[[set[str]], Snapshot]
+) -> Snapshot:
+    """Return `snapshot` with the branch that a worker may land: the changes without doubts."""
+    left_out = set(snapshot.list_landing_doubts())
+    landable = build_without(left_out) if left_out else snapshot.for_landing()
+    held: dict[str, tuple[Doubt, ...]] = {}
+    # Without one change, the others merge differently, so their doubts are worked out again.
+    while doubts := landable.change_doubts:
+        held |= doubts
+        left_out |= {landable.queue.candidates[candidate].task for candidate in doubts}
+        landable = build_without(left_out)
+    if not left_out:
+        return snapshot
+    return replace(snapshot, unattended=landable, left_to_person=held)
 
 
 def _build_snapshot(
@@ -433,6 +468,7 @@ def _build_tasks(
             unknown=unknown.get(task, ""),
             is_approved=scheduled.candidate in approved,
             kept_both=kept_both.get(scheduled.candidate or "", ()),
+            doubts=snapshot.list_change_doubts(scheduled.candidate),
         )
         for task, scheduled in snapshot.tasks.items()
     }

@@ -19,6 +19,7 @@ from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.journal.wakeup import is_lock_held
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.task_actions import TaskNotice
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.workqueue.integration.target_files import get_target_dir, list_further_targets
 from waggle.workqueue.scheduling.snapshot_basis import SnapshotBasis
@@ -55,6 +56,8 @@ class CachedTask(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True
     """Whether a person has approved `result`."""
     kept_both: tuple[str, ...] = ()
     """The files in which merging `result` kept two insertions at one place."""
+    doubts: tuple[Doubt, ...] = ()
+    """What keeps `result` from landing by itself."""
 
 
 class CachedStatus(Struct, frozen=True, kw_only=True):

@@ -153,6 +153,7 @@ class BranchTester:
         self._due_baselines: dict[QueueTests, Snapshot] = {}
         """The target to test with each configuration. Running attempts may have an older one."""
         self.has_first_baseline = False
+        self._reported_doubts = frozenset[str]()
 
     def _notify(self, event: EventName, message: str, task: str = "") -> None:
         self._context.notify(event, message, task)
@@ -179,8 +180,8 @@ class BranchTester:
             return f"{error.message}. {error.next_step}"
         return ""
 
-    def get_landing_refusal(self, snapshot: Snapshot) -> str | None:
-        """Return why the branch's current tip could not land, or what holds all changes."""
+    def get_landing_refusal(self, snapshot: Snapshot, *, lands: bool) -> str | None:
+        """Return what holds all changes, or what a worker that `lands` could not land."""
         tip, reason = self._last_refusal
         landable = snapshot.for_unattended_landing()
         if landable.branch.commits and landable.tip == tip:
@@ -191,10 +192,12 @@ class BranchTester:
                 "Nothing can land, because waggle could not run the tests on the merge queue: "
                 f"{error}"
             )
-        for task, doubt in snapshot.list_doubts().items():
+        for task, doubt in snapshot.list_landing_doubts().items():
             if timestamp_to_millis(doubt.started_at) <= self._settled_ms:
                 notice = snapshot.list_notices()[task]
                 return f"Task {shorten_id(task)} has not landed. {format_reason(notice.reason)}"
+        if snapshot.left_to_person and lands and not snapshot.branch.blocked_reason:
+            return progress_text.describe_doubts(snapshot)
         return explain_project_hold(self.space.repository, snapshot) or None
 
     async def follow_target(self, snapshot: Snapshot) -> None:
@@ -339,17 +342,25 @@ class BranchTester:
     ) -> None:
         if not snapshot.has_passing_tip:
             self._advance_bisection(snapshot, may_wait=urgency.next_may_wait)
-        elif environ is None or not self._advance_landing(
-            snapshot.for_unattended_landing(), environ
-        ):
+            return
+        if environ is not None:
+            self._report_doubts(snapshot)
+        if environ is None or not self._advance_landing(snapshot, environ):
             self._advance_bisection(snapshot.for_review_branch(), may_wait=urgency.review_may_wait)
 
-    def _advance_landing(self, snapshot: Snapshot, environ: Mapping[str, str]) -> bool:
+    def _report_doubts(self, snapshot: Snapshot) -> None:
+        """Say which changes this worker leaves to a person, whenever there is a new one."""
+        if snapshot.left_to_person.keys() - self._reported_doubts:
+            self._notify("warning", progress_text.describe_doubts(snapshot))
+        self._reported_doubts = frozenset(snapshot.left_to_person)
+
+    def _advance_landing(self, whole: Snapshot, environ: Mapping[str, str]) -> bool:
         """Start to land the branch or to test it for that, and return whether that has priority."""
+        snapshot = whole.for_unattended_landing()
         if self._landing is not None or not self._is_landing_due(snapshot):
             return False
         if snapshot.trees[-1] in snapshot.queue.failing:
-            are_in_doubt = bool(snapshot.queue.in_doubt)
+            are_in_doubt = whole.unattended is not None
             selector = snapshot.target.selector
             reason = progress_text.describe_missing_changes(selector, are_in_doubt=are_in_doubt)
             self._report_cannot_land(snapshot, reason)

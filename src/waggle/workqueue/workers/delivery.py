@@ -42,11 +42,12 @@ from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.claims import list_active_claims
 from waggle.core.state.pauses import find_active_pause
 from waggle.core.state.task_lists import is_forge_task
-from waggle.core.state.tasks import Task
+from waggle.core.state.tasks import Task, find_task
 from waggle.core.sync.trial_push import try_push
 from waggle.core.votes.briefings import format_review_for_prompt, read_rejections
 from waggle.core.votes.candidate_entries import HELD_FOR_MAX, MESSAGE_CHARS_MAX
 from waggle.core.votes.candidates import list_landable
+from waggle.core.votes.doubts import Doubt, list_omission_doubts, make_doubt
 from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.votes.warning_list import list_omissions, read_flags
@@ -220,7 +221,7 @@ class Delivery:
         """Publish `submission` with its verdict, after the commit hooks and the reviewer."""
         self.context.publishing.add((self.task.id, self.run.slot))
         try:
-            return await self._judge_and_publish(self._add_earlier_omissions(submission))
+            return await self._judge_and_publish(submission)
         finally:
             self.context.publishing.discard((self.task.id, self.run.slot))
 
@@ -243,7 +244,7 @@ class Delivery:
         )
         async with self._hold_test_slot(report_wait):  # the reviewer needs none
             self._emit("checking")
-            tests = await self.context.tests.with_extra_commands(self.task.body.tests)
+            tests = await self.context.tests.with_extra_commands(self._read_task().body.tests)
             origin = self._build_origin(submission)
             judgement = await judge_candidate(tests.runner, self.task, submission.commit, origin)
             gate_result = judgement.gate
@@ -254,6 +255,7 @@ class Delivery:
                 gate_result = to_rejected_result(self.space, gate_result, refusal)
             if _may_land(gate_result.verdict):
                 gate_result, submission = await self._run_hooks(gate_result, submission, others)
+        submission = self._add_earlier_omissions(submission)
         gate_result, vote = await self._review_or_defer(gate_result, submission)
         own = gate_result.own
         are_branch_tests = tests is self.context.tests and not tests.runner.settings.slow_commands
@@ -286,6 +288,10 @@ class Delivery:
         self.verdict = gate_result.verdict
         return DeliveryResult(written.id if written else None, self._describe_outcome(gate_result))
 
+    def _read_task(self) -> Task:
+        """Return the task as it is now. `self.task` has the text that the agent started with."""
+        return find_task(self.space.refresh_view(), self.task.id)
+
     def _list_messages(self, submission: Submission) -> list[str]:
         """Return the candidate's commit message, and then any to try if a hook refuses it."""
         own, earlier = submission.claims.message, self.plan.message
@@ -299,7 +305,7 @@ class Delivery:
         return [earlier]
 
     def _build_origin(self, submission: Submission) -> Origin:
-        branch_tests, own_tests = self.context.tests, self.task.body.tests
+        branch_tests, own_tests = self.context.tests, self._read_task().body.tests
         # The target as it was when the agent started: it cannot pass tests added since.
         target = commits.find_merge_base(self.space.repository, branch_tests.onto, self.base)
         return Origin(
@@ -314,16 +320,18 @@ class Delivery:
                 uncounted_commands=tuple({*own_tests} - {*branch_tests.commands}),
                 unexcused_failures=branch_tests.unexcused,
                 broken_by_queue=self.plan.broken_tests,
-                caveats=self._list_repetition_caveats(submission.commit),
+                doubts=self._list_doubts(submission),
             ),
         )
 
-    def _list_repetition_caveats(self, commit: str) -> tuple[str, ...]:
-        """Say so if `commit` is a change that was rejected, which nobody expects again."""
-        for refused in self.plan.refused_changes:
-            if is_same_change(self.space.repository, refused, (self.base, commit)):
-                return ("it makes the same change as a candidate that was rejected",)
-        return ()
+    def _list_doubts(self, submission: Submission) -> tuple[Doubt, ...]:
+        """Return the doubts about `submission` that need no test run."""
+        doubts = [*self.plan.doubts, *list_omission_doubts(submission.flags)]
+        change = (self.base, submission.commit)
+        repository = self.space.repository
+        if any(is_same_change(repository, sent, change) for sent in self.plan.refused_changes):
+            doubts.append(make_doubt("unchanged_revision"))
+        return tuple(doubts)
 
     def _is_same_as_unfinished_attempt(self, commit: str) -> bool:
         """Return whether `commit` adds nothing to the unfinished attempt that it continued."""
@@ -347,8 +355,9 @@ class Delivery:
     ) -> tuple[GateResult, Submission]:
         """Run the user's commit hooks; return the verdict and the message as they leave them."""
         # The candidate has no id yet, so the trailer uses its commit as a placeholder.
+        title = self._read_task().body.title
         message = build_commit_message(
-            self.task.body.title, submission.claims.message or "", self.run.name, submission.commit
+            title, submission.claims.message or "", self.run.name, submission.commit
         )
         runner = self.context.tests.runner
         outcome = await run_commit_hooks(
@@ -440,8 +449,9 @@ class Delivery:
         self, gate_result: GateResult, commit: str, vote: ReviewerVote | None
     ) -> str:
         """Return why the candidate needs approval, or the marker for older versions."""
-        if gate_result.verdict.awaits_review and not gate_result.verdict.is_review_owed:
-            return gate_result.verdict.reason
+        verdict = gate_result.verdict
+        if verdict.awaits_review and (verdict.needs_person or not verdict.is_review_owed):
+            return verdict.reason
         changed = commits.list_file_changes(self.space.repository, self.base, commit)
         if reason := self.context.policy.explain_required_review([file.path for file in changed]):
             return reason

@@ -7,7 +7,16 @@ from collections.abc import Collection, Sequence
 from msgspec.structs import replace
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_count, format_truncated_list, join_sentences, shorten_id
+from waggle.base.utils.grouping import group_pairs
+from waggle.base.utils.text import (
+    format_count,
+    format_truncated_list,
+    join_sentences,
+    quote_title,
+    sanitize_line,
+    shorten_id,
+)
+from waggle.core.votes.doubts import describe_doubt
 from waggle.core.votes.skipped_tests import format_skipped_count
 from waggle.core.votes.stored_reasons import describe_failing_tests, explain_reason, explain_verdict
 from waggle.core.votes.verdicts import Verdict, format_verdict, format_verdict_label
@@ -163,6 +172,25 @@ def describe_failing_revert(reverted: Sequence[str]) -> str:
         "Nothing can land, because the tests fail after reverting what was rejected after it had "
         f"landed ({names}). {advice}"
     )
+
+
+def describe_doubts(snapshot: Snapshot) -> str:
+    """Return which changes a worker leaves to a person because of doubts, and what to do."""
+    queue, held = snapshot.queue, snapshot.left_to_person
+    titles = group_pairs(
+        (describe_doubt(doubt), quote_title(queue.tasks[queue.candidates[candidate].task].title))
+        for candidate, doubts in held.items()
+        for doubt in doubts
+    )
+    reasons = [f"{format_truncated_list(names, 3)}: {text}" for text, names in titles.items()]
+    onto = format_onto_option(snapshot.target.selector)
+    text = join_sentences(
+        f"The worker leaves {format_count(len(held), 'change')} for you to land.",
+        *reasons,
+        f"To read what would land, run `waggle next{onto}`. If it is right, run `waggle "
+        f"land{onto}`.",
+    )
+    return sanitize_line(text, len(text))
 
 
 def describe_missing_changes(selector: str, *, are_in_doubt: bool) -> str:

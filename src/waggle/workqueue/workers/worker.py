@@ -206,7 +206,7 @@ class Worker:
             started=self._starter.started,
             landed=tuple(self.branch_tester.landed),
             kept_both=self.branch_tester.landed,
-            not_landed=self.branch_tester.get_landing_refusal(snapshot),
+            not_landed=self.branch_tester.get_landing_refusal(snapshot, lands=self.options.land),
             not_started=conditions.explain_refused_work(snapshot) if has_refused else None,
             not_reviewed=self._explain_missing_reviews(snapshot),
             is_pushed=is_pushed,

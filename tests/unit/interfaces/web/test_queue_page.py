@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from waggle.core.votes.briefings import Briefing, ChangeReview
+from waggle.core.votes.doubts import OMISSION_START
 from waggle.core.votes.verdicts import Verdict
-from waggle.core.votes.warning_list import OMISSION_START
 from waggle.interfaces.commands.landing.output import QueuedTaskState
 from waggle.interfaces.web.queue_page import (
     PAGE_LINES_MAX,

@@ -283,7 +283,7 @@ def _format_evidence(item: AttentionItem) -> Iterator[str]:
     lines = [
         *verdict_text.format_finding(item.finding, above=item.cause, brief=False),
         *format_briefing(item.briefing),
-        *list_warnings(None, item.flags, item.kept_both),
+        *(text for text in list_warnings(None, item.flags, item.doubts) if text not in item.cause),
     ]
     yield from (INDENT + line for line in lines)
     if item.goal:

@@ -23,6 +23,7 @@ from waggle.interfaces.commands.output.verdict_text import (
 from waggle.interfaces.commands.results import lookup
 from waggle.interfaces.commands.results.task_tests import compare_with_rivals
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
+from waggle.testrunner.verdicts.verdict import Evidence
 from waggle.workqueue.decisions.combining import merge_candidates, publish_merge, require_combinable
 from waggle.workqueue.settings.task_suite import build_task_suite
 
@@ -114,7 +115,9 @@ def combine(
     if kept_both:
         context.emit("warning", describe_kept_both(kept_both))
     base = candidate_a.base or ""
-    origin = Origin(base=base, name=f"combined-{commit[:12]}")
+    doubts = [doubt for part in pair if part.verdict for doubt in part.verdict.doubts]
+    evidence = Evidence(doubts=tuple(doubt for doubt in doubts if doubt.is_settled_by_approval))
+    origin = Origin(base=base, name=f"combined-{commit[:12]}", outcome=evidence)
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(context.checkout, context.space, task, directory)
         judgement = context.run_async(judge_candidate(suite, task, commit, origin))

@@ -16,7 +16,6 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.state.task_lists import has_forge_tasks
 from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import get_task_id
-from waggle.core.votes.warning_list import describe_kept_both
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.landing.landed import Landed, format_landed
@@ -303,7 +302,9 @@ def _build_branch_report(context: Context, snapshot: Snapshot) -> Landed:
         signed=requires_signature(context.repository, context.environ),
         tested=bool(commands),
         test_commands=commands,
-        warned=list_warned_changes(context.space, snapshot.branch.kept_both),
+        warned=list_warned_changes(
+            context.space, snapshot.branch.kept_both, snapshot.change_doubts
+        ),
     )
 
 
@@ -404,8 +405,6 @@ def land_race_candidate(
     moved = _land_commits_on_target(
         context, target, tip, [candidate_id], work_settings, may_skip_hooks=False
     )
-    if paths := plan.kept_both.get(candidate_id):
-        context.emit("warning", describe_kept_both(paths))
     return Landed(
         branch=target.name,
         commit=moved.commit,
@@ -503,7 +502,7 @@ def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidat
         _build_branch_report(context, snapshot),
         commit=plan.tip,
         results=plan.candidates,
-        warned=list_warned_changes(context.space, plan.kept_both),
+        warned=list_warned_changes(context.space, plan.kept_both, plan.doubts),
         taken_back=(),
         reverted=(),
         already_failing=plan.already_failing,

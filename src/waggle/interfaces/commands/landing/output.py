@@ -28,6 +28,7 @@ from waggle.core.state.task_stage import TaskStage, count_stages
 from waggle.core.task_actions import list_failure_actions
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.briefings import Briefing
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.finding_text import format_choices, list_choices
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests, describe_skipped_tests
@@ -138,6 +139,8 @@ class QueuedTaskState(Model, frozen=True, kw_only=True):
     """The warnings that `result` was published with, such as work that it lacks."""
     kept_both: tuple[str, ...] = ()
     """The files in which merging `result` kept both its lines and those of another change."""
+    doubts: tuple[Doubt, ...] = ()
+    """What keeps `result` from landing by itself."""
 
 
 TaskStanding = QueuedTaskState  # the released name
@@ -232,7 +235,10 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
     def describe(task: str) -> QueuedTaskState:
         model = _build_task_status_model(space, snapshot, task, placed, links, deferred)
         paths = kept_both.get(model.result or "", ())
-        return msgspec.structs.replace(model, stage=stages.get(task), kept_both=paths)
+        doubts = snapshot.list_change_doubts(model.result)
+        return msgspec.structs.replace(
+            model, stage=stages.get(task), kept_both=paths, doubts=doubts
+        )
 
     results = [describe(task) for task in placed]
     unfinished = [
@@ -415,7 +421,7 @@ def _format_integration_branch(branch: BranchShape) -> Iterator[str]:
 def _must_be_listed(task: QueuedTaskState) -> bool:
     """Return whether a change could be mistaken for a finished feature if it were only counted."""
     is_unproven = verdict_text.format_unverified_warning(task.verdict)
-    return bool(is_unproven or task.flags or task.kept_both)
+    return bool(is_unproven or task.flags or task.doubts)
 
 
 def _format_json_command(branch: BranchShape) -> str:
@@ -433,14 +439,14 @@ def _format_headline(branch: BranchShape) -> str:
 
 def _group_shared_warnings(tasks: Iterable[QueuedTaskState]) -> dict[str, list[str]]:
     return group_shared_warnings(
-        (shorten_id(task.result or ""), list_warnings(task.verdict, task.flags, task.kept_both))
+        (shorten_id(task.result or ""), list_warnings(task.verdict, task.flags, task.doubts))
         for task in tasks
     )
 
 
 def _list_warnings_and_links(task: QueuedTaskState, shared: Container[str]) -> list[str]:
     """Return the lines below the row of `task`, without the warnings that are `shared`."""
-    warnings = list_warnings(task.verdict, task.flags, task.kept_both)
+    warnings = list_warnings(task.verdict, task.flags, task.doubts)
     lines = [warning for warning in warnings if warning not in shared]
     unproven = verdict_text.format_unverified_warning(task.verdict)
     if unproven and (reason := verdict_text.format_reason(task.verdict)) != unproven:

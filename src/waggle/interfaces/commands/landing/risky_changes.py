@@ -11,6 +11,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import find_task
 from waggle.core.votes.briefings import read_highest_risks
 from waggle.core.votes.candidates import list_tasks_of
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.verdicts import read_verdicts
 from waggle.core.votes.warning_list import (
     format_shared_warnings,
@@ -32,7 +33,7 @@ class RiskyChange(Model, frozen=True, kw_only=True):
 
 
 class WarnedChange(Model, frozen=True, kw_only=True):
-    """A candidate with warnings, none of which keeps it from landing."""
+    """A candidate that has landed with warnings, or with doubts that a person has passed."""
 
     result: str
     """The id of the candidate."""
@@ -73,14 +74,17 @@ def format_risky_changes(changes: Sequence[RiskyChange]) -> Iterator[str | UserA
 
 
 def list_warned_changes(
-    space: LocalSpace, kept_both: Mapping[str, tuple[str, ...]]
+    space: LocalSpace,
+    kept_both: Mapping[str, tuple[str, ...]],
+    doubts: Mapping[str, Sequence[Doubt]],
 ) -> tuple[WarnedChange, ...]:
     """Return the candidates that have warnings, among those of a branch's `kept_both`."""
     view = space.read_snapshot()
     verdicts = read_verdicts(view, kept_both)
     changes = []
     for candidate, paths in kept_both.items():
-        if warnings := list_warnings(verdicts.get(candidate), read_flags(view, candidate), paths):
+        flags = read_flags(view, candidate)
+        if warnings := list_warnings(verdicts.get(candidate), flags, doubts.get(candidate, ())):
             (task,) = list_tasks_of(view.db, [candidate])
             title = find_task(view.db, task).body.title
             change = WarnedChange(

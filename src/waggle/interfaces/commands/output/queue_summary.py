@@ -35,7 +35,6 @@ from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import describe_skipped_tests
 from waggle.core.votes.verdicts import Verdict, read_verdicts
 from waggle.core.votes.warning_list import (
-    describe_kept_both,
     list_omissions,
     list_warnings,
     read_flags,
@@ -195,6 +194,7 @@ def _build_waiting_task_models(
             is_approved=cached_task.is_approved,
             flags=read_flags(space.read_snapshot(), cached_task.result),
             kept_both=cached_task.kept_both,
+            doubts=cached_task.doubts,
             waits_for=cached_task.waits_for,
             briefing=leaderboard.load_briefing(space, cached_task.result),
             finding=load_finding(space, task, cached_task.result)
@@ -335,9 +335,6 @@ def _format_landing_warnings(summary: QueueSummary) -> Iterator[str]:
             "  The changes add files that an agent may have left behind by accident: "
             f"{format_truncated_list(strays, 10)}"
         )
-    if paths := sorted({path for task in summary.results for path in task.kept_both}):
-        sentences = describe_kept_both(paths)
-        yield f"  {sanitize_line(sentences, len(sentences))}"
     yield from _format_other_warnings(summary.results)
     yield from format_unreviewed_changes(summary.unreviewed)
     if summary.already_failing:
@@ -358,15 +355,20 @@ def _format_other_warnings(changes: Sequence[WaitingTask]) -> Iterator[str]:
     for change in sort_riskiest_first(changes):
         summed_up = []
         if change.verdict:
-            summed_up = list_warnings(replace(change.verdict, caveats=(), changed_expectations=()))
-        own = list_warnings(change.verdict, change.flags)
+            summed_up = list_warnings(
+                replace(change.verdict, caveats=(), changed_expectations=(), doubts=())
+            )
+        own = list_warnings(change.verdict, change.flags, change.doubts)
         pairs += [(text, quote_title(change.title)) for text in own if text not in summed_up]
     titles = group_pairs(pairs)
-    warnings = list(dict.fromkeys((*list_omissions(titles), *titles)))
-    for warning in warnings[:WARNINGS_MAX]:
+    doubts = (text for change in changes for text in list_warnings(None, (), change.doubts))
+    first = dict.fromkeys((*list_omissions(titles), *doubts))
+    warnings = list(dict.fromkeys((*first, *titles)))
+    shown_count = max(WARNINGS_MAX, len(first))
+    for warning in warnings[:shown_count]:
         yield f"  {format_truncated_list(titles[warning], TITLES_MAX)}: {warning}"
-    if len(warnings) > WARNINGS_MAX:
-        more = format_count(len(warnings) - WARNINGS_MAX, "more warning")
+    if len(warnings) > shown_count:
+        more = format_count(len(warnings) - shown_count, "more warning")
         yield f"  … and {more}, which `waggle next` lists."
 
 

@@ -206,7 +206,8 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
             yield from (f"     {line}" for line in evidence)
         yield from (f"     {line}" for line in format_reverted_files(candidate))
         yield from (f"     {line}" for line in format_denied_hosts(candidate))
-        for flag in list_warnings(None, candidate.flags):
+        doubts = candidate.verdict.doubts if candidate.verdict else ()
+        for flag in list_warnings(None, candidate.flags, doubts):
             yield f"     warning: {flag}"
         if place.rank == 1:
             yield from (f"     {line}" for line in _format_leader_notes(choice, candidate))

@@ -56,6 +56,7 @@ from waggle.interfaces.commands.race.request import (
 from waggle.interfaces.commands.race.review import explain_owed_judgment, rank_race, review_race
 from waggle.interfaces.commands.race.table_output import format_table_summary
 from waggle.interfaces.commands.results import choose
+from waggle.interfaces.commands.results.output import CandidateShape
 from waggle.interfaces.commands.results.question import QuestionShape, ask_questions
 from waggle.interfaces.commands.tasks.output import build_claim_release
 from waggle.isolation.clients import CLIENTS
@@ -333,7 +334,6 @@ def _land_winner(
     task, settings = race.task, race.settings
     outcome = leaderboard.rank_candidates(context.space, task.id, with_advice=False)
     open_choice = describe_open_choice(outcome)
-    review = result.winner.briefing.review if result.winner else None
     resume = f"waggle race --resume --task {shorten_id(task.id)} --land"
     if outcome.finding.needs_person:
         reason = open_choice
@@ -346,11 +346,11 @@ def _land_winner(
         )
     elif open_choice:
         reason = open_choice
-    elif review and review.decision == "rejected" and result.winner.decision != "approved":
+    elif reviewer := _find_rejecting_reviewer(result.winner):
         approve = f"waggle approve {shorten_id(result.winner.id)}"
         reason = (
-            "The agent that you named with --judge rejected it. To overrule the judge, run "
-            f"`{approve}`, and then `{resume}`."
+            f"The reviewer {reviewer} rejected it. To overrule the reviewer, run `{approve}`, and "
+            f"then `{resume}`."
         )
     elif race.judge and (owed := explain_owed_judgment(context.space, outcome)):
         reason = owed
@@ -382,6 +382,16 @@ def _land_winner(
         except WaggleError as error:
             reason = f"The landing stopped with this error: {error.message}. {error.next_step}"
     return msgspec.structs.replace(result, not_landed=reason)
+
+
+def _find_rejecting_reviewer(winner: CandidateShape) -> str:
+    """Return the name of the reviewer whose rejection of `winner` nobody has overruled, or ""."""
+    review, doubts = winner.briefing.review, winner.verdict.doubts if winner.verdict else ()
+    if review is None or winner.decision == "approved":
+        return ""
+    # A judge votes against the candidate, while an agent that only advises leaves a doubt.
+    is_doubted = any(doubt.code == "reviewer_rejected" for doubt in doubts)
+    return review.reviewer if is_doubted or review.decision == "rejected" else ""
 
 
 def _explain_missing_pass(result: RaceResult) -> str:

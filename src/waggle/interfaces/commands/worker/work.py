@@ -354,7 +354,7 @@ def _process_queue(
         branch=branch,
         not_landed=(summary.not_landed or summary.not_reviewed) if request.land else None,
         not_reviewed=summary.not_reviewed,
-        warned=list_warned_changes(context.space, summary.kept_both),
+        warned=list_warned_changes(context.space, summary.kept_both, {}),
         high_risk=list_risky_changes(context.space, summary.landed),
         forge=list_active_linked_tasks(context.space),
         forge_problems=poller.problems,
