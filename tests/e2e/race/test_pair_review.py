@@ -97,7 +97,9 @@ def test_a_preference_for_a_position_settles_nothing_and_is_asked_once(
     ) == 2 + 2  # pairs, grades
 
 
-def test_the_default_reviewer_orders_and_doubts_but_decides_nothing(workspace: Workspace) -> None:
+def test_the_default_reviewer_orders_the_candidates_and_its_rejection_holds_the_landing(
+    workspace: Workspace,
+) -> None:
     commit_project(workspace)
     work = "open('shares.py', 'w').write('def half(total):\\n    return total // 2\\n')"
     install_client(workspace, work, "It loses a cent.\nRISK: low\nREJECT")
@@ -117,8 +119,12 @@ def test_the_default_reviewer_orders_and_doubts_but_decides_nothing(workspace: W
     assert "would reject it. It loses a cent." in text
     assert "half(5) is too much." in text
     assert len(workspace.entries("ask.end")) == 3
-    landed = workspace.waggle(*resume, "--land", "--json")
-    assert (landed.status, landed.result["winner"]["author"]) == (0, "upward")
+    held = workspace.waggle(*resume, "--land", "--json")
+    winner = held.result["winner"]
+    assert (bool(held.status), held.result["landed"], winner["author"]) == (True, None, "upward")
+    assert [doubt["code"] for doubt in winner["verdict"]["doubts"]] == ["reviewer_rejected"]
+    workspace.waggle("approve", winner["id"])
+    assert workspace.waggle(*resume, "--land", "--json").result["landed"]
     assert workspace.json("choose", raced.result["task"])["winner"]["author"] == "upward"
 
 

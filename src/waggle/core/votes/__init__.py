@@ -7,6 +7,7 @@ votes              votes on candidates
 checks             results of commands that were run on candidates
 rulings            the operator's rulings and rejections
 verdicts           whether a candidate completes its task, with the evidence
+doubts             what keeps a change from landing by itself
 warning_list       the warnings about a change, for the reviewer and for whoever lands it
 stored_reasons     words for people the reasons and notes that the log stores for agents
 skipped_tests      what a passing test run did not cover

@@ -19,6 +19,7 @@ from waggle.core.task_actions import (
     list_own_answer_actions,
 )
 from waggle.core.votes.briefing_text import sort_riskiest_first
+from waggle.core.votes.doubts import describe_doubt
 from waggle.workqueue.attention.decision_items import (
     add_blocked_yeses,
     add_ignored_decisions,
@@ -34,6 +35,7 @@ from waggle.workqueue.attention.items import (
     build_item_id,
 )
 from waggle.workqueue.attention.next_actors import list_idle_tasks
+from waggle.workqueue.attention.summary_shapes import QueueSummary, WaitingTask
 from waggle.workqueue.attention.task_items import add_landing_changes, iter_task_items
 from waggle.workqueue.attention.worker_states import iter_lost_worker_items
 from waggle.workqueue.routines.routine_status import PeriodStatus, RoutineStatus
@@ -97,7 +99,7 @@ def _build_step_item(task: str, facts: AttentionFacts) -> AttentionItem:
 
 
 def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
-    """Yield the branches that cannot land, and those whose landing an effect waits for.
+    """Yield the branches that cannot land, that a worker leaves, or that an effect waits for.
 
     Otherwise a branch that is ready is a result, which the user takes when it suits them.
     """
@@ -126,11 +128,24 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             )
             item = build_item("landing", queue.onto, title, reason)
             yield replace(add_landing_changes(item, queue), blocks=len(to_land))
+        elif is_landed_by_worker and (doubted := _list_doubted_changes(queue)):
+            cause = (
+                f"The worker leaves {format_count(len(doubted), 'change')} for you to land on "
+                f"{queue.onto}. {describe_doubt(doubted[0].doubts[0])}"
+            )
+            item = build_item("landing", queue.onto, title, Reason(cause, (land,)))
+            since_ms = _find_earliest_ms(facts, {task.task for task in doubted})
+            yield replace(add_landing_changes(item, queue), blocks=len(doubted), since_ms=since_ms)
         elif waiting and queue.to_land > queue.via_pull_requests and not is_landed_by_worker:
             cause = _explain_awaited_landing(waiting, queue.onto, has_revert=has_revert)
             item = build_item("landing", queue.onto, title, Reason(cause, (land,)))
             item = add_landing_changes(item, queue)
             yield replace(item, blocks=len(waiting), since_ms=_find_earliest_ms(facts, to_land))
+
+
+def _list_doubted_changes(queue: QueueSummary) -> list[WaitingTask]:
+    """Return the changes that `waggle land` would take, and that no worker lands."""
+    return [task for task in queue.results if task.doubts and task.result in queue.landing_results]
 
 
 def _has_no_other_obstacle(effect: EffectTask, facts: AttentionFacts) -> bool:

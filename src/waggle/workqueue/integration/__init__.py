@@ -18,6 +18,7 @@ effect_holds     keeps agents off the tasks that are effects
 branch           the merge queue: which candidates are on the branch
 reverts          why the branch reverts each change, and what becomes of it
 landing_rules    which candidates need a review before they land
+change_doubts    the one list of doubts about a change
 merge_order      which candidate is merged next
 blame            test failures that keep a candidate off the branch
 forge_state      what pull requests and their feedback mean for the queue
