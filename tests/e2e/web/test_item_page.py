@@ -67,7 +67,6 @@ def test_a_review_shows_what_is_not_in_the_lines(web_project: WebProject, page: 
     )
     web_project.waggle("work", "--agent", web_project.write_agent("ann", script), *TEST)
     open_item(web_project, page, "review")
-    page.screenshot(path="/tmp/hook_item.png", full_page=True)  # TMP
     shown = {
         "run.sh": "no longer executable",
         "link": "changed from symlink to file",

@@ -970,7 +970,7 @@ class MethodGroup:
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> Landed:
-        """Land the accepted changes on your branch, or push them. waggle collects these changes on the branch `waggle/next`; `waggle next` lists them. Your branch moves to exactly the code that was tested, or does not move at all. The commits go through your commit hooks, and are signed and signed off if git is configured for that. If your branch is on a remote, this pushes to the remote and leaves your local branch as it is. With `--as NAME`, your branch does not move. waggle pushes all accepted changes, or the one candidate that you name, to the branch NAME, and prints a text for a pull request."""
+        """Land the accepted changes on your branch, or push them. waggle collects these changes on the branch `waggle/next`; `waggle next` lists them. Your branch moves to exactly the code that was tested, or does not move at all. The commits go through your commit hooks, and are signed and signed off if git is configured for that. If your branch is on a remote, this runs your pre-push hook, pushes to the remote, and leaves your local branch as it is. With `--as NAME`, your branch does not move. waggle pushes all accepted changes, or the one candidate that you name, to the branch NAME, and prints a text for a pull request."""
     def combine(
         self,
         first: CandidateLike,

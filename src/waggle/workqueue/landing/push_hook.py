@@ -116,7 +116,7 @@ class BranchPush(Struct, frozen=True, kw_only=True):
     new: str
 
 
-class _Failure(Struct, frozen=True):
+class _PushHookFailure(Struct, frozen=True):
     """Why the hook has not allowed a push."""
 
     cause: str
@@ -151,7 +151,7 @@ async def run_push_hook(
         failure = await _check_push(test_env, hooks, push, directory)
     except SetupError as error:
         cause = f"could not run. It needs the project's setup, which failed: {error.message}"
-        failure = _Failure(cause, error.next_step)
+        failure = _PushHookFailure(cause, error.next_step)
     if failure:
         raise await asyncio.to_thread(_make_error, repository, hooks, push, failure)
     return hooks.skipped
@@ -159,7 +159,7 @@ async def run_push_hook(
 
 async def _check_push(
     test_env: TestEnvironment, hooks: CommitHooks, push: BranchPush, directory: str
-) -> _Failure | None:
+) -> _PushHookFailure | None:
     """Run `hooks` as the target defines them, so that no change can switch them off."""
     guarded = await asyncio.to_thread(
         commit_with_base_hook_definitions, test_env.repository, hooks, push.target.commit, push.new
@@ -175,7 +175,7 @@ async def _check_push(
 
 async def _run_on_files_of(
     commit: str, test_env: TestEnvironment, hooks: CommitHooks, push: BranchPush, directory: str
-) -> _Failure | None:
+) -> _PushHookFailure | None:
     """Run `hooks` once for `push`, in a working tree that has the files of `commit`."""
     arguments = await asyncio.to_thread(_build_arguments, test_env.repository, hooks, push)
     os.makedirs(directory, exist_ok=True)
@@ -188,14 +188,14 @@ async def _run_on_files_of(
         if end.timed_out:
             cause = f"did not finish within {format_duration(HOOKS_TIMEOUT_S)}.{output}"
             step = "Move the hook's slow checks to `slow_tests` in .waggle.toml."
-            return _Failure(cause, step, is_refusal=True)
+            return _PushHookFailure(cause, step, is_refusal=True)
         if not end.exit:
             return None
         has_started = agent_home.read_small_file(checkout.tmp, "hooks/started")
         if not has_started or end.exit in NOT_STARTED_STATUSES or find_missing_tool(log):
-            return _Failure(f"cannot run in waggle's sandbox.{output}", INSTALL_STEP)
+            return _PushHookFailure(f"cannot run in waggle's sandbox.{output}", INSTALL_STEP)
         cause = f"failed in waggle's sandbox, which has no network (exit status {end.exit})."
-        return _Failure(cause + output, _REJECT_STEP, is_refusal=True)
+        return _PushHookFailure(cause + output, _REJECT_STEP, is_refusal=True)
     finally:
         await asyncio.to_thread(run_dirs.remove_run_dir, scratch)
 
@@ -219,7 +219,7 @@ def _build_arguments(repository: Repository, hooks: CommitHooks, push: BranchPus
 
 
 def _make_error(
-    repository: Repository, hooks: CommitHooks, push: BranchPush, failure: _Failure
+    repository: Repository, hooks: CommitHooks, push: BranchPush, failure: _PushHookFailure
 ) -> PushRefusedError:
     steps = [failure.next_step, _advise_on_skipping(repository, hooks, push.target)]
     refusal = PushRefusal(
