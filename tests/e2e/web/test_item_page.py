@@ -62,7 +62,8 @@ def test_a_review_shows_what_is_not_in_the_lines(web_project: WebProject, page: 
     web_project.commit({**SHOP, "notes": "a\nb\n", "dos": "a\n"})
     web_project.json("task", "add", "Tidy up", "--review")
     script = (
-        "import os; os.chmod('run.sh', 0o644); os.remove('link'); open('link', 'w').write('notes')\n"
+        "import os; os.chmod('run.sh', 0o644); os.remove('link')\n"
+        "open('link', 'w').write('notes')\n"
         "open('notes', 'w').write('a\\nb'); open('dos', 'w').write('a\\r\\n'); open('new ', 'w')"
     )
     web_project.waggle("work", "--agent", web_project.write_agent("ann", script), *TEST)

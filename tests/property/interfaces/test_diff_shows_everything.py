@@ -23,8 +23,8 @@ NAMES = (
     "diff --git a b", "<b>",
 )  # fmt: skip
 LINES = (
-    b"one", b"two", b"", b" ", b"one\r", b"\xff", b"\xfe", b"a\0b", b"-- x", b"++ y", b"@@ -1 +1 @@",
-    b"\\ No newline at end of file", b"a\rb", b"\x0c", b"binary, 1",
+    b"one", b"two", b"", b" ", b"one\r", b"\xff", b"\xfe", b"a\0b", b"-- x", b"++ y",
+    b"@@ -1 +1 @@", b"\\ No newline at end of file", b"a\rb", b"\x0c", b"binary, 1",
 )  # fmt: skip
 PNG = b"\x89PNG\r\n\x1a\n\0"
 KINDS = {"100644": "file", "100755": "executable", "120000": "symlink", "160000": "submodule"}

@@ -142,7 +142,8 @@ def _check_skip_hooks(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
         find_commit_hooks(repository, head, checkout.environ),
         find_push_hooks(repository, head, checkout.environ),
     )
-    for hooks, name in ((hooks, name) for hooks in found for name in hooks.names):
+    hooks_by_name = {name: hooks for hooks in found for name in hooks.names}
+    for name, hooks in hooks_by_name.items():
         if name in settings.skip_hooks and not find_tracked_hook(repository, hooks, name, head):
             yield make_note(
                 "skip-hooks",
