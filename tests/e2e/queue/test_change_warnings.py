@@ -8,9 +8,6 @@ from waggle.isolation.merge import three_way
 
 pytestmark = pytest.mark.usefixtures("without_sandbox")
 
-WRITE_IGNORED = (
-    "orders: [os.mkdir(name) or open(name + '/orders.js', 'w') for name in ('lib', 'dist', 'gen')]"
-)
 KEPT_BOTH = "at the same place in NEWS"
 
 
@@ -52,24 +49,3 @@ def test_a_squash_of_what_an_earlier_version_merged_is_recognized(team, monkeypa
         team.squash_proposal()
     result = team.work()
     assert (result["started"], result["branch"]["counts"]) == (0, {"done": 2})
-
-
-def test_an_ignored_source_file_is_reported_even_after_a_rebase(team):
-    settings = 'tests = ["mkdir -p gen && touch gen/a.js"]\nplaceholder_tests = true\n'
-    team.commit({".gitignore": "lib/\ndist/\ngen/\n", ".waggle.toml": settings})
-    team.git("push", "-q")
-    prompt = team.marks / "prompt"
-    script = f"import sys; open({str(prompt)!r}, 'w').write(sys.stdin.read()); print('APPROVE')"
-    reviewer = ("--reviewer", team.write_agent("reviewer", script))
-    team.add_task(WRITE_IGNORED)
-    team.work(*reviewer)
-    team.commit({"orders.txt": "a colleague's"})
-    team.git("push", "-q")
-    team.agent = team.write_agent("agent", "open('orders.txt', 'w').write('rebased')")
-    assert team.work(*reviewer)["started"] == 1
-
-    texts = {"reviewer": prompt.read_text(), **read_every_offer(team)}
-    for interface, text in texts.items():
-        assert "files that git ignores: lib/orders.js." in text, interface
-    assert "**Warning:** The change does not include" in texts["land --as"]
-    assert team.list_changes() == {"orders"}

@@ -34,7 +34,7 @@ def review_race(context: Context, race: Race, request: RaceRequest) -> None:
     A failure or an interruption is only a warning, but nothing lands after an interruption.
     """
     task = race.task
-    outcome = leaderboard.rank_candidates(context.space, task.id)
+    outcome = rank_race(context.space, task, request)
     if not _lacks_review(context.space, outcome, is_adviser=not race.judge):
         return
     retry = f"To try the review again, run `waggle race --resume --task {shorten_id(task.id)}`."
@@ -109,7 +109,7 @@ def _lacks_review(space: LocalSpace, outcome: Outcome, *, is_adviser: bool) -> b
 
 
 def rank_race(space: LocalSpace, task: Task, request: RaceRequest) -> Outcome:
-    """Rank the candidates of a race. Advice never decides what lands, or whether anything does."""
+    """Rank the candidates of a race. Advice never decides which of them `--land` takes."""
     unadvised = leaderboard.rank_candidates(space, task.id, with_advice=False)
     if request.land and not describe_open_choice(unadvised):
         return unadvised
