@@ -108,14 +108,12 @@ def test_the_hook_is_confined_and_a_missing_tool_is_no_pass(project: Project) ->
     assert not escaped.exists()
 
 
-def test_only_a_tracked_hook_is_skipped(project: Project) -> None:
-    project.add_hook(".githooks/pre-push", "false")
+def test_the_hook_is_skipped_only_once_the_target_lists_it(project: Project) -> None:
     project.add_hook(".git/hooks/pre-push", "false")
-    project.commit_unchecked({".waggle.toml": 'skip_hooks = ["pre-push"]\n'})
-    commit = project.make_change({"b.txt": "b\n"})
-    assert try_push(project, commit)
-    project.git("config", "core.hooksPath", ".githooks")
-    assert try_push(project, commit) is None
+    settings = {".waggle.toml": 'skip_hooks = ["pre-push"]\n'}
+    assert try_push(project, project.make_change(settings))
+    project.commit_unchecked(settings)
+    assert try_push(project, project.make_change({"b.txt": "b\n"})) is None
 
 
 @pytest.mark.skipif(not shutil.which("git-lfs"), reason="git-lfs is not installed")

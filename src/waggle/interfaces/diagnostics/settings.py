@@ -36,7 +36,7 @@ from waggle.interfaces.diagnostics.presets import check_presets
 from waggle.interfaces.diagnostics.trial_history import LOGS, TrialHistory
 from waggle.isolation.sandbox.services.checks import require_usable_services
 from waggle.isolation.worktree import commits, run_dirs
-from waggle.isolation.worktree.hooks import find_commit_hooks, find_push_hooks
+from waggle.isolation.worktree.hooks import find_commit_hooks
 from waggle.isolation.worktree.tracked_hooks import find_tracked_hook
 from waggle.testrunner.changes.checkout import write_tree
 from waggle.testrunner.runs.runner import TestEnvironment
@@ -138,18 +138,14 @@ def _check_skip_hooks(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
     head = find_head_commit(checkout) if settings.skip_hooks else ""
     if not (settings.skip_hooks and head):
         return
-    found = (
-        find_commit_hooks(repository, head, checkout.environ),
-        find_push_hooks(repository, head, checkout.environ),
-    )
-    hooks_by_name = {name: hooks for hooks in found for name in hooks.names}
-    for name, hooks in hooks_by_name.items():
+    hooks = find_commit_hooks(repository, head, checkout.environ)
+    for name in hooks.names:
         if name in settings.skip_hooks and not find_tracked_hook(repository, hooks, name, head):
             yield make_note(
                 "skip-hooks",
                 f"your {name} hook runs although `skip_hooks` lists it, because the hook or a "
                 "file that it may start is not tracked in the repository",
-                "Nothing needs doing. waggle never skips a hook that may be your own.",
+                "Nothing needs doing. waggle never skips a commit hook that may be your own.",
             )
     if PRE_COMMIT not in settings.skip_hooks:
         return

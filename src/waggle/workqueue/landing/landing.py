@@ -135,7 +135,7 @@ def describe_skipped_hooks(names: Sequence[str]) -> str:
     if not names:
         return ""
     hooks = f"{' and '.join(names)} {'hook' if len(names) == 1 else 'hooks'}"
-    return f"waggle skipped the project's {hooks}, as `skip_hooks` in .waggle.toml asks."
+    return f"waggle skipped the {hooks}, as `skip_hooks` in .waggle.toml asks."
 
 
 def announce_startup_files(

@@ -25,7 +25,6 @@ from waggle.isolation.worktree.hooks import (
     commit_with_base_hook_definitions,
     find_push_hooks,
 )
-from waggle.isolation.worktree.tracked_hooks import find_tracked_hook
 from waggle.testrunner.runs import runner
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.setup.environments import EnvironmentCache, SetupError
@@ -41,7 +40,7 @@ from waggle.workqueue.landing.hook_sandbox import (
     quote_output,
     run_hook_script,
 )
-from waggle.workqueue.settings.skip_hooks import apply_skip_hooks
+from waggle.workqueue.settings.skip_hooks import read_skip_hooks
 
 _HTTP_CREDENTIALS = re.compile(r"^(https?://)[^/]*@", re.IGNORECASE)
 _REJECT_STEP = (
@@ -94,9 +93,6 @@ for url; do
     case $runner in
         file) PATH=$(git --exec-path):$PATH "$directory/pre-push" "$remote" "$url" <"$state/refs" ;;
         git) git hook run --to-stdin="$state/refs" pre-push -- "$remote" "$url" ;;
-        configured)
-            git -c core.hooksPath=/dev/null hook run --to-stdin="$state/refs" pre-push \\
-                -- "$remote" "$url" ;;
     esac
 done
 """
@@ -141,10 +137,11 @@ async def run_push_hook(
     if push.target.remote is None or push.old == push.new:
         return ()
     hooks = await asyncio.to_thread(find_push_hooks, repository, base, test_env.environ)
-    if hooks.names:
-        hooks = await asyncio.to_thread(apply_skip_hooks, repository, hooks, base, base, push.new)
     if not hooks.names:
-        return hooks.skipped
+        return ()
+    # Even a personal hook is skipped, because no worker could land past one that needs a network.
+    if PRE_PUSH in await asyncio.to_thread(read_skip_hooks, repository, base):
+        return (PRE_PUSH,)
     try:
         if environments is not None:
             test_env = await environments.prepare(push.new)
@@ -153,8 +150,8 @@ async def run_push_hook(
         cause = f"could not run. It needs the project's setup, which failed: {error.message}"
         failure = _PushHookFailure(cause, error.next_step)
     if failure:
-        raise await asyncio.to_thread(_make_error, repository, hooks, push, failure)
-    return hooks.skipped
+        raise _make_error(push, failure)
+    return ()
 
 
 async def _check_push(
@@ -205,9 +202,7 @@ def _build_arguments(repository: Repository, hooks: CommitHooks, push: BranchPus
     target, remote = push.target, push.target.remote or ""
     git = commits.open_common_git(repository)
     urls = git.run_text("remote", "get-url", "--push", "--all", "--", remote).split("\n")
-    hook_runner = "file"
-    if hooks.configured:
-        hook_runner = "configured" if hooks.skipped else "git"
+    hook_runner = "git" if hooks.configured else "file"
     return (
         hooks.checkout_path or hooks.directory,
         hook_runner,
@@ -218,10 +213,13 @@ def _build_arguments(repository: Repository, hooks: CommitHooks, push: BranchPus
     )
 
 
-def _make_error(
-    repository: Repository, hooks: CommitHooks, push: BranchPush, failure: _PushHookFailure
-) -> PushRefusedError:
-    steps = [failure.next_step, _advise_on_skipping(repository, hooks, push.target)]
+def _make_error(push: BranchPush, failure: _PushHookFailure) -> PushRefusedError:
+    skip = (
+        "To push once without your hooks, add --no-verify to a `waggle land` command. To have "
+        f'waggle skip this hook from now on, add "{PRE_PUSH}" to `skip_hooks` in .waggle.toml, and '
+        f"push that to {push.target.name}."
+    )
+    steps = [failure.next_step, skip]
     refusal = PushRefusal(
         explanation=failure.cause,
         is_rule=False,  # it is this device's hook, and not a rule of the remote
@@ -242,17 +240,3 @@ def _make_error(
     )
     error.refusal = refusal
     return error
-
-
-def _advise_on_skipping(repository: Repository, hooks: CommitHooks, target: Target) -> str:
-    """Return how to push without `hooks`, which depends on whether they are the project's."""
-    once = "To push once without your hooks, add --no-verify to a `waggle land` command."
-    if hooks.configured or not find_tracked_hook(repository, hooks, PRE_PUSH, target.commit):
-        return (
-            f"{once} `skip_hooks` in .waggle.toml cannot switch this hook off, because that "
-            "setting applies only to hooks that the repository tracks."
-        )
-    return (
-        f'{once} To have waggle skip this hook from now on, add "{PRE_PUSH}" to `skip_hooks` in '
-        f".waggle.toml, and push that to {target.name}."
-    )

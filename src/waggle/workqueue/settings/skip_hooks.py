@@ -13,14 +13,19 @@ from waggle.isolation.worktree.tracked_hooks import find_tracked_hook
 from waggle.workqueue.settings.policy import read_policy
 
 
+def read_skip_hooks(repository: Repository, target: str) -> tuple[str, ...]:
+    """Return the hooks that the settings in the commit `target` skip."""
+    try:
+        return read_policy(repository, target).policy.skip_hooks or ()
+    except WaggleError:  # invalid settings permit nothing, and are reported elsewhere
+        return ()
+
+
 def apply_skip_hooks(
     repository: Repository, hooks: CommitHooks, target: str, base: str, commit: str
 ) -> CommitHooks:
     """Return `hooks` without the files that `target` skips for a change from `base` to `commit`."""
-    try:
-        listed = read_policy(repository, target).policy.skip_hooks or ()
-    except WaggleError:  # invalid settings permit nothing, and are reported elsewhere
-        return hooks
+    listed = read_skip_hooks(repository, target)
     git = open_common_git(repository)
     skipped = []
     for name in hooks.names:
