@@ -95,9 +95,9 @@ def test_a_landing_names_the_hook_that_it_skipped(queue_project: QueueProject) -
     queue_project.git("config", "core.hooksPath", ".githooks")
     work_in_parallel(queue_project, "open('a.txt', 'w').write('x')")
     assert queue_project.json("land", "--as", "topic")["skipped_hooks"] == ["pre-commit"]
-    assert "skipped the project's pre-commit hook" in queue_project.waggle("land").out
+    assert "skipped the pre-commit hook" in queue_project.waggle("land").out
 
     queue_project.task("open('b.txt', 'w').write('x')")
     ran = queue_project.work(*TEST, "--land")
-    assert "skipped the project's pre-commit hook" in ran.out
+    assert "skipped the pre-commit hook" in ran.out
     assert {"a.txt", "b.txt"} <= queue_project.files("main")
