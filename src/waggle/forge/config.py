@@ -77,10 +77,10 @@ def load_forge_config(
     if onto is None:
         saved = load_settings(repository.store_dir)
         onto = target.fetch_target_branch(repository, saved.onto if saved else "", environ)
-    active = policy.read_policy(repository, onto.commit).policy.forge
+    active = policy.read_policy(repository, onto.commit).forge
     try:
         data = _read_local_policy_file(repository)
-        local = policy.parse_policy(data).policy.forge if _mentions_forge(data) else None
+        local = policy.parse_policy(data).forge if _mentions_forge(data) else None
     except WaggleError as error:
         return ForgeConfig(target=onto, active=active, local=None, local_error=error.message)
     return ForgeConfig(target=onto, active=active, local=local)

@@ -75,7 +75,7 @@ def test_earlier_pass_is_evidence_only_under_the_same_settings(project):
     assert outcome.status == 8
     assert "1 passed, 1 failed, 0 skipped" in outcome.out
     assert "| RuntimeError: the jar is empty" in outcome.out
-    assert "is not committed" in outcome.out
+    assert "git commit" in outcome.out
     assert "the jar is empty" in Path(re.search(r"log: (.*)", outcome.out)[1]).read_text()
 
 
@@ -88,7 +88,7 @@ def test_doctor_accepts_an_ordinary_failure_and_names_unpushed_settings(project)
     outcome = project.waggle("doctor")
     assert outcome.status == 0
     assert "known_failures = " in outcome.out
-    assert "not pushed to origin/main" in outcome.out
+    assert "git push origin main" in outcome.out
 
 
 def test_doctor_fails_if_the_runner_runs_none_of_the_tests(project):

@@ -98,7 +98,7 @@ def test_a_checker_of_other_files_is_accepted_once_it_is_declared(project: Proje
     with pytest.raises(WaggleError, match="does not test the code") as raised:
         project.check(project.open_runner(files, settings))
     (entry,) = re.findall("{ run = .*", raised.value.next_step)
-    declared = parse_policy(f"tests = [{entry}]".encode()).policy.non_source_commands
+    declared = parse_policy(f"tests = [{entry}]".encode()).non_source_commands
     settings = replace(settings, non_source_commands=tuple(declared))
     warnings = project.check(project.open_runner({}, settings))
     assert "does not test" not in warnings

@@ -19,7 +19,7 @@ SETTINGS = ForgeSettings(kind="github", url="https://github.com", repository="ac
 def test_table_is_appended(text: str) -> None:
     written = write_forge_table(text.encode(), SETTINGS)
     assert written.startswith(text.encode())
-    assert parse_policy(written).policy.forge == SETTINGS
+    assert parse_policy(written).forge == SETTINGS
     assert write_forge_table(written, SETTINGS) == written
 
 

@@ -149,7 +149,7 @@ def check_draft(
     assert history is not None  # noqa: S101 - only `doctor` has none
     try:
         content = draft_rules.admit_draft(current, draft.encode())
-        settings = parse_policy(content).policy
+        settings = parse_policy(content)
         checks = build_proposal(checkout, settings).checks
         content = draft_rules.pin_replaced_steps(content, checks)
         repeated = propose_skip_hooks(checkout.cwd_repository, settings)

@@ -25,7 +25,7 @@ NEXT_RUNS = 3
 def check_routines(content: bytes, space: LocalSpace | None, now_ms: int) -> Diagnoses:
     """Check the valid schedules in `content`, which is `.waggle.toml`. There may be no `space`."""
     try:
-        settings = parse_policy(content).policy
+        settings = parse_policy(content)
     except WaggleError:  # the check of the settings reports this, and invalid schedules
         return
     schedules = parse_schedules(settings.schedules).valid.values()

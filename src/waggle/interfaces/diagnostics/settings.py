@@ -15,10 +15,9 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import InvalidError, WaggleError
 from waggle.base.git import lookups
 from waggle.base.git.revisions import resolve_head_commit
-from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.space import LocalSpace
@@ -44,7 +43,6 @@ from waggle.testrunner.setup.environments import SetupError
 from waggle.testrunner.suites.baseline_check import BaselineProblemError
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
-from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
 from waggle.workqueue.landing.commit_hooks import describe_startup_files
 from waggle.workqueue.routines.schedules import parse_schedules
 from waggle.workqueue.settings import allow_list, policy
@@ -55,6 +53,7 @@ from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 from waggle.workqueue.settings.policy_sources import find_head_commit, read_checkout_policy
 from waggle.workqueue.settings.precedence import build_environment, resolve_test_config
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
+from waggle.workqueue.settings.unpublished_edits import require_published_settings
 
 
 class BaselineTrial(Struct, frozen=True):
@@ -77,13 +76,9 @@ def verify_settings(
     """
     findings = []
     try:
-        loaded = policy.parse_policy(content, needs_budget=True)
-        findings += [
-            make_warning("settings", item, "Check its spelling.")
-            for item in loaded.unknown_settings
-        ]
-        findings += _check_schedules(loaded.policy)
-        settings = _apply_options(checkout, loaded.policy, options)
+        loaded = policy.parse_policy(content)
+        findings += _check_schedules(loaded)
+        settings = _apply_options(checkout, loaded, options)
         findings += check_ci_steps(checkout, settings)
         findings += _check_skip_hooks(checkout, settings)
         findings += _check_startup_files(checkout)
@@ -187,36 +182,15 @@ def _commit_settings(checkout: Checkout, head: str, content: bytes) -> str:
     return commits.commit_tree(checkout.repository, tree, head, "Set up waggle")
 
 
-def check_settings_apply(checkout: Checkout, content: bytes) -> Diagnoses:
-    """Warn if the last commit, or the target as it was last fetched, lacks these settings."""
-    repository = checkout.repository
-    git = commits.open_common_git(repository)
-    remote = target.choose_remote(git)
-    saved = load_settings(repository.store_dir) or WorkSettings()
-    branch = saved.onto or target.find_default_branch(repository, remote)
-    next_step = f"Commit it to {branch}."
-    if remote and git.find_commit(f"refs/remotes/{remote}/{branch}"):
-        next_step = f"Commit it to {branch} and push it, or pull if yours is out of date."
-        branch = f"{remote}/{branch}"
-    if not _has_settings(checkout, find_head_commit(checkout) or "HEAD", content):
-        if _is_ignored(checkout):
-            next_step += f" git ignores it, so first run `git add -f {POLICY_FILE}`."
-        message = f"your {POLICY_FILE} is not committed, so races and workers do not use it yet"
-        yield make_warning("settings", message, next_step)
-    elif not _has_settings(checkout, branch, content):
-        message = (
-            f"your {POLICY_FILE} is not pushed to {branch}, so workers do not use it. They read "
-            "the file from that branch"
-        )
-        yield make_warning("settings", message, next_step)
-
-
-def _is_ignored(checkout: Checkout) -> bool:
-    repository = checkout.repository
-    if repository.work_tree is None:
-        return False
-    git = Git(repository.git_dir, repository.work_tree)
-    return bool(git.run("check-ignore", "--", POLICY_FILE, ok_statuses=(0, 1)))
+def check_settings_apply(checkout: Checkout) -> Diagnoses:
+    """Warn if the target, as it was last fetched, lacks the user's edits to the settings."""
+    onto = target.read_primary_target(checkout.repository)
+    try:
+        if onto:
+            consequence = "workers and `waggle land` will refuse to run"
+            require_published_settings(checkout.repository, onto, consequence)
+    except InvalidError as error:
+        yield make_warning("settings", error.message, error.next_step)
 
 
 def _check_tests(
@@ -257,7 +231,7 @@ def _check_tests(
 def _has_users_setup(checkout: Checkout, commit: str) -> bool:
     """Return whether the draft in `commit` leaves everything that runs during the setup alone."""
     own = read_checkout_policy(checkout)
-    draft = policy.read_policy(checkout.repository, commit).policy
+    draft = policy.read_policy(checkout.repository, commit)
     return (draft.setup, draft.env, draft.services) == (own.setup, own.env, own.services)
 
 

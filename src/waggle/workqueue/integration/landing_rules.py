@@ -52,7 +52,7 @@ class LandingRules:
     @cached_property
     def _policy(self) -> WorkPolicy | None:
         try:
-            return read_policy(self._repository, self._onto).policy
+            return read_policy(self._repository, self._onto)
         except InvalidError:  # the file is not a valid policy
             return None
 

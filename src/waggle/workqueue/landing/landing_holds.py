@@ -14,7 +14,9 @@ from waggle.core.state.start_gate import find_start_block
 from waggle.core.votes.candidates import get_task_id
 from waggle.workqueue.integration.landing_rules import LandingRules
 from waggle.workqueue.integration.loader import load_queue_state
+from waggle.workqueue.integration.target import Target
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.settings.unpublished_edits import require_published_settings
 
 UNBLOCK_STEP = (
     "To undo the rejected change, revert it yourself with `git revert`. To keep it instead, "
@@ -75,8 +77,12 @@ def _has_trusted_peers(space: LocalSpace) -> bool:
     return any(invitation.revoked_ms is None for invitation in list_invitations(view.db))
 
 
-def require_no_hold(space: LocalSpace, *, is_unattended: bool) -> None:
-    """Raise if entries are held back, or if work is paused and the landing `is_unattended`."""
+def require_no_hold(space: LocalSpace, target: Target, *, is_unattended: bool) -> None:
+    """Raise if `target` lacks edits to the settings, or if entries are held back.
+
+    Also raise if work is paused and the landing `is_unattended`.
+    """
+    require_published_settings(space.repository, target, "nothing landed")
     block = find_start_block(space)
     if block is None:
         return

@@ -25,6 +25,7 @@ from waggle.workqueue.integration.task_targets import find_task_target, map_task
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan
 from waggle.workqueue.records.branch import TreeCheck
+from waggle.workqueue.settings.unpublished_edits import require_published_settings
 
 
 def plan_race_landing(
@@ -83,6 +84,12 @@ def plan_race_landing(
     if plan.tip != before:
         _require_first_landing(space, task.id, candidate_id, name)
     return target, plan, work_settings
+
+
+def require_committed_settings(repository: Repository) -> None:
+    """Raise `invalid` before agents are paid for a race whose winner could not land."""
+    if Git(repository.git_dir).read_symbolic_ref("HEAD"):
+        require_published_settings(repository, _find_current_branch(repository), "no agent started")
 
 
 def _find_current_branch(repository: Repository) -> Target:

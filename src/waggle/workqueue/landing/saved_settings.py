@@ -52,7 +52,7 @@ def take_snapshot_with_required_tests(
     snapshot = take_snapshot(
         space, merge_cache, onto, settings.branch_tests, environ, is_complete=is_complete
     )
-    work_policy = policy.read_policy(repository, snapshot.target.commit).policy
+    work_policy = policy.read_policy(repository, snapshot.target.commit)
     current = add_requirements(settings, work_policy, make_portable)
     if current == settings:
         return snapshot

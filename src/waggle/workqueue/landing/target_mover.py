@@ -19,7 +19,7 @@ from waggle.core.votes.candidate_entries import split_candidates
 from waggle.isolation.worktree import lfs
 from waggle.workqueue.integration.push_errors import PushRefusedError
 from waggle.workqueue.integration.remote_branches import try_fetch_branch
-from waggle.workqueue.integration.target import Target, move_target
+from waggle.workqueue.integration.target import Target, move_target, reread_target
 from waggle.workqueue.landing.host_notices import HostNotice, clean_host_text, record_host_notice
 from waggle.workqueue.landing.landing_holds import require_no_hold, require_still_wanted
 from waggle.workqueue.landing.landing_refusals import (
@@ -63,7 +63,9 @@ class TargetMover(Struct, frozen=True, kw_only=True):
                 lfs.push_content_of_commits(
                     space.repository, target.remote, target.commit, commit, environ
                 )
-            require_no_hold(space, is_unattended=self.is_unattended)
+            require_no_hold(
+                space, reread_target(space.repository, target), is_unattended=self.is_unattended
+            )
             require_still_wanted(space, self.candidates)
             self._record_intent(space, commit, environ)
             try:

@@ -20,6 +20,7 @@ from waggle.core.state.task_entries import TaskAdd
 from waggle.core.votes.answer_schemas import compact_schema
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.routines.timing import Timing, parse_timing
+from waggle.workqueue.settings.known_keys import ScheduleTable
 from waggle.workqueue.settings.policy import POLICY_FILE, read_policy, read_schedule_tables
 from waggle.workqueue.taskfile.list_plan import ImportStep
 from waggle.workqueue.taskfile.proposal import PROPOSED_TASKS_MAX
@@ -31,16 +32,6 @@ DELAY_S_MIN = 60
 """The least `max_delay`. Devices take some seconds to notice a period."""
 DELAY_S_MAX = 366 * 24 * 3600
 _NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
-
-
-class _ScheduleTable(Struct, frozen=True, forbid_unknown_fields=True):
-    """A misspelt `timezone` must not leave a routine running at another time."""
-
-    cron: str
-    tasks: str
-    timezone: str = "UTC"
-    overlap: str = "skip"
-    max_delay: str | None = None
 
 
 class Schedule(Struct, frozen=True, kw_only=True):
@@ -133,7 +124,7 @@ def _parse_schedule(name: str, table: object) -> Schedule:
     if not isinstance(table, dict):
         raise ValueError("it must be a table with `cron` and `tasks`")  # noqa: TRY004 - a setting
     try:
-        settings = msgspec.convert(table, prepare_type(_ScheduleTable))
+        settings = msgspec.convert(table, prepare_type(ScheduleTable))
     except msgspec.ValidationError as error:
         raise ValueError(describe_validation_error(error)) from error
     timing = parse_timing(settings.cron, settings.timezone)

@@ -81,7 +81,7 @@ def _read_branch_tests(repository: Repository, target: Target) -> tuple[str, ...
         make_command_portable, roots=(repository.work_tree or "",), home=get_home_dir(os.environ)
     )
     with suppress(InvalidError):  # the queue holds every change for an invalid policy
-        required = read_policy(repository, target.commit).policy
+        required = read_policy(repository, target.commit)
         settings = add_requirements(settings, required, make_portable)
     return settings.branch_tests
 

@@ -3,6 +3,7 @@
 policy             the project's settings in .waggle.toml
 policy_changes     describes how two versions of them differ
 policy_file        its name, and whether it may have schedules
+known_keys         the keys that it may have
 toml_lines         the line of that file which an error names
 forge_settings     its [forge] table
 env_table          its [env] table
@@ -16,6 +17,8 @@ command_entries    test commands with their paths, and the steps of CI that they
 checkout           where a command was started, and paths relative to that
 budgets            the smallest budgets that any place sets
 policy_sources     .waggle.toml in the last commit and in the working tree
+local_edits        the user's own edits to it, which the target lacks
+unpublished_edits  stops workers and landings until they are published
 precedence         the test environment, from options, saved settings and .waggle.toml
 sandbox_access     the sandbox in which a command runs programs
 saved_sandbox      whether an earlier choice to do without it still holds

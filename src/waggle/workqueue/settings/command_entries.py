@@ -17,14 +17,17 @@ _UNSUPPORTED_GLOB = re.compile(r"^!|^/$|(?:^|/)\.\.?(?:/|$)|\{.*,")
 """Such a glob would match nothing, so that no candidate would run the command."""
 
 
-class _SlowTestTable(Struct, frozen=True, forbid_unknown_fields=True):
+class _SlowTestTable(Struct, frozen=True):
     run: Line
     replaces: Annotated[tuple[Line, ...], Meta(max_length=REPLACED_STEPS_MAX)] = ()
     reads_source: bool = True
 
 
-class _TestTable(_SlowTestTable, frozen=True, forbid_unknown_fields=True):
+class _TestTable(_SlowTestTable, frozen=True):
     paths: Annotated[tuple[Line, ...], Meta(min_length=1, max_length=GLOBS_MAX)] = ()
+
+
+ENTRY_TYPES: dict[str, type[Struct]] = {"tests": _TestTable, "slow_tests": _SlowTestTable}
 
 
 class _TestEntries(Struct, frozen=True):

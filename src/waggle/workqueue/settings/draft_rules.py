@@ -29,8 +29,8 @@ def admit_draft(current: bytes, draft: bytes) -> bytes:
 
     Raise `invalid` if the draft must not be run.
     """
-    before = parse_policy(current).policy
-    after = parse_policy(draft).policy
+    before = parse_policy(current)
+    after = parse_policy(draft)
     reserved = _read_reserved_settings(current)
     forbidden = []
     for name, value in _read_reserved_settings(draft).items():
@@ -94,7 +94,7 @@ def pin_replaced_steps(content: bytes, checks: Iterable[ProjectCheck]) -> bytes:
 
 def set_skip_hooks(current: bytes, draft: bytes, proposed: Sequence[str]) -> bytes:
     """Return `draft` with the `skip_hooks` of the user's file `current`, or else the `proposed`."""
-    chosen = parse_policy(current).policy.skip_hooks
+    chosen = parse_policy(current).skip_hooks
 
     def set_hooks(settings: SettingsTable) -> None:
         if chosen is not None:

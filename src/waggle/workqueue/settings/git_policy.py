@@ -21,7 +21,7 @@ def find_required_signoff_trailer(
     """Return the user's `Signed-off-by` trailer, or "" if none is required on top of `commit`."""
     if not (
         _read_git_config_bool(repository, "format.signoff", environ)
-        or policy.read_policy(repository, commit).policy.signoff
+        or policy.read_policy(repository, commit).signoff
     ):
         return ""
     try:

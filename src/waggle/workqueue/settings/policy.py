@@ -10,7 +10,6 @@ from __future__ import annotations
 import math
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
-from difflib import get_close_matches
 from functools import partial
 from typing import Annotated, Any, Literal
 
@@ -49,6 +48,7 @@ from waggle.workqueue.settings.forge_settings import (
     find_invalid_setting,
     list_missing_settings,
 )
+from waggle.workqueue.settings.known_keys import UnknownSettingError, describe_unknown_key
 from waggle.workqueue.settings.toml_lines import find_first_matching_line, try_parse_toml
 
 POLICY_FILE = policy_file.POLICY_FILE
@@ -167,45 +167,29 @@ class WorkPolicy(Struct, frozen=True, kw_only=True):
         return [path for path in paths if path in files]
 
 
-class LoadedPolicy(Struct, frozen=True, kw_only=True):
-    """A policy with the warnings that loading it produced."""
-
-    policy: WorkPolicy
-    unknown_settings: tuple[str, ...] = ()
-    """A clause about each setting that this version lacks. A draft's prompt quotes these."""
-
-    @property
-    def warnings(self) -> tuple[str, ...]:
-        """What a person is told about `unknown_settings`."""
-        return tuple(
-            f"{clause}. waggle ignores it, so check its spelling, or upgrade waggle."
-            for clause in self.unknown_settings
-        )
-
-
 # --- reading -------------------------------------------------------------------------------------
 
 
-def read_policy(repository: Repository, commit: str, *, needs_budget: bool = False) -> LoadedPolicy:
+def read_policy(repository: Repository, commit: str) -> WorkPolicy:
     """Return the policy in a commit of the target branch, or an empty one if it has no file.
 
-    Unknown settings produce warnings. Raise `invalid`, with the line number, for any other mistake.
-    A misspelt budget is such a mistake only for a caller that `needs_budget`.
+    Raise `invalid`, with the line number, for any mistake, including an unknown key.
     """
     data = _read_regular_file(repository, commit, POLICY_FILE)
     if data is None:
         raise _make_policy_error(commit, 0, "it is not a regular file")
-    return parse_policy(data, commit, needs_budget=needs_budget)
+    return parse_policy(data, commit)
 
 
-def parse_policy(data: bytes, commit: str = "", *, needs_budget: bool = False) -> LoadedPolicy:
+def parse_policy(data: bytes, commit: str = "") -> WorkPolicy:
     """Return the policy in the content of a policy file, as `read_policy` does."""
     text, document = _parse_policy_file(data, commit)
     _require_valid_network(text, document, commit)
     for name in WorkPolicy.__struct_encode_fields__:
-        if _is_in_table(name, document):  # as an unknown setting, it would have no effect
+        if _is_in_table(name, document):
             line = find_first_matching_line(text, partial(_is_in_table, name))
             raise _make_policy_error(commit, line, f"{name} must come before any [table]")
+    _require_known_keys(text, document, commit)
     _require_valid_services(text, document, commit)
     _require_valid_variables(text, document, commit)
     problem = _find_policy_error(document)
@@ -218,15 +202,20 @@ def parse_policy(data: bytes, commit: str = "", *, needs_budget: bool = False) -
     if "forge" in document and (missing := list_missing_settings(document["forge"])):
         line = find_first_matching_line(text, lambda prefix: "forge" in prefix)
         raise _make_policy_error(commit, line, f"[forge] must set {', '.join(missing)}")
-    if needs_budget:
-        _require_no_misspelt_budget(text, document, commit)
-    unknown = [
-        f"{POLICY_FILE}, line "
-        f"{find_first_matching_line(text, partial(_has_unknown_setting, path))}: "
-        f"{sanitize_line(path, 80)} is not a setting in this version"
-        for path in _list_unknown_settings(document)
-    ]
-    return LoadedPolicy(policy=_convert_policy(document), unknown_settings=tuple(unknown))
+    return _convert_policy(document)
+
+
+def _require_known_keys(text: str, document: Mapping[str, Any], commit: str) -> None:
+    """Raise `invalid` for a key that is not a setting, because a misspelt guard holds nothing."""
+
+    def describe(prefix: Mapping[str, Any]) -> str:
+        return describe_unknown_key(prefix, WorkPolicy, Budget)
+
+    if problem := describe(document):
+        line = find_first_matching_line(text, lambda prefix: describe(prefix) == problem)
+        error = _make_policy_error(commit, line, problem)
+        upgrade = "If the key is from a newer version, upgrade waggle instead."
+        raise UnknownSettingError("invalid", error.message, f"{error.next_step} {upgrade}")
 
 
 def _convert_policy(document: Mapping[str, Any]) -> WorkPolicy:
@@ -248,7 +237,7 @@ def parse_service_policy(data: bytes, commit: str = "") -> WorkPolicy | None:
     """Return the policy in `data` if it declares services. Otherwise it need not be valid."""
     if b"services" not in data.replace(b"\0", b""):  # UTF-16 has a NUL next to each letter
         return None
-    policy = parse_policy(data, commit).policy
+    policy = parse_policy(data, commit)
     return policy if policy.services else None
 
 
@@ -281,6 +270,17 @@ def parse_network(data: bytes, commit: str = "") -> Network:
     return _convert_policy({"network": document.get("network", [])}).network
 
 
+def parse_budget(data: bytes) -> Budget:
+    """Return the budgets of a policy file, whose other settings need not be valid."""
+    if b"budget" not in data.replace(b"\0", b""):  # UTF-16 has a NUL next to each letter
+        return Budget()
+    _, document = _parse_policy_file(data, "")
+    budget = {"budget": document.get("budget", {})}
+    if problem := _find_policy_error(budget):
+        raise _make_policy_error("", 0, problem)
+    return _convert_policy(budget).budget
+
+
 def get_allowed_hosts(network: Network) -> tuple[str, ...] | None:
     """Return the hosts that the setting `network` adds, or None if it lifts the allow-list."""
     return None if isinstance(network, str) else network
@@ -291,7 +291,7 @@ def read_schedule_tables(repository: Repository, commit: str) -> dict[str, Any]:
     data = _read_regular_file(repository, commit, POLICY_FILE) or b""
     if not policy_file.may_have_schedules(data):
         return {}
-    return parse_policy(data, commit).policy.schedules
+    return parse_policy(data, commit).schedules
 
 
 def _read_regular_file(repository: Repository, commit: str, path: str) -> bytes | None:
@@ -320,7 +320,7 @@ def _require_valid_network(text: str, document: Mapping[str, Any], commit: str) 
         return find_first_matching_line(text, _has_network_setting)
 
     if "network" not in document:
-        if _has_network_setting(document):  # as an unknown setting, it would have no effect
+        if _has_network_setting(document):
             raise _make_policy_error(commit, find_line(), "network must come before any [table]")
         return
     try:
@@ -343,10 +343,7 @@ def _require_valid_network(text: str, document: Mapping[str, Any], commit: str) 
 
 
 def _require_valid_services(text: str, document: Mapping[str, Any], commit: str) -> None:
-    """Raise `invalid` for a mistake in `[services]` or `[try]`.
-
-    An unknown key is a mistake too: a misspelt one could leave the developer's server in use.
-    """
+    """Raise `invalid` for a mistake in `[services]` or `[try]`."""
     names = document["services"] if isinstance(document.get("services"), dict) else {}
     tables: list[tuple[tuple[str, ...], type[Struct]]] = [(("try",), TrySettings)]
     tables += [(("services", name), Service) for name in names]
@@ -478,35 +475,6 @@ def _is_known_client(agent: str) -> bool:
         return shlex.join(command.argv) in acp.COMMANDS
     # An option could run a program or send a key elsewhere, which no committed file may decide.
     return (command.preset or command.endpoint is not None) and len(command.argv) == 1
-
-
-def _list_unknown_settings(document: Mapping[str, Any]) -> list[str]:
-    unknown = document.keys() - {*WorkPolicy.__struct_encode_fields__}
-    for table, struct in (("budget", Budget), ("forge", ForgeSettings)):
-        names = document.get(table, {}).keys() - {*struct.__struct_fields__}
-        unknown |= {f"{table}.{name}" for name in names}
-    return sorted(unknown)
-
-
-def _require_no_misspelt_budget(text: str, document: Mapping[str, Any], commit: str) -> None:
-    """Raise `invalid` if an unknown setting looks like a limit that is not set."""
-    limits = [name for name in Budget.__struct_fields__ if name not in document.get("budget", {})]
-    for path in _list_unknown_settings(document):
-        table, _, name = path.rpartition(".")
-        unset = {"budget": limits, "": [] if "budget" in document else ["budget"]}.get(table, [])
-        meant = get_close_matches(name.lower(), unset, n=1, cutoff=0.75)
-        # A budget without any limit cannot do what was meant, however its setting is spelt.
-        if set(unset) == set(Budget.__struct_fields__):
-            meant = meant or unset
-        if meant:
-            line = find_first_matching_line(text, partial(_has_unknown_setting, path))
-            suggestion = " or ".join(meant)
-            problem = f"{sanitize_line(path, 80)} would limit nothing; did you mean {suggestion}?"
-            raise _make_policy_error(commit, line, problem)
-
-
-def _has_unknown_setting(name: str, document: Mapping[str, Any]) -> bool:
-    return name in _list_unknown_settings(document)
 
 
 # --- options -------------------------------------------------------------------------------------

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from contextlib import suppress
 from typing import NamedTuple
 
 from waggle.base.errors import WaggleError
@@ -43,7 +44,7 @@ def is_forge_configured(checkout: Checkout, policy_commit: str | None) -> bool:
 def read_committed_policy(checkout: Checkout) -> policy.WorkPolicy:
     """Return the settings in the last commit, or the defaults if there are no valid ones."""
     try:
-        return policy.read_policy(checkout.repository, "HEAD").policy
+        return policy.read_policy(checkout.repository, "HEAD")
     except WaggleError:  # There is no commit yet, or a run will report the invalid settings.
         return policy.WorkPolicy()
 
@@ -51,7 +52,7 @@ def read_committed_policy(checkout: Checkout) -> policy.WorkPolicy:
 def read_checkout_policy(checkout: Checkout) -> policy.WorkPolicy:
     """Return the settings in the working tree, or the committed ones if those are invalid."""
     try:
-        return policy.parse_policy(read_checkout_file(checkout)).policy
+        return policy.parse_policy(read_checkout_file(checkout))
     except WaggleError, OSError:  # a run will report it
         return read_committed_policy(checkout)
 
@@ -64,33 +65,25 @@ class PolicyCopy(NamedTuple):
     commit: str = ""
 
 
-def list_policy_copies(checkout: Checkout, target_commit: str | None = None) -> list[PolicyCopy]:
-    """Return the copies whose limits hold: the target's, the last commit's and the working tree's.
-
-    A local copy without any change of the user's own is left out. It is only behind the target,
-    and would keep a limit in force that the project has since raised.
-    """
+def list_checkout_copies(checkout: Checkout) -> list[PolicyCopy]:
+    """Return the file in the user's last commit and in the working tree."""
     git, copies = Git(checkout.cwd_repository.git_dir), []
     if head := find_head_commit(checkout):
         data = lookups.read_committed_file(git, head, policy.POLICY_FILE)
         copies.append(PolicyCopy("in your last commit", data, head))
-    copies.append(PolicyCopy("in your working tree", read_checkout_file(checkout)))
-    if not target_commit:
-        return copies
-    data = lookups.read_committed_file(git, target_commit, policy.POLICY_FILE)
-    own = [copy for copy in copies if copy.data and copy.data != data]
-    if own and head:
-        status, base = git.run_with_status("merge-base", head, target_commit, ok_statuses=(0, 1))
-        if not status:
-            shared = lookups.read_committed_file(git, os.fsdecode(base).strip(), policy.POLICY_FILE)
-            own = [copy for copy in own if copy.data != shared]
-    return [PolicyCopy("on the target branch", data, target_commit), *own]
+    return [*copies, PolicyCopy("in your working tree", read_checkout_file(checkout))]
 
 
-def read_local_stamp(repository: Repository) -> list[int]:
-    """Return a value that changes when the user edits `.waggle.toml` or makes a commit."""
+def read_local_stamp(repository: Repository, branch: str) -> list[int]:
+    """Return a value that changes when the user edits, stages or commits, or moves `branch`."""
     paths = (
         os.path.join(repository.work_tree or os.devnull, policy.POLICY_FILE),
+        os.path.join(repository.git_dir, "index"),
         os.path.join(repository.git_dir, "logs", "HEAD"),
+        os.path.join(repository.common_dir, "logs", "refs", "heads", branch),
     )
-    return [os.stat(path).st_mtime_ns for path in paths if os.path.exists(path)]
+    stamp = []
+    for path in paths:
+        with suppress(OSError):  # git and editors replace these files while the worker runs
+            stamp.append(os.stat(path).st_mtime_ns)
+    return stamp

@@ -7,7 +7,6 @@ from a candidate, or from the working tree, where `waggle apply` puts changes be
 from __future__ import annotations
 
 import os
-from contextlib import suppress
 from typing import cast
 
 import msgspec
@@ -33,7 +32,8 @@ from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.budgets import read_budget
 from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.detection import announce_test_command, detect_test_commands
-from waggle.workqueue.settings.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
+from waggle.workqueue.settings.known_keys import UnknownSettingError
+from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_test_settings_change
 from waggle.workqueue.settings.policy_sources import (
     find_head_commit,
@@ -62,7 +62,7 @@ def resolve_test_config(
     The file is that of `policy_commit`, or else of the user's last commit. If neither names tests,
     those nearest to the directory `detect_in` are detected, if it is given. Raise `invalid`.
     """
-    project = _read_project_policy(checkout, policy_commit).policy
+    project = _read_project_policy(checkout, policy_commit)
     setup = options.setup or project.setup
     commands = tuple(map(checkout.make_command_portable, options.tests or project.tests))
     if detect_in is not None and not options.tests:
@@ -111,29 +111,29 @@ def build_idle_test_config(space: LocalSpace, options: WorkSettings, commit: str
     )
 
 
-def _read_project_policy(
-    checkout: Checkout, commit: str | None, *, needs_budget: bool = False
-) -> LoadedPolicy:
+def _read_project_policy(checkout: Checkout, commit: str | None) -> WorkPolicy:
     commit = commit or find_head_commit(checkout)
     if not commit:
-        return LoadedPolicy(policy=WorkPolicy())
-    return policy.read_policy(checkout.repository, commit, needs_budget=needs_budget)
+        return WorkPolicy()
+    return policy.read_policy(checkout.repository, commit)
 
 
 def warn_about_unused_settings(checkout: Checkout) -> None:
-    """Name the settings in `.waggle.toml` that are unknown or uncommitted."""
-    committed = _read_project_policy(checkout, None, needs_budget=True)
-    for warning in committed.warnings:
-        checkout.warn(warning)
-    with suppress(WaggleError):  # A mistake is reported once it is committed.
-        local = policy.parse_policy(read_checkout_file(checkout)).policy
-        if not committed.policy.services:  # a first table applies immediately
-            local = replace(local, services={})
-        if changed := describe_test_settings_change(committed.policy, local):
-            checkout.warn(
-                f"Your change to {changed} is not committed, so waggle still uses the committed "
-                "settings. To apply the change, commit it."
-            )
+    """Name the uncommitted settings that a race does not use. Raise `invalid` for unknown ones."""
+    committed = _read_project_policy(checkout, None)
+    try:
+        local = policy.parse_policy(read_checkout_file(checkout))
+    except UnknownSettingError:
+        raise
+    except WaggleError:  # Any other mistake is reported once it is committed.
+        return
+    if not committed.services:  # a first table applies immediately
+        local = replace(local, services={})
+    if changed := describe_test_settings_change(committed, local):
+        checkout.warn(
+            f"Your change to {changed} is not committed, so waggle still uses the committed "
+            "settings. To apply the change, commit it."
+        )
 
 
 def collect_test_options[Options: TestOptions](
@@ -162,7 +162,7 @@ def load_or_create_work_settings(
     if settings := load_settings(store_dir, branch.selector):
         return settings
     options = load_settings(store_dir) or WorkSettings(added_setup="")
-    required = policy.read_policy(repository, branch.commit).policy
+    required = policy.read_policy(repository, branch.commit)
     options = replace(options, onto=branch.selector, tests=() if required.tests else options.tests)
     resolved = resolve_test_config(checkout, space, options, branch.commit, detect_in="").settings
     return saved_settings.save_resolved_settings(repository, options, resolved)
@@ -174,7 +174,7 @@ def load_queue_settings(
     """Return the settings of the queue of `task` as its target requires now, and that commit."""
     settings = load_or_create_work_settings(checkout, space, find_task_target(space, task))
     commit = target.fetch_target_branch(checkout.repository, settings.onto, checkout.environ).commit
-    required = policy.read_policy(checkout.repository, commit).policy
+    required = policy.read_policy(checkout.repository, commit)
     settings = add_requirements(settings, required, checkout.make_command_portable)
     return settings, commit
 

@@ -32,7 +32,7 @@ def propose_services(checkout: Checkout) -> tuple[ProposedServices | None, set[s
     finder = ServiceFinder(Project(checkout.repository.work_tree, checkout.environ))
     toml = format_tables(dict(_list_tables(finder, current)))
     try:
-        proposed = policy.parse_policy(toml.encode()).policy
+        proposed = policy.parse_policy(toml.encode())
     except WaggleError as error:
         note = (
             "waggle proposes no [services] tables, because the ones that it derived from "

@@ -23,7 +23,7 @@ class LocalPolicyFile:
         self._work_tree = work_tree
         self._path = os.path.join(self._work_tree or "", POLICY_FILE)
         self.content = self._read()
-        self.policy = parse_policy(self.content).policy
+        self.policy = parse_policy(self.content)
 
     def _read(self) -> bytes:
         if self._work_tree and not os.path.lexists(self._path):

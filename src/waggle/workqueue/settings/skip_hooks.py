@@ -18,7 +18,7 @@ def apply_skip_hooks(
 ) -> CommitHooks:
     """Return `hooks` without the files that `target` skips for a change from `base` to `commit`."""
     try:
-        listed = read_policy(repository, target).policy.skip_hooks or ()
+        listed = read_policy(repository, target).skip_hooks or ()
     except WaggleError:  # invalid settings permit nothing, and are reported elsewhere
         return hooks
     git = open_common_git(repository)

@@ -168,13 +168,13 @@ class BranchTester:
             return False
         if snapshot.tip != self._last_refusal[0]:
             return True
-        return self._is_refusal_a_hold and not self._explain_hold()
+        return self._is_refusal_a_hold and not self._explain_hold(snapshot)
 
-    def _explain_hold(self) -> str:
+    def _explain_hold(self, snapshot: Snapshot) -> str:
         """Return why this worker may land nothing now, or "" if it may."""
         try:
             require_fetched_log(self._context.get_failed_fetch())
-            require_no_hold(self.space, is_unattended=True)
+            require_no_hold(self.space, snapshot.target, is_unattended=True)
         except WaggleError as error:
             return f"{error.message}. {error.next_step}"
         return ""
@@ -357,7 +357,7 @@ class BranchTester:
         if not snapshot.is_cleared_to_land:
             self.active_job = asyncio.create_task(self._test_tree(snapshot, len(snapshot.tips) - 1))
             return True
-        if hold := self._explain_hold():
+        if hold := self._explain_hold(snapshot):
             self._report_cannot_land(snapshot, hold, is_hold=True)
             return False
         return self._land_after_sync(snapshot, environ)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from waggle.agents import command_lines
 from waggle.agents.agent_prices import is_free
@@ -42,6 +42,8 @@ class Reviewers:
         """The attempts in the worker's last snapshot, in which an author may have met its limit."""
         self.budget = SpendingLimits()
         """Once its daily limit is used up, the free agents in the pool review, if it has any."""
+        self.is_held: Callable[[], bool] = lambda: False
+        """Whether reviews wait because of unpublished settings, which may forbid a reviewer."""
         self._space = space
         self._is_disabled = is_disabled
         self._started_ms = started_ms
@@ -86,7 +88,7 @@ class Reviewers:
     ) -> str | None:
         """Return the agent whose turn it is, unless the review has to wait."""
         turn = self.find_turn(authors, failures)
-        if turn is None or turn.due_ms > self._space.runtime.now_ms():
+        if turn is None or turn.due_ms > self._space.runtime.now_ms() or self.is_held():
             return None
         return turn.agent
 

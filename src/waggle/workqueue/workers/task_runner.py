@@ -502,7 +502,9 @@ class AttemptContext(Struct, frozen=True, kw_only=True):
         turn = find_turn_to_compare(delivery, queue_state, task_id, passing)
         if turn is None or turn.due_ms > self.space.runtime.now_ms():
             return False
-        if turn.agent and find_active_pause(self.space.refresh_view()):
+        if turn.agent and (
+            find_active_pause(self.space.refresh_view()) or delivery.reviewers.is_held()
+        ):
             return False
         # A race waits for its choice, but an accepted candidate could land during the review.
         could_land = any(queue_state.candidates[candidate].accepted for candidate in passing)

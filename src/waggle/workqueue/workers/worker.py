@@ -29,6 +29,7 @@ from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_order import are_tasks_entangled
 from waggle.workqueue.scheduling.start_point import is_any_task_blocked
 from waggle.workqueue.scheduling.task_states import StateRecorder
+from waggle.workqueue.settings.unpublished_edits import require_published_settings
 from waggle.workqueue.workers import progress_text
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
 from waggle.workqueue.workers.companion import CompanionRunner
@@ -355,8 +356,10 @@ class Worker:
         while self._is_policy_outdated(snapshot):
             self._policy_commit, self._policy_error = snapshot.target.commit, ""
             self._policy_retry_ms = None
-            self._reload_inputs = read_reload_inputs(self.attempts.space)
+            self._reload_inputs = read_reload_inputs(self.attempts.space, snapshot.target)
             try:
+                repository = self.context.repository
+                require_published_settings(repository, snapshot.target, "it has to wait")
                 config = await self.context.reload_config(self._policy_commit)
             except WaggleError as error:
                 self._policy_error = progress_text.describe_error(
@@ -379,7 +382,7 @@ class Worker:
         is_retry_due = retry_ms is not None and self.context.now_ms() >= retry_ms
         if is_retry_due or snapshot.target.commit != self._policy_commit:
             return True
-        return read_reload_inputs(self.attempts.space) != self._reload_inputs
+        return read_reload_inputs(self.attempts.space, snapshot.target) != self._reload_inputs
 
     async def _refresh_and_prepare(self) -> Snapshot:
         """Return a new snapshot, after making ready what its tasks need before they can start."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -26,15 +27,16 @@ from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES, RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.goals.needs import GoalNeeds, read_goal_needs
 from waggle.workqueue.integration.branch_tests import build_queue_tests
+from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
-from waggle.workqueue.settings.budgets import read_budget
-from waggle.workqueue.settings.checkout import Checkout
-from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.settings.budgets import read_worker_budget
+from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_policy_changes
-from waggle.workqueue.settings.policy_sources import list_policy_copies, read_local_stamp
+from waggle.workqueue.settings.policy_sources import read_local_stamp
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
+from waggle.workqueue.settings.unpublished_edits import has_unpublished_edits
 from waggle.workqueue.workers.delivery import DeliveryContext
 from waggle.workqueue.workers.reviewers import Reviewers
 from waggle.workqueue.workers.task_runner import AttemptContext, ClosableBrokers
@@ -77,8 +79,7 @@ class WorkerFactory:
         test_env: TestEnvironment,
         arguments: WorkerArguments,
         *,
-        resolve_policy: Callable[[LoadedPolicy, str], WorkPolicy],
-        checkout: Checkout,
+        resolve_policy: Callable[[WorkPolicy, str], WorkPolicy],
         resolve_tests: Callable[[TestOptions, str], TestConfig],
         announce_start: Callable[[WorkerConfig, WorkPolicy], None],
         open_brokers: Callable[[str], ClosableBrokers],
@@ -99,14 +100,12 @@ class WorkerFactory:
         self._repository = test_env.repository
         self._arguments = arguments
         self._resolve_policy = resolve_policy
-        self._checkout = checkout
-        self._local_copies: list[bytes] = []
         self._resolve_tests = resolve_tests
         self._announce_start = announce_start
         self._open_brokers = open_brokers
         self._listen = listen
         self._started_ms = now_ms()
-        self._loaded_policy: LoadedPolicy | None = None
+        self._loaded_policy: WorkPolicy | None = None
         self._effective_policy = WorkPolicy()
         self._own_readable = test_env.sandbox.policy.readable
         self._goal_needs = GoalNeeds()
@@ -126,14 +125,12 @@ class WorkerFactory:
 
         Raise the same errors as reading and resolving the policy.
         """
-        loaded_policy = policy.read_policy(self._repository, target_commit, needs_budget=True)
-        services = policy.load_services(self._repository, loaded_policy.policy, target_commit)
+        loaded_policy = policy.read_policy(self._repository, target_commit)
+        services = policy.load_services(self._repository, loaded_policy, target_commit)
         running = self.test_env.sandbox.policy.services
         has_same_files = (services and services.files) == (running and running.files)
         has_same_goals = read_goal_needs(self._space) == self._goal_needs
-        has_same_copies = self._read_local_copies(target_commit) == self._local_copies
-        is_same = has_same_files and has_same_goals and has_same_copies
-        if loaded_policy == self._loaded_policy and is_same:
+        if loaded_policy == self._loaded_policy and has_same_files and has_same_goals:
             return None
         effective_policy = self._resolve_policy(loaded_policy, target_commit)
         if self._loaded_policy is None:  # there is no earlier one to compare it with
@@ -152,12 +149,8 @@ class WorkerFactory:
                 self._listen(Event(event="warning", task="", message=warning))
         return config
 
-    def _read_local_copies(self, target_commit: str) -> list[bytes]:
-        """Return the user's own versions of the policy, which can narrow its budgets and agents."""
-        return [copy.data for copy in list_policy_copies(self._checkout, target_commit)[1:]]
-
     def build_config(
-        self, loaded_policy: LoadedPolicy, effective_policy: WorkPolicy, target_commit: str
+        self, loaded_policy: WorkPolicy, effective_policy: WorkPolicy, target_commit: str
     ) -> WorkerConfig:
         """Build the configuration that the worker uses from now on, and save its test settings."""
         arguments = self._arguments
@@ -191,7 +184,6 @@ class WorkerFactory:
             self._claim_primary_target()
         self.test_env = test_env
         self._goal_needs = goal_needs
-        self._local_copies = self._read_local_copies(target_commit)
         self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
         return worker_config
 
@@ -212,7 +204,7 @@ class WorkerFactory:
         target_commit: str,
     ) -> WorkerConfig:
         arguments = self._arguments
-        budget = read_budget(self._checkout, target_commit, option=arguments.budget)
+        budget = read_worker_budget(self._repository, target_commit, arguments.budget)
         test_env = replace(test_env, budget=budget)
         tests = build_queue_tests(
             self._space,
@@ -244,6 +236,7 @@ class WorkerFactory:
             has_end_time=options.until_ms is not None,
         )
         reviewers.budget = options.budget
+        reviewers.is_held = partial(has_unpublished_edits, self._repository, options.onto)
         delivery = DeliveryContext(
             space=self._space,
             by=self.by,
@@ -290,6 +283,6 @@ def _list_network_warnings(sandbox: Sandbox) -> list[str]:
     )
 
 
-def read_reload_inputs(space: LocalSpace) -> tuple[GoalNeeds, list[int]]:
+def read_reload_inputs(space: LocalSpace, target: Target) -> tuple[GoalNeeds, list[int]]:
     """Return what, besides a new target, makes a worker read its configuration again."""
-    return read_goal_needs(space), read_local_stamp(space.repository)
+    return read_goal_needs(space), read_local_stamp(space.repository, target.name)

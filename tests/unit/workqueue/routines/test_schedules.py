@@ -78,7 +78,7 @@ def test_a_protection_below_a_schedule_is_an_error_and_not_ignored(setting):
 
 def test_a_schedule_may_have_the_name_of_a_setting():
     loaded = parse_policy(b'[schedules.review]\ncron = "x"\n[schedules.network]\ncron = "x"\n')
-    assert (list(loaded.policy.schedules), loaded.warnings) == (["review", "network"], ())
+    assert list(loaded.schedules) == ["review", "network"]
 
 
 def test_a_schedule_without_the_newer_settings_keeps_its_released_digests():

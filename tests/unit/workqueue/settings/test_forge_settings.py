@@ -22,7 +22,7 @@ def format_policy(**values: str) -> bytes:
 
 
 def test_settings_have_defaults_and_survive_options() -> None:
-    policy = tighten_policy(parse_policy(format_policy()).policy, tests=["true"])
+    policy = tighten_policy(parse_policy(format_policy()), tests=["true"])
     assert policy.forge is not None
     assert (policy.forge.label, policy.forge.max_pull_requests) == ("waggle", 5)
     assert 'forge.kind = "gitea", was unset' in describe_policy_changes(WorkPolicy(), policy)
@@ -60,8 +60,3 @@ def test_error_names_the_line_and_the_setting(name: str, value: str) -> None:
 def test_missing_settings_are_reported_at_the_table() -> None:
     with pytest.raises(WaggleError, match=r"line 2: \[forge\] must set url, repository"):
         parse_policy(b'signoff = true\n[forge]\nkind = "github"\n')
-
-
-def test_unknown_setting_is_a_warning() -> None:
-    (warning,) = parse_policy(format_policy(lable='"x"')).warnings
-    assert "line 3: forge.lable" in warning

@@ -63,5 +63,5 @@ def test_an_invalid_value_is_refused_with_a_valid_name(value: str) -> None:
 
 @pytest.mark.parametrize("path", [".husky/pre-commit", "lefthook.yml", ".pre-commit-config.yaml"])
 def test_a_change_to_a_skipped_hook_needs_approval(path: str) -> None:
-    assert parse_policy(b'skip_hooks = ["pre-commit"]').policy.explain_required_review([path])
-    assert not parse_policy(b"").policy.explain_required_review([path])
+    assert parse_policy(b'skip_hooks = ["pre-commit"]').explain_required_review([path])
+    assert not parse_policy(b"").explain_required_review([path])

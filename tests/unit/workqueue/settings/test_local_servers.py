@@ -65,7 +65,7 @@ def test_warning_shows_a_table_without_connecting(server: socket.socket, tmp_pat
     port = server.getsockname()[1]
     first, _, *table = warn(tmp_path, port)
     assert f".env names port {port}" in first
-    assert parse_policy("\n".join(table).encode()).policy.services == {
+    assert parse_policy("\n".join(table).encode()).services == {
         "postgres": Service(
             kind="postgres",
             port=port,

@@ -12,8 +12,8 @@ from waggle.workqueue.settings.policy import (
     POLICY_BYTES_MAX,
     POLICY_FILE,
     Budget,
-    LoadedPolicy,
     WorkPolicy,
+    parse_budget,
     parse_network,
     parse_policy,
     read_policy,
@@ -41,7 +41,7 @@ POLICY = WorkPolicy(
 )
 
 
-def load_committed_policy(world: World, text: str | bytes | None) -> LoadedPolicy:
+def load_committed_policy(world: World, text: str | bytes | None) -> WorkPolicy:
     """Read the policy from a commit with this file, while the working tree has another."""
     repository = world.create_repository()
     path = Path(repository.work_tree or "", POLICY_FILE)
@@ -82,44 +82,58 @@ def test_an_invalid_allow_list_names_the_line(world: World, text: str, problem: 
 def test_the_allow_list_is_on_unless_it_is_lifted(
     text: str, options: list[str], expected: object
 ) -> None:
-    loaded = parse_policy(text.encode()).policy
+    loaded = parse_policy(text.encode())
     assert loaded.network == parse_network(text.encode())
     assert tighten_policy(loaded, network=options).network == expected
 
 
 def test_policy_is_read_only_from_the_commit(world: World) -> None:
-    assert load_committed_policy(world, FULL_POLICY) == LoadedPolicy(policy=POLICY)
+    assert load_committed_policy(world, FULL_POLICY) == POLICY
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_policy_is_read_in_common_editor_encodings(world: World, encoding: str) -> None:
     saved = FULL_POLICY.replace("\n", "\r\n").encode(encoding)
-    assert load_committed_policy(world, saved) == LoadedPolicy(policy=POLICY)
+    assert load_committed_policy(world, saved) == POLICY
 
 
 def test_known_acp_agents_may_be_listed(world: World) -> None:
-    assert load_committed_policy(world, 'agents = ["acp:qwen --acp"]\n').policy.agents == (
+    assert load_committed_policy(world, 'agents = ["acp:qwen --acp"]\n').agents == (
         "acp:qwen --acp",
     )
 
 
 def test_missing_file_gives_an_empty_policy(world: World) -> None:
-    assert load_committed_policy(world, None) == LoadedPolicy(policy=WorkPolicy())
+    assert load_committed_policy(world, None) == WorkPolicy()
     with pytest.raises(WaggleError):  # otherwise a missing commit would drop every requirement
         read_policy(world.create_repository("two"), "ab" * 20)
 
 
-def test_an_unknown_setting_beside_a_task_limit_is_only_a_warning(world: World) -> None:
-    found = load_committed_policy(world, "[budget]\ntask = 1\nweek = 50\n")
-    assert (found.policy.budget.task, len(found.warnings)) == (1, 1)
+@pytest.mark.parametrize(
+    ("text", "line", "meant"),
+    [
+        ('\nreveiw = ["a"]\n', 2, "review"),
+        ('Tests = ["a"]\n', 1, "tests"),
+        ('"tests.paths" = {}\n', 1, "tests"),
+        ("[budgets]\nnight = 1\n", 1, "budget"),
+        ("[budget]\ntask = 1\nnigth = 1\n", 3, "night"),
+        ("[budget]\ntask = 1\nweek = 1\n", 3, "task"),
+        ('[forge]\nlable = "x"\n', 2, "label"),
+        ('[try]\nrun = "x"\nprot = 1\n', 3, "port"),
+        ('[services.db]\nknid = "redis"\n', 2, "kind"),
+        ('[schedules.brief]\ncron = "x"\ntimzone = "UTC"\n', 3, "timezone"),
+        ('tests = [{ run = "a", path = ["b"] }]\n', 1, "paths"),
+        ('[[slow_tests]]\nrun = "a"\nreplace = ["b"]\n', 3, "replaces"),
+    ],
+)
+def test_an_unknown_key_is_an_error_that_names_the_nearest(text, line, meant) -> None:
+    with pytest.raises(WaggleError, match=f"line {line}: .*`{meant}`") as caught:
+        parse_policy(text.encode())
+    assert caught.value.code == "invalid"
 
 
-def test_unknown_settings_produce_warnings(world: World) -> None:
-    found = load_committed_policy(world, f"{FULL_POLICY}week = 50\n[colour]\nred = 1\n")
-    assert found.policy == POLICY
-    assert [item.partition(":")[0] for item in found.warnings] == [
-        f"{POLICY_FILE}, line 12", f"{POLICY_FILE}, line 13",
-    ]  # fmt: skip
+def test_a_budget_still_limits_beside_a_mistake() -> None:
+    assert parse_budget(b"reveiw = []\n[budget]\nnight = 1\nweek = 2\n") == Budget(night=1)
 
 
 @pytest.mark.parametrize(

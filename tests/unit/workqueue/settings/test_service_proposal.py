@@ -45,7 +45,7 @@ def propose(root: Path, files: dict[str, str]) -> tuple[WorkPolicy, str]:
     assert proposal is not None
     assert HIDDEN not in repr(proposal)
     pasted = f"{files.get('.waggle.toml', '')}\n{proposal.toml}"
-    return parse_policy(pasted.encode()).policy, "\n".join(proposal.notes)
+    return parse_policy(pasted.encode()), "\n".join(proposal.notes)
 
 
 def test_images_become_presets_or_are_named(tmp_path: Path) -> None:

@@ -12,14 +12,14 @@ def test_variables_are_literal_and_env_is_also_a_key_of_other_tables() -> None:
     policy = parse_policy(
         b'[env]\nA = 5\nB = true\nC = "$HOME"\n[try]\nrun = "x"\nport = 8000\nenv = { D = 1 }\n'
         b'[services.db]\nkind = "redis"\nenv = { E = "1" }\n[skipped]\ntests = "needs a GPU"\n'
-    ).policy
+    )
     assert policy.env == {"A": "5", "B": "true", "C": "$HOME"}
     assert policy.skipped == {"tests": "needs a GPU"}
 
 
 def test_a_large_project_can_skip_all_its_steps() -> None:
     rows = "".join(f'"ci.yml/{n}" = "{"a reason " * 20}"\n' for n in range(1000))
-    assert len(parse_policy(f"[skipped]\n{rows}".encode()).policy.skipped) == 1000
+    assert len(parse_policy(f"[skipped]\n{rows}".encode()).skipped) == 1000
 
 
 @pytest.mark.parametrize(

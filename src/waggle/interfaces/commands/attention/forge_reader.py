@@ -81,7 +81,7 @@ def _has_forge(space: LocalSpace, onto: str) -> bool:
     repository = space.repository
     try:
         target = read_fetched_target(repository, onto) if onto else read_primary_target(repository)
-        return bool(target and read_policy(repository, target.commit).policy.forge)
+        return bool(target and read_policy(repository, target.commit).forge)
     except WaggleError:
         return True  # a mistake in the settings has not removed the forge
 

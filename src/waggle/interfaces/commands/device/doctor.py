@@ -218,7 +218,7 @@ def _check_settings(
     content = read_checkout_file(context.checkout)
     trial = settings.BaselineTrial(lambda: context.space, context.run_async) if runs_tests else None
     yield from settings.verify_settings(context.checkout, content, options, trial)
-    yield from settings.check_settings_apply(context.checkout, content)
+    yield from settings.check_settings_apply(context.checkout)
 
 
 def _check_routines(context: Context) -> Diagnoses:

@@ -117,7 +117,7 @@ class SettingsDrafter:
         draft = DraftedSettings(
             settings=draft_rules.list_settings(content),
             removed=draft_rules.list_removals(current, content),
-            known_failures=parse_policy(content).policy.known_failures,
+            known_failures=parse_policy(content).known_failures,
             failing_tests=best.trial.unlisted_failures,
             diagnoses=list(best.findings),
         )

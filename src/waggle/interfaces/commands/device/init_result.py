@@ -162,10 +162,13 @@ def _format_next_steps(result: Initialised) -> Iterator[str]:
     elif result.draft:
         yield (
             "next: Review .waggle.toml, because an agent can make its draft pass by leaving out "
-            "checks. Then commit it."
+            "checks. Then commit it, and push it if your branch has a remote."
         )
     elif result.written:
-        yield "next: Review .waggle.toml, verify it with `waggle doctor`, and commit it."
+        yield (
+            "next: Review .waggle.toml, verify it with `waggle doctor`, and commit it. If your "
+            "branch has a remote, push it too."
+        )
     elif result.remotes:
         yield "next: waggle sync"
     elif any(not os.path.isabs(file.path) for file in result.files):

@@ -74,6 +74,7 @@ from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings.git_policy import requires_signature
 from waggle.workqueue.settings.precedence import load_or_create_work_settings
+from waggle.workqueue.settings.unpublished_edits import require_published_settings
 
 _ID = re.compile("[0-9a-f]{8,64}")
 REVERT_MARK = "revert"
@@ -340,6 +341,7 @@ def _take_tested_snapshot(
 ) -> Snapshot:
     def refresh() -> Snapshot:
         snapshot = refresh_queue_snapshot(context, onto).for_landing()
+        require_published_settings(context.repository, snapshot.target, "nothing landed")
         branch = snapshot.branch
         context.require_shown(describe_landing(branch.candidates, branch.reverted))
         return snapshot
@@ -434,6 +436,7 @@ def _push_branch(
         refuse_text(load_candidate(context, candidate), "nothing was pushed")
         task = get_task_id(context.space.refresh_view(), candidate)
         snapshot = refresh_queue_snapshot(context, onto or find_task_target(context.space, task))
+        require_published_settings(repository, snapshot.target, "nothing was pushed")
         queued = snapshot.queue.tasks[task]
         if queued.is_for_other_target:
             raise WaggleError(

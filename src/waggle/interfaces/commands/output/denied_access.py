@@ -23,7 +23,7 @@ def summarize_denied_access(
     from waggle.workqueue.settings import policy
 
     try:
-        project = policy.read_policy(space.repository, target_commit).policy
+        project = policy.read_policy(space.repository, target_commit)
     except WaggleError:  # an item reports the invalid settings
         project = policy.WorkPolicy()
     network = policy.get_allowed_hosts(project.network)

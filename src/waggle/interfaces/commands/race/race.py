@@ -68,6 +68,7 @@ from waggle.testrunner.suites.baselines import has_baseline
 from waggle.testrunner.suites.untested import describe_untested_parts
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing.landing import HookRejectedError
+from waggle.workqueue.landing.race_landing import require_committed_settings
 from waggle.workqueue.settings.detection import announce_unrun_checks
 from waggle.workqueue.settings.precedence import collect_test_options, warn_about_unused_settings
 from waggle.workqueue.settings.suite_config import TestOptions
@@ -256,6 +257,8 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | Ta
     known_task = resumed_task or (context.resolve_task(request.task) if request.task else None)
     if known_task and not request.resume:
         request = _prepare_next_race(context, known_task.id, request)
+    if request.land:
+        require_committed_settings(context.repository)
     config = resolve_race_config(context, request)
     environment = build_race_environment(context, config, request, known_task)
     warn_about_unused_settings(context.checkout)

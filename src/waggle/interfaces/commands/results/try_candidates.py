@@ -117,8 +117,8 @@ def _load_commit(context: Context, name: str) -> BallotCandidate:
 def find_try_settings(context: Context, policy_commit: str | None = None) -> TrySettings | None:
     """Return [try] of `policy_commit` or the user's last commit, or else of the working tree."""
     commit = policy_commit or find_head_commit(context.checkout)
-    committed = policy.read_policy(context.repository, commit).policy.try_ if commit else None
-    return committed or policy.parse_policy(read_checkout_file(context.checkout)).policy.try_
+    committed = policy.read_policy(context.repository, commit).try_ if commit else None
+    return committed or policy.parse_policy(read_checkout_file(context.checkout)).try_
 
 
 def _set_up_task(context: Context, task_id: str, directory: str) -> _TaskSetup:

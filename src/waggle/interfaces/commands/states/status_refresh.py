@@ -31,7 +31,7 @@ def rebuild_queue_snapshot(
     primary = work_settings.load_settings(repository.store_dir) or work_settings.WorkSettings()
     onto = target.fetch_target_branch(repository, name or primary.onto, context.environ)
     settings = work_settings.load_settings(repository.store_dir, onto.name) or primary
-    required = policy.read_policy(repository, onto.commit).policy
+    required = policy.read_policy(repository, onto.commit)
     settings = add_requirements(settings, required, context.make_command_portable)
     return snapshot.take_snapshot(
         context.space,

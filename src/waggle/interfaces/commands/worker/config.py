@@ -38,10 +38,9 @@ from waggle.isolation.sandbox.base import require_on_path
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.settings import allow_list, policy
-from waggle.workqueue.settings.allowed_agents import filter_allowed_agents, require_allowed_agents
-from waggle.workqueue.settings.budgets import read_budget
+from waggle.workqueue.settings.budgets import read_worker_budget
 from waggle.workqueue.settings.detection import announce_unrun_checks
-from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.settings.precedence import collect_test_options, resolve_test_config
 from waggle.workqueue.settings.saved_sandbox import lacks_sandbox
 from waggle.workqueue.workers.worker_factory import WorkerArguments, WorkerFactory
@@ -194,7 +193,7 @@ def _may_offer_effects(context: Context, request: WorkRequest) -> bool:
 
 
 def resolve_policy(
-    context: Context, request: WorkRequest, loaded_policy: LoadedPolicy | None, commit: str
+    context: Context, request: WorkRequest, loaded_policy: WorkPolicy | None, commit: str
 ) -> WorkPolicy:
     """Combine the target's policy, which is None if it is invalid, with the command-line options.
 
@@ -209,11 +208,11 @@ def resolve_policy(
             "Pass only one of them.",
         )
     may_get_agents = loaded_policy is None  # the corrected policy may name some
-    loaded_policy = loaded_policy or LoadedPolicy(policy=WorkPolicy())
-    for warning in loaded_policy.warnings:
-        context.emit("warning", warning)
+    loaded_policy = loaded_policy or WorkPolicy()
+    if request.reviewer:
+        policy.require_allowed_agent(loaded_policy, request.reviewer)
     effective_policy = policy.tighten_policy(
-        loaded_policy.policy,
+        loaded_policy,
         tests=tuple(map(context.make_cwd_command_portable, request.test)),
         setup=request.setup and context.make_cwd_command_portable(request.setup),
         agents=request.agent,
@@ -229,11 +228,6 @@ def resolve_policy(
             "`waggle race --list-agents`. To only be told what waits for you, use --notify CMD.",
         )
     available = effective_policy.agents
-    checkout = context.checkout
-    if not may_get_agents:  # the user's own copy of the file may allow fewer than the target's
-        named = tuple(filter(None, (*request.agent, request.reviewer)))
-        require_allowed_agents(checkout, named, commit)
-        available = filter_allowed_agents(checkout, available, commit)
     if not request.agent:
         installed = tuple(agent for agent in available if _is_installed(context, agent))
         if installed or offers_effects:
@@ -244,7 +238,7 @@ def resolve_policy(
             require_on_path(command.argv[0], context.environ)
     paid_agents = (*available, *filter(None, [request.reviewer]))
     require_countable(
-        paid_agents, read_budget(checkout, commit, option=request.budget), context.environ
+        paid_agents, read_worker_budget(context.repository, commit, request.budget), context.environ
     )
     for warning in list_endpoint_warnings(paid_agents, context.environ):
         context.emit("warning", warning)
@@ -339,7 +333,6 @@ def create_worker_factory(
         test_env,
         arguments,
         resolve_policy=partial(resolve_policy, context, request),
-        checkout=context.checkout,
         resolve_tests=partial(resolve_test_config, context.checkout, context.space, detect_in=""),
         announce_start=partial(_announce_start, context, request),
         open_brokers=partial(BrokerLauncher, context),

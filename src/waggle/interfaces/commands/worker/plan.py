@@ -47,6 +47,7 @@ from waggle.workqueue.goals.briefing import describe_test
 from waggle.workqueue.settings import allow_list
 from waggle.workqueue.settings.allowed_agents import require_allowed_agents
 from waggle.workqueue.settings.budgets import read_budget
+from waggle.workqueue.settings.known_keys import UnknownSettingError
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy, read_policy
 from waggle.workqueue.settings.sandbox_access import SandboxOptions, build_test_environment
 from waggle.workqueue.settings.suite_config import TestOptions
@@ -332,7 +333,9 @@ def _request_proposal(
 def _read_planning_policy(context: Context, base: str) -> WorkPolicy:
     """Return the settings in `base`. Planning needs no valid ones, unless they have a budget."""
     try:
-        return read_policy(context.repository, base, needs_budget=True).policy
+        return read_policy(context.repository, base)
+    except UnknownSettingError:  # it may be a misspelt budget
+        raise
     except WaggleError:
         git = Git(context.repository.git_dir)
         if b"budget" in read_committed_file(git, base, POLICY_FILE):

@@ -68,7 +68,7 @@ def _prepare_and_execute(context: Context, task: Task, run: Run, previous_candid
     space = context.space
     settings, onto = load_queue_settings(context.checkout, context.space, task.id)
     # The worker's target can have stricter settings than the branch that is checked out.
-    target_policy = policy.read_policy(context.repository, onto).policy
+    target_policy = policy.read_policy(context.repository, onto)
     policy.require_allowed_agent(target_policy, expand_home(run.command))
     config = resolve_test_config(
         context.checkout,
@@ -125,7 +125,7 @@ def _build_delivery(
         by=context.agent,
         tests=tests,
         reviewers=Reviewers(context.space),
-        policy=policy.read_policy(context.repository, tests.onto).policy,
+        policy=policy.read_policy(context.repository, tests.onto),
         defers_reviews=was_reviewed or previous.is_review_owed,
         listen=context.on_event,
         session=context.environ.get("WAGGLE_SESSION"),

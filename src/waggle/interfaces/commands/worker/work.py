@@ -21,7 +21,6 @@ from waggle.base.utils.text import (
     format_count,
     format_dollars,
     format_local_time,
-    join_sentences,
     sanitize_line,
 )
 from waggle.core.events import Event
@@ -31,7 +30,6 @@ from waggle.core.state.effect_shapes import EffectTask
 from waggle.core.state.tasks import find_task
 from waggle.core.winners.answer_news import list_answers_since, read_decisions
 from waggle.core.winners.answer_shapes import TaskAnswers
-from waggle.forge.config import load_forge_config
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.effects.service import build_effect_context
 from waggle.interfaces.commands.forge.poller import ForgePoller
@@ -91,7 +89,7 @@ from waggle.workqueue.monitoring.notifier import Notifier
 from waggle.workqueue.routines.routine_status import RoutineStatus, list_routine_statuses
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings import policy
-from waggle.workqueue.settings.policy import LoadedPolicy
+from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.settings.precedence import (
     build_environment,
     build_idle_test_config,
@@ -99,6 +97,7 @@ from waggle.workqueue.settings.precedence import (
 )
 from waggle.workqueue.settings.sandbox_access import StartsPrograms
 from waggle.workqueue.settings.suite_config import TestConfig
+from waggle.workqueue.settings.unpublished_edits import require_published_settings
 from waggle.workqueue.workers.reservations import build_reservation_callbacks
 from waggle.workqueue.workers.shutdown import Shutdown
 from waggle.workqueue.workers.worker import Worker
@@ -379,31 +378,30 @@ def _warn_about_target(context: Context, onto: target.Target, *, is_requested: b
 
 def _read_first_policy(
     context: Context, onto: target.Target, *, may_wait: bool
-) -> LoadedPolicy | None:
-    """Return the policy of `onto`, or None if it is invalid and the worker `may_wait` for another.
+) -> WorkPolicy | None:
+    """Return the policy of `onto`, or None if it is unusable and the worker `may_wait`.
 
-    The worker then reports the mistake as it does one that arrives later.
+    It is unusable if it is invalid, or lacks the user's edits. The worker then reports that as it
+    does a problem that arises later.
     """
     try:
-        loaded_policy = policy.read_policy(context.repository, onto.commit, needs_budget=True)
-        policy.load_services(context.repository, loaded_policy.policy, onto.commit)
+        require_published_settings(context.repository, onto, "the worker did not start")
+        loaded_policy = policy.read_policy(context.repository, onto.commit)
+        policy.load_services(context.repository, loaded_policy, onto.commit)
     except InvalidError:
         if may_wait:  # a service is not restarted after an error in its settings
             return None
         raise
-    config = load_forge_config(context.repository, context.environ, onto)
-    if unused := config.describe_unused_settings():
-        context.emit("warning", join_sentences(unused, config.advise_on_unused_settings()))
     return loaded_policy
 
 
 def _resolve_first_tests(
-    context: Context, settings: WorkSettings, loaded_policy: LoadedPolicy | None, commit: str
+    context: Context, settings: WorkSettings, loaded_policy: WorkPolicy | None, commit: str
 ) -> TestConfig:
     """Return the test environment that the worker starts with, and announce the project's tests."""
     if loaded_policy is None:
         return build_idle_test_config(context.space, settings, commit)
-    for command in loaded_policy.policy.tests:
+    for command in loaded_policy.tests:
         context.emit("tests", f"from {policy.POLICY_FILE}", command=command)
     return resolve_test_config(context.checkout, context.space, settings, commit)
 

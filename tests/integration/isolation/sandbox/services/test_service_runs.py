@@ -49,7 +49,7 @@ def build_env(
     workspace: Workspace, table: str, choice: str = "auto", ports: tuple[int, ...] = ()
 ) -> runner.TestEnvironment:
     repository = find_repository(str(workspace.repo_root), {})
-    project = policy.parse_policy(table.encode()).policy
+    project = policy.parse_policy(table.encode())
     services = policy.load_services(repository, project, "HEAD")
     sandbox = backend.select_sandbox(
         repository,

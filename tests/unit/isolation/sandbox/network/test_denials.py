@@ -10,7 +10,7 @@ DENIED = ("a.test", "b.test:8443", "[2001:db8::1]", "localhost:5432", "127.0.0.1
 
 def test_the_offered_lines_allow_the_denied_hosts_and_keep_the_others() -> None:
     lines = denials.build_settings_lines(DENIED, ["*.kept.test"], [6379])
-    settings = parse_policy("\n".join(lines).encode()).policy
+    settings = parse_policy("\n".join(lines).encode())
     assert settings.network == ("*.kept.test", *DENIED[:3])
     assert settings.ports == (6379, 5432, 80)
     assert not denials.drop_allowed(DENIED, settings.network, settings.ports)
