@@ -76,7 +76,7 @@ def test_misspelt_budget_stops_a_race_and_a_worker(team):
     team.git("pull", "-q", "--ff-only")
     raced = team.waggle("race", "Add a page", "--agent", "touch page.md")
     assert raced.status == 2, raced
-    assert "did you mean night" in team.expect_error("work", "--agent", "true")[1]["message"]
+    assert "`night`" in team.expect_error("work", "--agent", "true")[1]["message"]
 
 
 def test_worker_goes_on_without_effects_while_their_file_is_invalid(team):
@@ -113,3 +113,25 @@ def test_daemon_fetches_the_correction_of_a_routine(team, mistake):
     wait_for(daemon, "routine", "will next run on")
     daemon.process.terminate()
     assert daemon.finish().status == 0
+
+
+def test_unpublished_settings_stop_every_worker_and_landing(team):
+    team.add_task("page")
+    team.json("work", "--agent", team.agent)
+    worker = team.start(*STAY, "--agent", team.agent)
+    team.write({POLICY_FILE: 'review = ["db/**"]\n'})
+    task = team.add_task("other")
+    wait_for(worker, "warning", POLICY_FILE)
+    for command in (
+        ("work", "--agent", "true"),
+        ("land", "--as", "topic"),
+        ("race", "Add a page", "--agent", "true", "--land"),
+        ("land",),
+    ):
+        error = team.expect_error(*command)[1]
+        assert error["code"] == "invalid", error
+    assert not any(row.get("event") == "started" for row in worker.seen)
+
+    team.git("-c", f"alias.publish=!{error['next'].split('`')[1]}", "publish")
+    assert any(row.get("task") == task for row in worker.iter_events()), worker.seen
+    stop(worker)

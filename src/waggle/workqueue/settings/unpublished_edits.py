@@ -170,7 +170,7 @@ def _plan_ordinary_steps(git: Git, target: Target, latest: LocalCopy) -> list[li
 
 
 def _can_rebase_cleanly(git: Git, target: Target, base: str) -> bool:
-    """Return whether the user has changed only the settings since `base`, and the target has not."""
+    """Return whether only the user has changed the settings since `base`, and nothing else."""
     theirs = _list_changed_paths(git, base, target.commit)
     uncommitted = git.run("ls-files", "-z", "--modified", "--others", "--exclude-standard", ":/")
     is_dirty = bool(theirs.intersection(uncommitted.split(b"\0")))

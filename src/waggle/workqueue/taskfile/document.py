@@ -118,8 +118,6 @@ class ParsedDocument(Struct, frozen=True, kw_only=True):
     """The indexes of the lines that waggle may replace."""
     has_title: bool
     """Whether the managed region has its heading."""
-    prose_line_count: int
-    """The number of lines of prose outside the managed region."""
 
     def get_item_notes(self, item: Item) -> str:
         """Return the text below `item` that belongs to it, excluding nested tasks."""
@@ -146,7 +144,7 @@ def parse_document(
     entries: list[TaskEntry] = []
     managed_lines: set[int] = set()
     begun = ended = in_managed_region = titled = False
-    prose_lines, managed_start = 0, len(lines)
+    managed_start = len(lines)
     for block in blocks:
         is_marker = block.kind == "other" and block.text.startswith(MARK)
         if is_marker and not begun:
@@ -183,8 +181,6 @@ def parse_document(
                 if not (entry.is_unmarked or entry.item.depth)
                 for line in range(entry.item.start, entry.item.stop)
             )
-        elif block.kind == "text" and not block_entries:
-            prose_lines += block.stop - block.start
     return ParsedDocument(
         lines=lines,
         blocks=[
@@ -194,7 +190,6 @@ def parse_document(
         managed_start=managed_start,
         managed_lines=managed_lines,
         has_title=titled,
-        prose_line_count=prose_lines,
     )
 
 

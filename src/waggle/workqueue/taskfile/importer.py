@@ -18,6 +18,7 @@ from waggle.workqueue.taskfile import header
 from waggle.workqueue.taskfile.diff import diff_against_snapshot
 from waggle.workqueue.taskfile.document import parse_document
 from waggle.workqueue.taskfile.file_errors import TaskFileError
+from waggle.workqueue.taskfile.formats.checklist import PLACEHOLDER_REASON
 from waggle.workqueue.taskfile.formats.model import ParsedTaskList, build_format_error
 from waggle.workqueue.taskfile.history import (
     ImportedTask,
@@ -149,12 +150,15 @@ def _import_foreign_file(
     titles: set[str] = set()
     if space and not task_list.is_export and CONTINUATION_LINE.search(source.text):
         titles = list_whole_titles(space, records or chain(*history.sources.values()))
-    if titles or (records and task_list.format == "markdown" and task_list.skipped):
+    has_omissions = task_list.skipped or task_list.unread
+    if titles or (records and task_list.format == "markdown" and has_omissions):
         own_titles = {record.values.title for record in records}
         task_list = source.read_tasks(options.tag, own_titles, titles)
     _resolve_item_terms(task_list, destination.resolve_terms)
     if space and not (records or options.is_new_list):
         records = _find_tasks_from_elsewhere(space, task_list, history)
+    if not (task_list.tasks or task_list.is_export or records):
+        _refuse_skipped_parts(task_list)
     if task_list.is_export:
         records = [*records, *find_known_issues(task_list, records, history.sources.values())]
     plan = plan_import(
@@ -181,6 +185,14 @@ def _import_foreign_file(
         )
         _rewrite_file(writer.space, existing, outcome)
     return outcome
+
+
+def _refuse_skipped_parts(task_list: ParsedTaskList) -> None:
+    """Report what was skipped in a file without any task as not imported, unless it is empty."""
+    parts = [part for part in task_list.skipped if part.reason != PLACEHOLDER_REASON]
+    if parts and len(parts) == len(task_list.skipped):
+        task_list.unread += parts
+        task_list.skipped = []
 
 
 def _resolve_item_terms(task_list: ParsedTaskList, resolve_terms: TermResolver) -> None:

@@ -187,6 +187,7 @@ def plan_import(
         absent_fields=task_list.absent_fields,
     )
     outcome.refused = [describe_item(item, item.problem) for item in items if item.problem]
+    outcome.refused += task_list.unread
     _plan_missing_items(plan, task_list, records)
     outcome.notes += _list_status_notes(plan.steps)
     outcome.notes += _explain_lack_of_open_tasks(plan.steps)

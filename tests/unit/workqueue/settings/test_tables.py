@@ -31,7 +31,7 @@ def test_a_large_project_can_skip_all_its_steps() -> None:
         ('[skipped]\nsetup = "x"', "line 2: setup must come before"),
         ("[skipped]\nnetwork = []", "line 2: network must come before"),
         ('[env]\nA = 1\n[skipped]\nlint = " "', "line 4: skipped: give the reason"),
-        ('tests = [{ run = "x", path = ["a"] }]', "line 1: tests.*path"),
+        ('tests = [{ run = "x", path = ["a"] }]', "line 1: `tests.path`"),
         ('tests = [{ run = "x", paths = [] }]', "line 1: tests.*paths"),
         ('tests = [{ run = "x", paths = ["./a"] }]', "from the root"),
         ('tests = ["x", { run = "x", paths = ["a"] }]', "once"),

@@ -1,5 +1,6 @@
 """Edits to the settings that the target lacks are refused, and the named command publishes them."""
 
+import os
 import re
 import subprocess
 from pathlib import Path
@@ -11,6 +12,11 @@ from waggle.workqueue.integration.target import read_fetched_target
 from waggle.workqueue.settings.policy import read_policy
 from waggle.workqueue.settings.unpublished_edits import require_published_settings
 
+IDENTITY = {
+    f"GIT_{role}_{field}": "a@example.invalid"
+    for role in ("AUTHOR", "COMMITTER")
+    for field in ("NAME", "EMAIL")
+}
 START = """
 mkdir sub; echo 1 > sub/code; echo 'tests = ["true"]' > .waggle.toml
 git symbolic-ref HEAD refs/heads/main; git add -A; git commit -qm start; git branch release
@@ -30,6 +36,7 @@ def push_elsewhere(change):
 
 
 NEW_CODE = push_elsewhere("echo 2 > sub/code;")
+REVIEW_NOTHING = push_elsewhere("echo review = [] > .waggle.toml;")
 NEW_SETTING = push_elsewhere("echo 'signoff = true' >> .waggle.toml;")
 
 
@@ -40,7 +47,7 @@ def clone(world):
     class Clone:
         def run(self, script, directory=""):
             cwd = Path(repository.work_tree, directory)
-            subprocess.run(["sh", "-ec", script], cwd=cwd, env=world.environ, check=True)
+            subprocess.run(["sh", "-ec", script], cwd=cwd, env=os.environ | IDENTITY, check=True)
 
         def check(self, onto="main"):
             """Return the target's settings, unless they are refused."""
@@ -108,8 +115,7 @@ def test_a_deletion_is_an_edit(clone, script):
         """printf '# why\\r\\ntests = [ "true" ]\\r\\n' > .waggle.toml""",
         "git sparse-checkout set --no-cone /sub",
         # The edit was squashed into the target, which has changed that setting since.
-        f"{push_elsewhere(EDIT + 'echo 2 > sub/code;')} "
-        f"{push_elsewhere('echo review = [] > .waggle.toml;')} {EDIT} {COMMIT}",
+        f"{push_elsewhere(EDIT + 'echo 2 > sub/code;')} {REVIEW_NOTHING} {EDIT} {COMMIT}",
     ],
 )
 def test_a_clone_without_edits_of_its_own_is_not_refused(clone, script):

@@ -19,6 +19,7 @@ _FRONT_MATTER = re.compile(
 _REQUIRED_FIELDS = (r"id: *['\"]?[\w-]*\d", "title:", "status:")
 _PEOPLE_FIELDS = re.compile(r"^(?:assignee|reporter):.*(?:\n[ -].*)*", re.MULTILINE)
 """Fields that are not imported, and that often have an unquoted `@name`, which is not YAML."""
+_TASK_FILE_NAME = re.compile(r"(?:^|/)(?!doc|decision|draft)[a-z]+[-_ ]?\d[^/]*$", re.IGNORECASE)
 _SECTION_MARKER = re.compile(r"^<!-- [A-Z_:]+:(?:BEGIN|END) -->\n?", re.MULTILINE)
 
 
@@ -36,14 +37,11 @@ def read_backlog(texts_by_name: Mapping[str, str]) -> ParsedTaskList:
     for name, text in texts_by_name.items():
         match = _FRONT_MATTER.match(text)
         if match is None or not is_backlog_task(text):
-            result.skipped.append(
-                UnimportedPart(
-                    0,
-                    name,
-                    "A file is a Backlog.md task only if its front matter has an id, a title and "
-                    "a status.",
-                )
-            )
+            rule = "a Backlog.md task only if its front matter has an id, a title and a status"
+            if _TASK_FILE_NAME.search(name):
+                result.unread.append(UnimportedPart(0, name, f"a file is {rule}"))
+            else:
+                result.skipped.append(UnimportedPart(0, name, f"A file is {rule}."))
         elif (fields := _parse_front_matter(match[1])) is None:
             result.tasks.append(
                 SourceTask(title=name, problem="its front matter is not valid YAML")

@@ -16,6 +16,7 @@ from waggle.workqueue.taskfile.formats import (
     github,
     heading_plan,
     json_values,
+    lookalikes,
     markdown_list,
     numbered_plan,
     ralph,
@@ -96,19 +97,22 @@ def _read_markdown(
     document = parse_document(text, titles=all_titles)
     sections = heading_plan.list_sections(document.lines, document.blocks)
     result = _read_plan(name, document, sections)
-    prose_line_count = document.prose_line_count
     if result is None:
         result = _read_list(text, document, known_titles)
+        entry_blocks = {entry.block_start for entry in document.entries}
+        unread = [block for block in document.blocks if block.start not in entry_blocks]
     else:
         checklist.refuse_unread_dependencies(result.tasks, "write `depends on ID` in its text")
         unread = _list_blocks_outside_tasks(document, result, sections)
         result.skipped += checklist.list_unread_blocks(unread)
-        prose_line_count = sum(item.stop - item.start for item in unread if item.kind == "text")
-    if prose_line_count:
-        lines = format_count(prose_line_count, "line")
+    lookalikes.add_lookalikes(result, document, sections)
+    prose = [block for block in unread if block.kind == "text"]
+    numbers = [str(index + 1) for block in prose for index in range(block.start, block.stop)]
+    if numbers:
         result.notes.append(
-            f"Ignored {lines} of plain text outside the tasks. To make a line a task, write it "
-            "like the file's other tasks."
+            f"Ignored {format_count(len(numbers), 'line')} of plain text outside the tasks (line "
+            f"{format_truncated_list(numbers, 10)}). To make a line a task, write it like the "
+            "file's other tasks."
         )
     heading_plan.mark_sections(result.tasks, sections)
     return result
@@ -132,10 +136,11 @@ def _read_plan(
     if any(entry.has_exact_tags for entry in document.entries):
         return None
     items = checklist.list_items(document.blocks)
+    has_tables = any(block.kind == "table" for block in document.blocks)
     return (
         spec_kit.read_spec_kit(document.lines, sections, items)
         or numbered_plan.read_numbered_plan(document.lines, items, name)
-        or heading_plan.read_heading_plan(sections, items)
+        or heading_plan.read_heading_plan(sections, items, has_tables=has_tables)
     )
 
 
@@ -163,6 +168,9 @@ def _read_json(text: str, tag: str | None) -> ParsedTaskList:
     if result is None and isinstance(document, dict):
         result = task_master.read_task_master(document, tag)
     if result is not None:
+        if result.format == "task-master" and isinstance(document, dict):
+            document = task_master.omit_other_tags(document, result.scope)
+        result.unread += lookalikes.list_unread_records(document, result.tasks)
         return result
     values = [document] if isinstance(document, dict) else document
     return _read_issues([(0, record) for record in json_values.get_records(values, "its content")])

@@ -55,6 +55,14 @@ class PlanSection(Struct, frozen=True, kw_only=True):
         is_done = (is_ticked or is_marked) and stated not in {"cancelled", "deferred"}
         return "done" if is_done else stated, text
 
+    @property
+    def status_in_plan(self) -> tuple[Status, str]:
+        """Its `status`, or else the one that a heading above it gives, such as Done."""
+        status, text = self.status
+        if status == "open":
+            status = STATUS_BY_SECTION.get(get_section_kind(self.headings), status)
+        return status, text
+
 
 def list_sections(lines: Sequence[str], blocks: Sequence[Block]) -> list[PlanSection]:
     """Return the sections of a file in order, including nested ones."""
@@ -99,11 +107,13 @@ def mark_sections(items: Sequence[SourceTask], sections: Sequence[PlanSection]) 
 
 
 def read_heading_plan(
-    sections: Sequence[PlanSection], items: Sequence[ListItem]
+    sections: Sequence[PlanSection], items: Sequence[ListItem], *, has_tables: bool
 ) -> ParsedTaskList | None:
     """Return the plan's tasks, or None if its bullets are not the fields of their headings."""
     top_items = {entry.item.start: entry for entry in items if not entry.item.depth}
     records = _find_records(sections, top_items)
+    if not top_items:  # then paragraphs describe the tasks
+        records = [section for section in sections if _is_task_title(section)]
     # A phase with one task, or a recurring `Details`, has fields too, but fewer distinct titles.
     counts = Counter(level for level, _ in {(record.level, record.title) for record in records})
     level = max(counts, key=lambda rank: (counts[rank], rank), default=0)
@@ -112,7 +122,8 @@ def read_heading_plan(
     covered = {line for section in chosen for line in range(section.start, section.stop)}
     outside = [entry for entry in top_items.values() if entry.item.start not in covered]
     is_only_fields = all(parse_field_name(entry.text) for entry in top_items.values())
-    if len(outside) * 2 >= len(top_items) or (len(chosen) == 1 and not is_only_fields):
+    has_other_tasks = len(outside) * 2 >= len(top_items) if top_items else has_tables
+    if not chosen or has_other_tasks or (len(chosen) == 1 and not (top_items and is_only_fields)):
         return None  # The fields describe the plan itself, and the other bullets are its tasks.
     tasks = list(map(_read_task, chosen))
     is_numbered = all(task.id for task in tasks)
@@ -161,9 +172,7 @@ def _find_records(
 def _read_task(section: PlanSection) -> SourceTask:
     title = section.title.replace("**", "")
     match = _NUMBERED_TITLE.match(title)
-    status, status_text = section.status
-    if status == "open":
-        status = STATUS_BY_SECTION.get(get_section_kind(section.headings), status)
+    status, status_text = section.status_in_plan
     return SourceTask(
         line=section.start + 1,
         id=match["id"] if match else "",

@@ -89,6 +89,8 @@ class ParsedTaskList(Struct, kw_only=True):
     tasks: list[SourceTask]
     skipped: list[UnimportedPart] = field(default_factory=list)
     """The parts that are not tasks, such as notes."""
+    unread: list[UnimportedPart] = field(default_factory=list)
+    """The parts that look like tasks but were not read as such. They make an import partial."""
     notes: list[str] = field(default_factory=list)
     scope: str = ""
     """Tells apart independent lists that use the same ids, such as Task Master's tags."""

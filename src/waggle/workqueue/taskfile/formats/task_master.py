@@ -21,11 +21,7 @@ DEFAULT_TAG = "master"
 
 def read_task_master(document: Record, tag: str | None) -> ParsedTaskList | None:
     """Return the tasks of `tag`, or of the default tag; None if this is another format."""
-    tags = {
-        name: value["tasks"]
-        for name, value in {DEFAULT_TAG: document, **document}.items()
-        if isinstance(value, dict) and isinstance(value.get("tasks"), list)
-    }
+    tags = _find_tags(document)
     if not tags:
         return None
     used = [name for name, tasks in tags.items() if tasks]
@@ -55,6 +51,22 @@ def read_task_master(document: Record, tag: str | None) -> ParsedTaskList | None
         if name != tag
     ]
     return result
+
+
+def _find_tags(document: Record) -> dict[str, list[object]]:
+    return {
+        name: value["tasks"]
+        for name, value in {DEFAULT_TAG: document, **document}.items()
+        if isinstance(value, dict) and isinstance(value.get("tasks"), list)
+    }
+
+
+def omit_other_tags(document: Record, tag: str) -> Record:
+    """Return `document` without the tags besides `tag`, which are reported as skipped."""
+    others = _find_tags(document).keys() - {tag}
+    if DEFAULT_TAG in others:  # its tasks may be at the top level
+        others.add("tasks")
+    return {name: value for name, value in document.items() if name not in others}
 
 
 def _read_task(record: Record) -> SourceTask:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import islice
 
 from msgspec import Struct
@@ -15,6 +16,7 @@ from waggle.workqueue.taskfile.formats.model import (
     ParsedTaskList,
     SourceTask,
     Status,
+    UnimportedPart,
     build_format_error,
     join_sections,
 )
@@ -87,7 +89,25 @@ def find_header(text: str, separators: str = csv_records.SEPARATORS) -> Header |
 def read_tracker_csv(text: str, header: Header) -> ParsedTaskList:
     """Return the issues in the rows below `header`."""
     check_limit(text.count(header.separator) + text.count("\n"), CSV_CELLS_MAX, "cells")
-    return read_rows(header, list(islice(_iter_rows(text, header), TASKS_MAX + 1)))
+    result = read_rows(header, list(islice(_iter_rows(text, header), TASKS_MAX + 1)))
+    result.unread += _list_rows_above(text, header)
+    return result
+
+
+def _list_rows_above(text: str, header: Header) -> list[UnimportedPart]:
+    """Describe the issues above `header`, where only a title or a summary is expected."""
+    reason = f"it looks like an issue, but is above the header on line {header.line}. Move it below"
+    status_columns, parts = header.find_columns("status"), []
+    with suppress(csv_records.CsvQuoteError):  # a title need not be valid CSV
+        for record in csv_records.iter_records(text, header.separator, 0):
+            if record.last_line >= header.line:
+                break
+            cells = dict(enumerate(record.cells))
+            statuses = filter(str.strip, (cells.get(index, "") for index in status_columns))
+            has_title = any(cells.get(index, "").strip() for index in header.find_columns("title"))
+            if has_title and any(parse_status(status) != "unknown" for status in statuses):
+                parts.append(UnimportedPart(record.line, " ".join(record.cells), reason))
+    return parts
 
 
 def read_rows(header: Header, rows: Sequence[tuple[int, list[str]]]) -> ParsedTaskList:

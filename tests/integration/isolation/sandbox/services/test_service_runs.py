@@ -254,8 +254,8 @@ def test_the_developers_server_is_out_of_reach_and_services_get_no_key(
         ]
     workspace.json("task", "add", "Fix add")
     refused = workspace.waggle("work", "--agent", workspace.write_fixer(), "--json")
-    message = refused.result["error"]["message"]
-    assert "[services] in your .waggle.toml are missing from that file on the branch" in message
+    assert refused.result["error"]["code"] == "invalid"
+    assert "`services." in refused.result["error"]["message"]
 
 
 @pytest.mark.skipif(not landlock.get_abi_version(), reason="needs Landlock")
