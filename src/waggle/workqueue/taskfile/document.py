@@ -118,6 +118,8 @@ class ParsedDocument(Struct, frozen=True, kw_only=True):
     """The indexes of the lines that waggle may replace."""
     has_title: bool
     """Whether the managed region has its heading."""
+    prose_lines: Sequence[int]
+    """The numbers of the lines of prose outside the managed region."""
 
     def get_item_notes(self, item: Item) -> str:
         """Return the text below `item` that belongs to it, excluding nested tasks."""
@@ -144,6 +146,7 @@ def parse_document(
     entries: list[TaskEntry] = []
     managed_lines: set[int] = set()
     begun = ended = in_managed_region = titled = False
+    prose_lines: list[int] = []
     managed_start = len(lines)
     for block in blocks:
         is_marker = block.kind == "other" and block.text.startswith(MARK)
@@ -181,6 +184,8 @@ def parse_document(
                 if not (entry.is_unmarked or entry.item.depth)
                 for line in range(entry.item.start, entry.item.stop)
             )
+        elif block.kind == "text" and not block_entries:
+            prose_lines += range(block.start + 1, block.stop + 1)
     return ParsedDocument(
         lines=lines,
         blocks=[
@@ -190,6 +195,7 @@ def parse_document(
         managed_start=managed_start,
         managed_lines=managed_lines,
         has_title=titled,
+        prose_lines=prose_lines,
     )
 
 

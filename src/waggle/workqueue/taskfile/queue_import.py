@@ -74,9 +74,9 @@ def resolve_new_terms(changes: QueueEdits, resolve_terms: TermResolver) -> Queue
 
 def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
     notes = []
-    if prose := existing.layout.prose_line_count:
+    if prose := existing.layout.prose_lines:
         notes.append(
-            f"Ignored {format_count(prose, 'line')} of text without bullets. To make a line a "
+            f"Ignored {format_count(len(prose), 'line')} of text without bullets. To make a line a "
             "task, start it with `- [ ]`."
         )
     questions = [new for new in changes.adds if new.line.wants_answer]

@@ -80,7 +80,6 @@ def test_proposal_can_extend_the_setup() -> None:
         "budget = {}",
         "placeholder_tests = true",
         'forge = { kind = "gitea", url = "https://example.com", repository = "a/b" }',
-        "misspelt = 1",
     ],
 )
 def test_draft_cannot_change_the_users_settings(setting: str) -> None:

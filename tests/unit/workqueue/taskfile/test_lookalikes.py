@@ -40,8 +40,7 @@ def test_an_odd_heading_is_imported_or_named(label, body, odd):
     headings.insert(2, f"{odd} Add coupons")
     text = "".join(heading + body for heading in headings)
     tasks = read_task_list("plan.md", text).tasks
-    if any("Add part" in task.title for task in tasks):  # otherwise the criteria are its tasks
-        assert "Add coupons" in " ".join([*list_unread(text), *(task.title for task in tasks)])
+    assert "Add coupons" in " ".join([*list_unread(text), *(task.title for task in tasks)])
 
 
 @pytest.mark.parametrize(

@@ -99,19 +99,18 @@ def _read_markdown(
     result = _read_plan(name, document, sections)
     if result is None:
         result = _read_list(text, document, known_titles)
-        entry_blocks = {entry.block_start for entry in document.entries}
-        unread = [block for block in document.blocks if block.start not in entry_blocks]
+        numbers = document.prose_lines
     else:
         checklist.refuse_unread_dependencies(result.tasks, "write `depends on ID` in its text")
         unread = _list_blocks_outside_tasks(document, result, sections)
         result.skipped += checklist.list_unread_blocks(unread)
+        prose = [block for block in unread if block.kind == "text"]
+        numbers = [index + 1 for block in prose for index in range(block.start, block.stop)]
     lookalikes.add_lookalikes(result, document, sections)
-    prose = [block for block in unread if block.kind == "text"]
-    numbers = [str(index + 1) for block in prose for index in range(block.start, block.stop)]
     if numbers:
         result.notes.append(
             f"Ignored {format_count(len(numbers), 'line')} of plain text outside the tasks (line "
-            f"{format_truncated_list(numbers, 10)}). To make a line a task, write it like the "
+            f"{format_truncated_list(map(str, numbers), 10)}). To make a line a task, write it like the "
             "file's other tasks."
         )
     heading_plan.mark_sections(result.tasks, sections)

@@ -17,6 +17,7 @@ from waggle.workqueue.taskfile.formats.vocabulary import (
     FIELD_NAMES,
     STATUS_BY_SECTION,
     TEST_WORD,
+    normalize_word,
     parse_field_name,
     parse_stated_status,
 )
@@ -141,7 +142,13 @@ def read_heading_plan(
 
 def _is_task_title(section: PlanSection) -> bool:
     match = _NUMBERED_TITLE.match(section.title)
-    return bool(match and match["noun"] and match["noun"].lower() != "step ")
+    if match is None:
+        return False
+    if match["noun"]:
+        return match["noun"].lower() != "step "
+    # A numbered phase has checkboxes too, but those do not start with its acceptance criteria.
+    introduction = re.split(r"\[[ xX]\]|\n#(?!#* *Accept)", section.details, maxsplit=1)[0]
+    return "acceptancecriteria" in map(normalize_word, introduction.split("\n"))
 
 
 def _find_records(
