@@ -12,7 +12,7 @@ from typing import Any, Literal
 from msgspec import structs
 
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import format_count, shorten_id
+from waggle.base.utils.text import format_count, format_truncated_list, shorten_id
 from waggle.core.log.format.entry import Body
 from waggle.core.log.format.line import validate_name
 from waggle.core.log.space import Draft
@@ -76,8 +76,8 @@ def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
     notes = []
     if prose := existing.layout.prose_lines:
         notes.append(
-            f"Ignored {format_count(len(prose), 'line')} of text without bullets. To make a line a "
-            "task, start it with `- [ ]`."
+            f"Ignored {format_count(len(prose), 'line')} of text without bullets (line "
+            f"{format_truncated_list(map(str, prose), 10)}). To make a line a task, start it with `- [ ]`."
         )
     questions = [new for new in changes.adds if new.line.wants_answer]
     notes += filter(
