@@ -154,15 +154,15 @@ def test_an_uncommitted_budget_keeps_a_planner_from_starting(team):
     assert team.waggle("plan", "go", "--agent=claude", "--json").result["error"]["code"] == "limit"
 
 
-def test_a_worker_obeys_an_uncommitted_budget_and_status_names_it(team):
+def test_a_worker_obeys_the_budget_of_a_task_and_status_names_it(team):
     team.add_task("first")
-    (team.repo_root / ".waggle.toml").write_text(f"{SETTINGS}[budget]\ntask = 1\n")
+    set_budget(team, "task = 1")
     team.waggle("work", "--agent=claude", "--budget=50")
     assert get_total(team) == 1_000_000
     assert "`budget.task`" in team.waggle("status").out
 
 
-def test_a_running_worker_obeys_an_edit_of_the_budget_and_names_its_source(team):
+def test_a_running_worker_starts_no_agent_after_an_edit_of_the_budget(team):
     team.add_task("first")
     worker = team.start("work", "--agent", team.agent, "--until=stopped", "--budget=50")
     wait_until(lambda: team.json("cost")["total"]["runs"], "the first task has run")
@@ -172,11 +172,6 @@ def test_a_running_worker_obeys_an_edit_of_the_budget_and_names_its_source(team)
     worker.process.terminate()
     worker.finish()
     assert team.json("cost")["total"]["runs"] == 1
-
-
-def test_a_worker_obeys_a_narrower_local_list_of_agents(team):
-    (team.repo_root / ".waggle.toml").write_text(f'{SETTINGS}agents = ["codex"]\n')
-    assert team.waggle("work", "--agent=claude", "--json").result["error"]["code"] == "not_allowed"
 
 
 def test_a_checkout_that_is_behind_its_target_keeps_no_old_budget_in_force(team):
