@@ -117,7 +117,7 @@ def test_daemon_fetches_the_correction_of_a_routine(team, mistake):
 
 def test_unpublished_settings_stop_every_worker_and_landing(team):
     team.add_task("page")
-    team.json("work", "--agent", team.agent)
+    team.work()
     worker = team.start(*STAY, "--agent", team.agent)
     team.write({POLICY_FILE: 'review = ["db/**"]\n'})
     task = team.add_task("other")

@@ -77,7 +77,7 @@ def _start_outcome(existing: QueueFile, changes: QueueEdits) -> ImportOutcome:
     if prose := existing.layout.prose_lines:
         notes.append(
             f"Ignored {format_count(len(prose), 'line')} of text without bullets (line "
-            f"{format_truncated_list(map(str, prose), 10)}). To make a line a task, "
+            f"{format_truncated_list(list(map(str, prose)), 10)}). To make a line a task, "
             "start it with `- [ ]`."
         )
     questions = [new for new in changes.adds if new.line.wants_answer]

@@ -107,7 +107,7 @@ def add_lookalikes(
     }
     details = {line for section in headed for line in range(section.start, section.stop)}
     levels = {section.level for section in headed}
-    fields = set().union(*map(_list_fields, headed))
+    fields = set.intersection(*map(_list_fields, headed)) if headed else set()
     ordered = sorted(task_lines)
     for section in sections:
         line = section.start + 1
@@ -116,7 +116,7 @@ def add_lookalikes(
             continue
         is_detail = section.start in details
         is_sibling = section.level in levels and not is_detail
-        has_task_fields = is_sibling and bool(fields & _list_fields(section))
+        has_task_fields = is_sibling and bool(fields) and fields <= _list_fields(section)
         fills_gap = is_sibling and _is_in_gap(line, ordered, series)
         if get_section_kind(section.headings) != "notes" and (
             has_task_fields
@@ -140,7 +140,7 @@ def _list_fields(section: PlanSection) -> set[str]:
 def _is_in_gap(line: int, task_lines: Sequence[int], series: _Series) -> bool:
     """Return whether the numbers of the tasks around `line` leave out exactly one."""
     index = bisect(task_lines, line)
-    before = series.labels.get(task_lines[index - 1]) if index else _Label("", (0,), "", "")
+    before = series.labels.get(task_lines[index - 1]) if index else None
     after = series.labels.get(task_lines[index]) if index < len(task_lines) else None
     return bool(before and after and after.number[-1] - before.number[-1] == 2)
 
