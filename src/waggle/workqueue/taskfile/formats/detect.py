@@ -110,8 +110,8 @@ def _read_markdown(
     if numbers:
         result.notes.append(
             f"Ignored {format_count(len(numbers), 'line')} of plain text outside the tasks (line "
-            f"{format_truncated_list(list(map(str, numbers)), 10)}). To make a line a task, write it "
-            "like the file's other tasks."
+            f"{format_truncated_list(list(map(str, numbers)), 10)}). To make a line a task, "
+            "write it like the file's other tasks."
         )
     heading_plan.mark_sections(result.tasks, sections)
     return result
