@@ -58,7 +58,7 @@ def test_invalid_file_or_symlink_is_refused(workspace: Workspace, settings: Path
 @pytest.mark.usefixtures("settings")
 def test_doctor_says_how_to_commit_an_ignored_file(workspace: Workspace) -> None:
     workspace.write({".gitignore": ".*\n"})
-    assert "git add -f .waggle.toml" in workspace.waggle("doctor", "--quick").out
+    assert "git add -f :/.waggle.toml" in workspace.waggle("doctor", "--quick").out
 
 
 def test_draft_needs_the_user_and_a_sandbox(workspace: Workspace) -> None:

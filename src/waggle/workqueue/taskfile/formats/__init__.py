@@ -2,6 +2,7 @@
 
 model          the tasks that every reader returns
 detect         chooses the reader for a file
+lookalikes     finds what looks like a task, but was not read as one
 vocabulary     the words that tools use for statuses and priorities
 sequence       turns the order of a plan into dependencies
 checklist      finds the checkboxes of a Markdown plan
