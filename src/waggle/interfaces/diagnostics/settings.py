@@ -74,7 +74,7 @@ def verify_settings(
 
     Without a `trial`, nothing is run.
     """
-    findings = []
+    findings: list[Diagnosis] = []
     try:
         loaded = policy.parse_policy(content)
         findings += _check_schedules(loaded)

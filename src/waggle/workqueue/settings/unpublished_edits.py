@@ -13,10 +13,11 @@ from contextlib import suppress
 
 from waggle.base.errors import InvalidError, WaggleError
 from waggle.base.git import lookups
+from waggle.base.git.commit_objects import NEUTRAL_AUTHOR
 from waggle.base.git.locate import Repository
 from waggle.base.git.subprocess_git import Git, GitFailedError
 from waggle.base.utils.text import format_truncated_list, join_sentences, sanitize_line
-from waggle.isolation.worktree.commits import NEUTRAL_AUTHOR, write_modified_tree
+from waggle.isolation.worktree.commits import write_modified_tree
 from waggle.workqueue.integration.target import (
     Target,
     choose_remote,
