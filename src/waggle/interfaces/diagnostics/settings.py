@@ -43,6 +43,7 @@ from waggle.testrunner.setup.environments import SetupError
 from waggle.testrunner.suites.baseline_check import BaselineProblemError
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
+from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.landing.commit_hooks import describe_startup_files
 from waggle.workqueue.routines.schedules import parse_schedules
 from waggle.workqueue.settings import allow_list, policy
@@ -53,7 +54,6 @@ from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 from waggle.workqueue.settings.policy_sources import find_head_commit, read_checkout_policy
 from waggle.workqueue.settings.precedence import build_environment, resolve_test_config
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
-from waggle.workqueue.settings.unpublished_edits import require_published_settings
 
 
 class BaselineTrial(Struct, frozen=True):

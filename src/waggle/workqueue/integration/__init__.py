@@ -38,6 +38,7 @@ target_discovery renamed targets, and the targets of older candidates
 target_files     where the store keeps each target's files
 work_settings    the last worker's settings for each target
 required_settings adds what the target has come to require to those settings
+unpublished_edits stops workers and landings while the target lacks the user's settings
 worker_notes     what running workers tell the daemon and `status`
 worker_records   whether each worker of this clone runs, has ended or was killed
 remote_branches  notices that the remote has renamed or deleted it

@@ -15,8 +15,8 @@ from waggle.core.votes.candidates import get_task_id
 from waggle.workqueue.integration.landing_rules import LandingRules
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.target import Target
+from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.scheduling.snapshot import Snapshot
-from waggle.workqueue.settings.unpublished_edits import require_published_settings
 
 UNBLOCK_STEP = (
     "To undo the rejected change, revert it yourself with `git revert`. To keep it instead, "

@@ -22,10 +22,10 @@ from waggle.testrunner.suites.suite_runner import SuiteRunner
 from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.task_targets import find_task_target, map_tasks_to_landings
+from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan
 from waggle.workqueue.records.branch import TreeCheck
-from waggle.workqueue.settings.unpublished_edits import require_published_settings
 
 
 def plan_race_landing(

@@ -18,7 +18,6 @@ checkout           where a command was started, and paths relative to that
 budgets            the smallest budgets that any place sets
 policy_sources     .waggle.toml in the last commit and in the working tree
 local_edits        the user's own edits to it, which the target lacks
-unpublished_edits  stops workers and landings until they are published
 precedence         the test environment, from options, saved settings and .waggle.toml
 sandbox_access     the sandbox in which a command runs programs
 saved_sandbox      whether an earlier choice to do without it still holds

@@ -22,6 +22,7 @@ from waggle.core.state import claims
 from waggle.testrunner.runs.runner import clean_up_killed_runs
 from waggle.workqueue.goals.needs import GoalNeeds
 from waggle.workqueue.integration.target import Target
+from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
 from waggle.workqueue.scheduling.review_turns import ReviewTurn
@@ -29,7 +30,6 @@ from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_order import are_tasks_entangled
 from waggle.workqueue.scheduling.start_point import is_any_task_blocked
 from waggle.workqueue.scheduling.task_states import StateRecorder
-from waggle.workqueue.settings.unpublished_edits import require_published_settings
 from waggle.workqueue.workers import progress_text
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
 from waggle.workqueue.workers.companion import CompanionRunner

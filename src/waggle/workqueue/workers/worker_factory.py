@@ -28,6 +28,7 @@ from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.goals.needs import GoalNeeds, read_goal_needs
 from waggle.workqueue.integration.branch_tests import build_queue_tests
 from waggle.workqueue.integration.target import Target
+from waggle.workqueue.integration.unpublished_edits import has_unpublished_edits
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
@@ -36,7 +37,6 @@ from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_policy_changes
 from waggle.workqueue.settings.policy_sources import read_local_stamp
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
-from waggle.workqueue.settings.unpublished_edits import has_unpublished_edits
 from waggle.workqueue.workers.delivery import DeliveryContext
 from waggle.workqueue.workers.reviewers import Reviewers
 from waggle.workqueue.workers.task_runner import AttemptContext, ClosableBrokers

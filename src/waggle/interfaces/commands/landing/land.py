@@ -51,6 +51,7 @@ from waggle.workqueue.integration.task_targets import (
     format_onto_option,
     load_targets,
 )
+from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan, saved_settings
 from waggle.workqueue.landing.commit_hooks import HookScope
@@ -73,7 +74,6 @@ from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.settings.git_policy import requires_signature
 from waggle.workqueue.settings.precedence import load_or_create_work_settings
-from waggle.workqueue.settings.unpublished_edits import require_published_settings
 
 _ID = re.compile("[0-9a-f]{8,64}")
 REVERT_MARK = "revert"

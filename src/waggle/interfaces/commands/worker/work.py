@@ -80,6 +80,7 @@ from waggle.workqueue.goals.goal_status import list_goal_statuses
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.remote_branches import STALL_S
 from waggle.workqueue.integration.task_targets import format_onto_option
+from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.integration.worker_records import keep_worker_record
 from waggle.workqueue.landing.host_notices import HostNotice, format_host_notice
@@ -97,7 +98,6 @@ from waggle.workqueue.settings.precedence import (
 )
 from waggle.workqueue.settings.sandbox_access import StartsPrograms
 from waggle.workqueue.settings.suite_config import TestConfig
-from waggle.workqueue.settings.unpublished_edits import require_published_settings
 from waggle.workqueue.workers.reservations import build_reservation_callbacks
 from waggle.workqueue.workers.shutdown import Shutdown
 from waggle.workqueue.workers.worker import Worker

@@ -9,8 +9,8 @@ import pytest
 
 from waggle.base.errors import InvalidError
 from waggle.workqueue.integration.target import read_fetched_target
+from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.settings.policy import read_policy
-from waggle.workqueue.settings.unpublished_edits import require_published_settings
 
 IDENTITY = {
     f"GIT_{role}_{field}": "a@example.invalid"
