@@ -304,7 +304,9 @@ def _iter_effect_examples() -> Iterator[Example]:
     change = WaitingTask(task=_OTHER_TASK, title=_TITLE, why="", result=_CANDIDATE)
     yield _build_example(
         "landing",
-        "A deployment waits only for a change that is ready in the merge queue.",
+        "A deployment waits only for a change that is ready in the merge queue. The item also "
+        "appears if a running `waggle work --land` leaves a change for you because of a "
+        "[doubt](landing-rules.md#doubts).",
         effects=(_build_effect(dependencies=(Dependency(_OTHER_TASK, "unlanded"),)),),
         queue=replace(_QUEUE, to_land=1, results=[change], landing_results=(_CANDIDATE,)),
     )

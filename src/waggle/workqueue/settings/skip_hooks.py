@@ -16,7 +16,7 @@ from waggle.workqueue.settings.policy import read_policy
 def read_skip_hooks(repository: Repository, target: str) -> tuple[str, ...]:
     """Return the hooks that the settings in the commit `target` skip."""
     try:
-        return read_policy(repository, target).policy.skip_hooks or ()
+        return read_policy(repository, target).skip_hooks or ()
     except WaggleError:  # invalid settings permit nothing, and are reported elsewhere
         return ()
 

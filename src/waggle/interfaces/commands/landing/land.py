@@ -51,6 +51,7 @@ from waggle.workqueue.integration.task_targets import (
     format_onto_option,
     load_targets,
 )
+from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan, saved_settings
 from waggle.workqueue.landing.commit_hooks import HookScope
@@ -342,6 +343,7 @@ def _take_tested_snapshot(
 ) -> Snapshot:
     def refresh() -> Snapshot:
         snapshot = refresh_queue_snapshot(context, onto).for_landing()
+        require_published_settings(context.repository, snapshot.target, "nothing landed")
         branch = snapshot.branch
         context.require_shown(describe_landing(branch.candidates, branch.reverted))
         return snapshot
@@ -487,6 +489,7 @@ def _take_snapshot_for_candidate(context: Context, candidate: str, onto: str) ->
     """Return the queue that has `candidate`. Raise `invalid` if `onto` names another target."""
     task = get_task_id(context.space.refresh_view(), candidate)
     snapshot = refresh_queue_snapshot(context, onto or find_task_target(context.space, task))
+    require_published_settings(context.repository, snapshot.target, "nothing was pushed")
     queued = snapshot.queue.tasks[task]
     if queued.is_for_other_target:
         raise WaggleError(
