@@ -31,7 +31,7 @@ NAMES_SHOWN_MAX = 5
 """The maximum number of names that are listed for each kind of work."""
 _LOCAL_FILE = re.compile(
     r"\.(?:bak|orig|rej|tmp|db|sqlite3?)(?:-journal|-shm|-wal)?$|(?:^|/)\.env(?:\.[^/]*)?$"
-    r"|\.egg-info/|(?:^|/)\.(?:claude|codex|idea|vscode)/"
+    r"|\.egg-info/|(?:^|/)\.(?:idea|vscode)/|\.local\.\w+$"
 )
 """Backups, local databases, and the settings of one machine, which projects ignore on purpose."""
 _MARKER_FILE = "leftover.json"
