@@ -45,8 +45,8 @@ class WaggleDevice(Device):
         synchronizer.store.add_shared_path(FILE)
 
     def turn_on_stamp(self) -> None:
-        """Append the entry that `share --stamp` appends."""
-        draft = Draft(body=FileMode(path=FILE, stamp=True))
+        """Append the entry that `share` appends for a new share."""
+        draft = Draft(body=FileMode(path=FILE, stamp=True, is_default=True))
         self._space.append_all([draft], Agent(name="bench"))
 
     def peek(self) -> str:

@@ -44,9 +44,9 @@ class Devices:
             self.waggle(clone, "init", "--remote", "origin")
         (self.clones[0] / FILE).write_text(text, "utf-8")
         if stamp:  # the second device must learn this from the log
-            self.waggle(self.clones[0], "share", "--stamp", FILE)
-        else:
             self.waggle(self.clones[0], "share", FILE)
+        else:
+            self.waggle(self.clones[0], "share", "--no-stamp", FILE)
         self.waggle(self.clones[1], "share", FILE)
 
     def _git(self, directory: Path, *args: str) -> None:

@@ -87,7 +87,7 @@ def find_marks(text: str) -> set[str]:
 
 
 def strip_stamp(text: str) -> str:
-    """Return `text` without the line that `share --stamp` adds."""
+    """Return `text` without the line that `share` adds."""
     return STAMP_LINE.sub("", text)
 
 

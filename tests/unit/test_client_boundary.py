@@ -20,7 +20,9 @@ EXEMPT = {
     "isolation/clients/endpoints/spec.py",
     "isolation/clients/output/client_errors.py",
     # The released option `share --claude`.
+    "agents/runs/agent_edits.py",
     "interfaces/commands/shared_files/claude_memory.py",
+    "interfaces/commands/shared_files/scan.py",
     "interfaces/commands/shared_files/share.py",
     "isolation/onboarding/claude_memory.py",
     # GitHub's review bot has the name of its client.

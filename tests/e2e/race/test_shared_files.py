@@ -27,8 +27,8 @@ def test_winners_memory_is_applied_with_its_candidate(
 ) -> None:
     settings = {"CLAUDE_CONFIG_DIR": str(tmp_path / "settings")}
     workspace.json("init")
-    workspace.json("share", "--claude", env=settings)
-    memory = workspace.repo_root / "claude-memory"
+    shared = workspace.json("share", "--claude", "--no-stamp", env=settings)
+    memory = Path(shared["locations"]["claude-memory"])
     (memory / "MEMORY.md").write_text("- first\n- wrong\n")
     agents = {
         "winner": workspace.write_agent("winner", AGENT.format("winner", FIX)),

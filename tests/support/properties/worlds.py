@@ -496,7 +496,11 @@ def _file_save(world: EntryGenerator) -> FileSave:
 
 def _file_mode(world: EntryGenerator) -> FileMode:
     choice = world.random.choice
-    return FileMode(path=choice(("MEMORY.md", "notes")), stamp=choice((True, False)))
+    return FileMode(
+        path=choice(("MEMORY.md", "notes")),
+        stamp=choice((True, False)),
+        is_default=choice((True, False)),
+    )
 
 
 def _file_offer(world: EntryGenerator) -> FileOffer:

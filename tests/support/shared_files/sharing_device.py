@@ -71,9 +71,14 @@ class SharingDevice:
         """Return the text that results from all saves."""
         return compute_merged_text(self.space, self.store, name)
 
-    def set_stamp(self, name: str = "MEMORY.md", *, is_on: bool = True) -> None:
+    def set_stamp(
+        self, name: str = "MEMORY.md", *, is_on: bool = True, is_default: bool = False
+    ) -> None:
         """Turn a stamp on or off for all devices."""
-        self.space.append(Draft(body=FileMode(path=name, stamp=is_on)), Agent(name="person"))
+        self.space.append(
+            Draft(body=FileMode(path=name, stamp=is_on, is_default=is_default)),
+            Agent(name="person"),
+        )
 
     def save_as_older_version(self, base: str | None, text: str) -> None:
         """Append a save as version 0.12.0 does, which records no rules and knows no stamps."""

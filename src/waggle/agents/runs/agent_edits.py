@@ -8,7 +8,7 @@ edit_offers.py takes those of a result to the log.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
@@ -29,6 +29,9 @@ from waggle.core.files.merged_text import remove_file_stamps
 from waggle.core.files.secret_lines import strip_secret_lines
 from waggle.core.files.textmerge.merge import Text, merge_text
 from waggle.core.files.wanted_text import apply_unwritten_saves
+from waggle.isolation.onboarding import claude_memory
+from waggle.isolation.onboarding.installer import read_text_file, resolve_work_tree_path
+from waggle.isolation.onboarding.managed_blocks import UnsafeEditError
 from waggle.isolation.onboarding.shared_excludes import build_exclude_patterns
 from waggle.isolation.sandbox import mounts
 from waggle.isolation.worktree import commits, provided_files, run_dirs
@@ -36,6 +39,7 @@ from waggle.isolation.worktree import commits, provided_files, run_dirs
 if TYPE_CHECKING:
     from waggle.core.log.format.entry import Agent
     from waggle.core.log.space import LocalSpace
+    from waggle.isolation.sandbox.base import Sandbox
     from waggle.isolation.worktree.run_dirs import Worktree
 
 BASE_COPIES_DIR = "shared"
@@ -68,7 +72,9 @@ class RunCopies(Struct, kw_only=True):
     _recorded: FileEdits = {}
     """The edits in this run's checkpoint."""
 
-    def provide(self, tree: Worktree, inherited: FileEdits, *, is_fresh: bool) -> None:
+    def provide(
+        self, tree: Worktree, inherited: FileEdits, sandbox: Sandbox, *, is_fresh: bool
+    ) -> None:
         """Give `tree` the current shared files with the `inherited` edits, unless it has them.
 
         Files are written only if the tree `is_fresh`, so that no agent has worked in it.
@@ -79,6 +85,7 @@ class RunCopies(Struct, kw_only=True):
         if shared_paths and not os.path.exists(get_base_dir(tree)):
             if is_fresh:
                 self._copy_user_files(tree, shared_paths)
+                self._point_client_to_memory(tree, sandbox)
             _save_base_copies(tree, shared_paths)
             if is_fresh:
                 _merge_edits_into_run(tree, shared_paths, inherited)
@@ -111,7 +118,7 @@ class RunCopies(Struct, kw_only=True):
             "ls-tree", "-r", "-z", "--name-only", tree.base, "--", *shared_paths
         )
         tracked = set(map(os.fsdecode, listing.split(b"\0")))
-        texts = dict(_iter_file_texts(root, shared_paths))
+        texts = dict(_iter_file_texts(root, shared_paths, _load_locations(self.space)))
         if self.space.name == _FILES_SPACE:
             # The daemon may not have written yet what the previous task's agent has learned.
             with closing(VersionStore(self.space.store_dir)) as store:
@@ -123,6 +130,37 @@ class RunCopies(Struct, kw_only=True):
         for path in untracked:
             if texts.get(path) != provided.get(path):
                 _write_copy(tree, path, texts.get(path))
+
+    def _point_client_to_memory(self, tree: Worktree, sandbox: Sandbox) -> None:
+        """Make Claude Code use the run's copy of its memory, if that memory is shared."""
+        if claude_memory.MEMORY_DIR not in _load_locations(self.space):
+            return
+        path = claude_memory.SETTINGS_FILE
+        directory = os.path.join(tree.tree, claude_memory.MEMORY_DIR)
+        git = commits.open_common_git(self.space.repository)
+        provisions = mounts.read_provisions(tree) or mounts.Provisions()
+        source = tree.tree
+        if find_shared_root(path, provisions.mounts):
+            source = self.space.repository.work_tree or source
+        try:
+            if git.run("ls-tree", "--name-only", tree.base, "--", path):
+                raise UnsafeEditError("git tracks it")  # noqa: TRY301 - the same warning
+            text = claude_memory.point_to_copy(
+                read_text_file(resolve_work_tree_path(source, path)),
+                sandbox.to_sandbox_path(tree, directory),
+            )
+        except (UnsafeEditError, OSError) as error:
+            self.warn(
+                f"This agent starts without the shared memory, and what it adds to its own memory "
+                f"is not kept, because waggle cannot edit its copy of {path}: {error}."
+            )
+            return
+        _unmount_single_files(tree, [path])
+        run_dirs.exclude_patterns(tree, [f"/{path}"], fresh=True)
+        provided_files.keep_out_of_candidates(tree.run_dir, [path])
+        _write_copy(tree, path, text)
+        if not os.path.lexists(directory):
+            os.mkdir(directory)
 
     def record_progress(self, tree: Worktree) -> None:
         """Save the edits in `tree` if they have changed, so that they outlive the run."""
@@ -194,8 +232,11 @@ class RunCopies(Struct, kw_only=True):
     def _explain_unreadable(self, paths: Collection[str], before: Collection[str]) -> list[str]:
         root = self.space.repository.work_tree or os.devnull
         # One that the user has but the run did not start with was unreadable all along.
+        user_files = SharedFiles(root, root, _load_locations(self.space) if paths else {})
         spoiled = [
-            path for path in paths if path in before or not os.path.lexists(f"{root}/{path}")
+            path
+            for path in paths
+            if path in before or not os.path.lexists(user_files.get_full_path(path))
         ]
         if not spoiled:
             return []
@@ -316,8 +357,15 @@ def _list_shared_paths(space: LocalSpace) -> list[str]:
         return store.list_shared_paths()
 
 
-def _iter_file_texts(root: str, shared_paths: list[str]) -> Iterator[tuple[str, str]]:
-    files = SharedFiles(root, root)
+def _load_locations(space: LocalSpace) -> dict[str, str]:
+    with closing(VersionStore(space.store_dir)) as store:
+        return store.load_locations()
+
+
+def _iter_file_texts(
+    root: str, shared_paths: list[str], locations: Mapping[str, str] | None = None
+) -> Iterator[tuple[str, str]]:
+    files = SharedFiles(root, root, locations)
     exact_paths = [path for path in shared_paths if not files.is_shadowed(path)]
     for path in sorted(files.list_files(exact_paths)):
         try:

@@ -208,12 +208,14 @@ class AgentRun:
             await asyncio.to_thread(test_env.sandbox.provision_worktree, tree, test_env.prepared)
         except mounts.SandboxChangedError:
             return await self._replace_worktree(tree)
-        self.shared_copies.provide(tree, self._read_inherited_edits(), is_fresh=is_fresh)
+        self.shared_copies.provide(
+            tree, self._read_inherited_edits(), test_env.sandbox, is_fresh=is_fresh
+        )
         return tree
 
     async def _replace_worktree(self, tree: Worktree) -> Worktree:
         """Move the agent's work from `tree` into a new worktree, which suits today's sandbox."""
-        self.shared_copies.provide(tree, {}, is_fresh=False)
+        self.shared_copies.provide(tree, {}, self.run_context.test_env.sandbox, is_fresh=False)
         await self.checkpointer.save_final(tree)  # a killed waggle has not saved the latest work
         await asyncio.to_thread(run_dirs.remove_run_dir, self.directory)
         self._warn(

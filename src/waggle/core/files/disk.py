@@ -7,7 +7,7 @@ import errno
 import os
 import re
 import stat
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from waggle.base.utils import local_files
 from waggle.base.utils.files import fsync_descriptor, remove_if_present, write_file
@@ -30,27 +30,45 @@ class UnshareableFileError(Exception):
 
 
 class SharedFiles:
-    """The shared files in a working tree."""
+    """The shared files of a working tree."""
 
-    def __init__(self, root: str, store_dir: str) -> None:
+    def __init__(
+        self, root: str, store_dir: str, locations: Mapping[str, str] | None = None
+    ) -> None:
         self.root = root
+        self.locations = locations or {}
+        """The real directory of each shared path that is outside the working tree."""
         self.staging_dir = local_files.STAGED_FILES.get_path(store_dir)
         """Where new versions are staged, and replaced ones are kept for a while."""
 
+    def _locate(self, path: str) -> tuple[str, str]:
+        """Return the directory below which `path` is stored, and its path from there."""
+        if shared_path := find_shared_root(path, self.locations):
+            return self.locations[shared_path], path[len(shared_path) + 1 :]
+        return self.root, path
+
+    def get_full_path(self, path: str) -> str:
+        """Return where a shared file or directory is on this disk."""
+        return os.path.normpath(os.path.join(*self._locate(path)))
+
     def resolve_path(self, path: str) -> str:
         """Return a file's full path. Raise `UnshareableFileError` if it crosses a symlink."""
-        full_path = os.path.join(self.root, path)
-        if os.path.realpath(full_path) != os.path.join(os.path.realpath(self.root), path):
+        root, relative = self._locate(path)
+        full_path = os.path.join(root, relative)
+        if os.path.realpath(full_path) != os.path.join(os.path.realpath(root), relative):
             raise UnshareableFileError("its path contains a symlink")
         return full_path
 
     def find_spelling(self, path: str) -> str:
         """Return `path` as the disk spells it, which differs if the disk ignores case."""
-        return StoredNames(self.root).find_spelling(path)
+        root, relative = self._locate(path)
+        if not relative:
+            return path
+        return path.removesuffix(relative) + StoredNames(root).find_spelling(relative)
 
     def is_shadowed(self, path: str) -> bool:
         """Return whether opening `path` would reach a file with another spelling."""
-        return os.path.lexists(os.path.join(self.root, path)) and self.find_spelling(path) != path
+        return os.path.lexists(self.get_full_path(path)) and self.find_spelling(path) != path
 
     def _resolve_for_writing(self, path: str) -> str:
         """Return a file's full path. Raise `UnshareableFileError` if another file has its name."""
@@ -58,21 +76,22 @@ class SharedFiles:
         for prefix in list_prefixes(path):
             if not self.is_shadowed(prefix):
                 continue
-            if prefix == path or not _is_emptied_dir(os.path.join(self.root, prefix)):
+            if prefix == path or not _is_emptied_dir(self.get_full_path(prefix)):
                 raise UnshareableFileError(format_spelling_clash(self.find_spelling(prefix)))
-            respell_paths(self.root, [prefix])  # another device renamed this emptied directory
+            root, relative = self._locate(prefix)
+            respell_paths(root, [relative])  # another device renamed this emptied directory
         return full_path
 
     def list_files(self, shared_paths: Sequence[str]) -> set[str]:
         """Return the shareable files that exist, skipping hidden files and symlinks."""
         paths = set()
         for shared_path in shared_paths:
-            full_path = os.path.join(self.root, shared_path)
+            full_path = self.get_full_path(shared_path)
             if os.path.isfile(full_path):
                 paths.add(shared_path)
             for directory, subdirs, names in os.walk(full_path):
                 subdirs[:] = [name for name in subdirs if not name.startswith(".")]
-                relative_dir = os.path.relpath(directory, self.root).replace(os.sep, "/")
+                relative_dir = shared_path + directory.removeprefix(full_path).replace(os.sep, "/")
                 paths |= {f"{relative_dir}/{name}" for name in names}
         return {path for path in paths if is_shareable(path)}
 
@@ -80,7 +99,7 @@ class SharedFiles:
         """Return the directories in which a shared file can be created, changed or deleted."""
         directories = set()
         for shared_path in shared_paths:
-            full_path = os.path.join(self.root, shared_path)
+            full_path = self.get_full_path(shared_path)
             directories.add(os.path.dirname(full_path))
             directories |= {
                 directory
@@ -153,11 +172,13 @@ class SharedFiles:
 
     def move_aside(self, path: str, staged_name: str) -> None:
         """Remove a file by moving it to `staged_name`. Raises `OSError`."""
+        import shutil
+
         if self.is_shadowed(path):
             return
         os.makedirs(self.staging_dir, exist_ok=True)
         with contextlib.suppress(FileNotFoundError):  # it was already removed
-            os.rename(self.resolve_path(path), os.path.join(self.staging_dir, staged_name))
+            shutil.move(self.resolve_path(path), os.path.join(self.staging_dir, staged_name))
 
     def _write_staged_file(self, full_path: str, staged_path: str, text: str) -> None:
         mode = _NEW_MODE

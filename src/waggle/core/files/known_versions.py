@@ -44,13 +44,13 @@ CREATE TABLE aside(name TEXT PRIMARY KEY, path TEXT NOT NULL, since REAL NOT NUL
   WITHOUT ROWID;
 CREATE TABLE folded(path TEXT, chain BLOB, text BLOB, PRIMARY KEY(path, chain));
 """
-_VERSION = 3
+_VERSION = 4
 _MIGRATION_FROM_V1 = "ALTER TABLE held ADD COLUMN known INTEGER NOT NULL DEFAULT 1"
 _MIGRATION_FROM_V2 = """
 ALTER TABLE held ADD COLUMN stamp TEXT NOT NULL DEFAULT '';
 CREATE TABLE kept(path TEXT, line TEXT, at REAL NOT NULL, PRIMARY KEY(path, line));
 """
-"""It only adds, so that an older version of waggle can still use the database."""
+_MIGRATION_FROM_V3 = "CREATE TABLE location(path TEXT PRIMARY KEY, directory TEXT NOT NULL)"
 
 
 class FileState(Struct, frozen=True):
@@ -122,7 +122,9 @@ class VersionStore:
         version = self._read_schema_version()
         if version >= _VERSION:
             return  # another process upgraded it before this one got the write lock
-        script = _MIGRATION_FROM_V2
+        script = _MIGRATION_FROM_V3
+        if version < 3:  # noqa: PLR2004 - the version that the migration leads to
+            script = f"{_MIGRATION_FROM_V2}{script}"
         if version == 0:
             script = f"{_SCHEMA}{script}"
         elif version == 1:
@@ -154,7 +156,17 @@ class VersionStore:
 
     def remove_shared_path(self, path: str) -> bool:
         """Stop sharing a path but keep its history. Return whether it was shared."""
-        return self.db.execute("DELETE FROM item WHERE path=?", (path,)).rowcount > 0
+        with self.transaction():
+            self.db.execute("DELETE FROM location WHERE path=?", (path,))
+            return self.db.execute("DELETE FROM item WHERE path=?", (path,)).rowcount > 0
+
+    def load_locations(self) -> dict[str, str]:
+        """Return the real directory of each shared path that is outside the working tree."""
+        return dict(self.db.execute("SELECT path, directory FROM location"))
+
+    def set_location(self, path: str, directory: str) -> None:
+        """Keep the files of the shared directory `path` in `directory`."""
+        self.db.execute("REPLACE INTO location VALUES(?,?)", (path, directory))
 
     # --- File versions ---------------------------------------------------------------------------
 
@@ -184,6 +196,13 @@ class VersionStore:
             FileVersion(timestamp, decompress_text(text), bool(is_known), stamp)
             for timestamp, text, is_known, stamp in rows
         ]
+
+    def load_last_text(self, path: str) -> Text:
+        """Return the last text that a file had here, or None if its deletion has been saved."""
+        row = self.db.execute(
+            "SELECT text FROM held WHERE path=? ORDER BY n DESC LIMIT 1", (path,)
+        ).fetchone()
+        return decompress_text(row[0]) if row else None
 
     def update_history(
         self, path: str, before: Sequence[FileVersion], after: Sequence[FileVersion]
@@ -232,6 +251,10 @@ class VersionStore:
     def delete_saved_disk_readings(self, path: str, last_number: int) -> None:
         """Delete a file's readings up to `last_number`, which have been saved."""
         self.db.execute("DELETE FROM reading WHERE path=? AND n<=?", (path, last_number))
+
+    def delete_disk_reading(self, number: int) -> None:
+        """Delete one reading without saving it."""
+        self.db.execute("DELETE FROM reading WHERE n=?", (number,))
 
     # --- Notices and replaced files --------------------------------------------------------------
 

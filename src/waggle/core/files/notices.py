@@ -2,9 +2,27 @@
 
 from __future__ import annotations
 
+import shlex
+from collections.abc import Sequence
+
 from waggle.base.utils.text import format_count
 from waggle.core.files.textmerge.base_version import TextChange
 from waggle.core.files.textmerge.merge import Text
+
+
+def format_restore_notice(shared_path: str, missing: Sequence[str], *, is_whole: bool) -> str:
+    """Return what the user is told when the `missing` files of `shared_path` are put back."""
+    subject = f"Most of the shared files in {shared_path}"
+    if is_whole:
+        subject = f"Everything that is shared as {shared_path}"
+    names = shlex.join([shared_path] if is_whole else missing)
+    return (
+        f"{subject} disappeared from this device, as happens with `git clean -x`. waggle deleted "
+        f"nothing on other devices, and restores {format_count(len(missing), 'file')} as it last "
+        f"saw them. To delete them on all devices, run `waggle share --delete {names}` at the top "
+        f"of the repository. To stop sharing them here, run `waggle share --stop "
+        f"{shlex.quote(shared_path)}` there."
+    )
 
 
 def format_change_notice(change: TextChange, current_text: Text) -> str:

@@ -83,7 +83,7 @@ class SharedFileReader:
         now = self._now()
         if self._tracks_reads:
             return now
-        full_path = os.path.join(self.files.root, path)
+        full_path = self.files.get_full_path(path)
         if self.files.is_shadowed(path):  # a rename does not change the file's own timestamp
             full_path = os.path.dirname(full_path)
         while not os.path.lexists(full_path):

@@ -25,7 +25,7 @@ from waggle.core.files.merged_text import (
     build_edit_draft,
     number_guessed_lines,
 )
-from waggle.core.files.notices import format_change_notice
+from waggle.core.files.notices import format_change_notice, format_restore_notice
 from waggle.core.files.reader import SharedFileReader
 from waggle.core.files.secret_lines import SecretFinder, strip_secret_lines
 from waggle.core.files.textmerge.base_version import (
@@ -71,6 +71,7 @@ class FileSynchronizer:
         self._pending = store.load_pending_disk_readings()
         self._histories: dict[str, list[FileVersion]] = {}
         self._write_count = 0
+        self._restore_messages: list[str] = []
         self._unshareable = {
             path for path, state in self._file_states.items() if state.blocked_reason
         }
@@ -79,17 +80,29 @@ class FileSynchronizer:
     is_unsettled = False
     """Whether a file is still waiting for its delay before it is saved or written back."""
 
+    def refresh_shared_paths(self) -> list[str]:
+        """Return the shared paths, and look for their files where they are kept now."""
+        shared_paths = self.store.list_shared_paths()
+        # `share` sets a location before it adds the path, so a new path has its location.
+        self.files.locations = self.store.load_locations()
+        return shared_paths
+
+    def take_restore_messages(self) -> list[str]:
+        """Return a message for each share that was found to have vanished since the last call."""
+        messages, self._restore_messages = self._restore_messages, []
+        return messages
+
     def sync_files(self, now: float) -> None:
         """Store new readings, save settled changes, and write incoming changes to disk."""
         self._store_readings(self.reader.take_readings())
         self._scan_replaced_for_late_writes(now)
-        shared_paths = self.store.list_shared_paths()
+        shared_paths = self.refresh_shared_paths()
         self.is_unsettled = False
         self._mark_unreadable_files_blocked()
         for path in self._find_paths_ready_to_save(now, shared_paths):
             self._append_changes_to_log(path, now)
         for path, wanted in self._load_wanted_texts(shared_paths).items():
-            self._write_back_if_idle(path, wanted, now, shared_paths)
+            self._write_back_if_idle(path, wanted, now)
 
     def _store_readings(
         self, readings: Sequence[tuple[str, Reading]], *, from_replaced_file: bool = False
@@ -127,62 +140,78 @@ class FileSynchronizer:
 
     def _find_paths_ready_to_save(self, now: float, shared_paths: Sequence[str]) -> list[str]:
         """Return the files whose changes are ready to be saved."""
-        latest = {path: rows[-1][1] for path, rows in self._pending.items()}
-        missing = {path: reading.at for path, reading in latest.items() if reading.text is None}
-        for path in [path for path in missing if not find_shared_root(path, shared_paths)]:
-            self._discard_readings(path)  # no longer shared, so its deletion stays local
-            del missing[path], latest[path]
-        present = [path for path in latest if path not in missing]
+        paths_by_share: dict[str, list[str]] = {}
+        for path, rows in list(self._pending.items()):
+            shared_path = find_shared_root(path, shared_paths)
+            if shared_path is None and rows[-1][1].text is None:
+                self._discard_deletion(path)  # no longer shared, so its deletion stays local
+            else:
+                paths_by_share.setdefault(shared_path or path, []).append(path)
+        ready = []
+        for shared_path, paths in paths_by_share.items():
+            ready += self._settle_share(shared_path, paths, now)
+        return sorted(ready)
+
+    def _settle_share(self, shared_path: str, changed: Sequence[str], now: float) -> list[str]:
+        """Return which `changed` files of a share to save. Undo deletions that are accidents."""
+        latest = {path: self._pending[path][-1][1] for path in changed}
+        missing = [path for path in changed if latest[path].text is None]
+        present = [path for path in changed if path not in missing]
         settled = [path for path in present if now - latest[path].at >= SAVE_DELAY_S]
         if len(settled) < len(present):
             self.is_unsettled = True
-        for shared_path in {find_shared_root(path, shared_paths) or path for path in missing}:
-            missing_in_root = [
-                path for path in missing if find_shared_root(path, shared_paths) == shared_path
-            ]
-            if now - max(missing[path] for path in missing_in_root) >= DELETION_DELAY_S:
-                settled += self._confirm_deletions_or_restore(shared_path, missing_in_root, now)
-        return sorted(settled)
-
-    def _confirm_deletions_or_restore(
-        self, shared_path: str, missing: Sequence[str], now: float
-    ) -> Sequence[str]:
-        """Return the missing files that were deleted on purpose. The others are restored."""
-        if self._is_root_missing(shared_path):
-            for path in missing:
-                self._set_blocked_reason(path, f"the directory {shared_path} is missing")
-            return ()
-        present = [
-            path
+        if not missing:
+            return settled
+        missing_for_s = now - max(latest[path].at for path in missing)
+        on_disk = {
+            path: state.text
             for path, state in self._file_states.items()
-            if state.text and find_shared_root(path, (shared_path,))
-        ]
-        if len(missing) < MASS_DELETION_MIN or 2 * len(missing) < len(present) + len(missing):
-            return missing
+            if state.text is not None and find_shared_root(path, (shared_path,))
+        }
+        if self._has_vanished(missing, on_disk):
+            if missing_for_s < SAVE_DELAY_S:  # An editor may be replacing the file.
+                self.is_unsettled = True
+                return []  # Once saved, a new file would look as if it had survived.
+            self._restore_files(shared_path, missing, now, is_whole=True)
+            return settled
+        if missing_for_s < DELETION_DELAY_S:
+            return settled
+        if len(missing) >= MASS_DELETION_MIN and len(missing) >= len(on_disk):
+            self._restore_files(shared_path, missing, now, is_whole=False)
+            return settled
+        return settled + missing
+
+    def _has_vanished(self, missing: Sequence[str], on_disk: Mapping[str, str]) -> bool:
+        """Return whether nothing is left of what a share had, not even under another name."""
+        for path, text in on_disk.items():
+            # An agent that finds its notes gone begins a new file, which may have an old name.
+            last_text = self.store.load_last_text(path)
+            last_keys = FileVersion(0, last_text).line_keys
+            if last_text == "" or last_keys & FileVersion(0, text).line_keys:
+                return False
+        lost_texts = [self.store.load_last_text(path) for path in missing]
+        lost = {add_stamp(text) for text in lost_texts if text is not None}
+        return bool(lost) and lost.isdisjoint(map(add_stamp, on_disk.values()))
+
+    def _restore_files(
+        self, shared_path: str, missing: Sequence[str], now: float, *, is_whole: bool
+    ) -> None:
+        """Forget that the `missing` files were deleted, so that they are written back."""
+        message = format_restore_notice(shared_path, missing, is_whole=is_whole)
         with self.store.transaction():
             for path in missing:
-                self._discard_readings(path)
-                self.store.add_notice(
-                    path,
-                    now,
-                    "This file disappeared together with many others. That looked like an "
-                    "accident, so waggle restored it. To really delete the files, delete two at "
-                    "a time, with a pause in between.",
-                )
-        return ()
+                self._discard_deletion(path)
+            self.store.add_notice(shared_path, now, message)
+        self._restore_messages.append(message)
+        self.is_unsettled = True
 
-    def _discard_readings(self, path: str) -> None:
-        """Discard a file's pending readings without saving them."""
-        last_number, _ = self._pending.pop(path)[-1]
-        self.store.delete_saved_disk_readings(path, last_number)
-
-    def _is_root_missing(self, shared_path: str) -> bool:
-        """Return whether a shared directory that had files is gone, for example unmounted."""
-        had_files = any(
-            path.startswith(f"{shared_path}/") and state.changed_at
-            for path, state in self._file_states.items()
-        )
-        return had_files and not os.path.isdir(os.path.join(self.files.root, shared_path))
+    def _discard_deletion(self, path: str) -> None:
+        """Discard the readings in which a file is missing. Edits before them are still saved."""
+        rows = self._pending[path]
+        while rows and rows[-1][1].text is None:
+            self.store.delete_disk_reading(rows.pop()[0])
+        if not rows:
+            del self._pending[path]
 
     def _append_changes_to_log(self, path: str, now: float) -> None:
         """Append a file's changes to the log. Repeating this after a crash adds nothing."""
@@ -194,7 +223,9 @@ class FileSynchronizer:
         if stamps.may_hold_stamps:
             readings = [_split_off_stamp_of_reading(reading) for reading in readings]
         changes = list(
-            infer_changes_and_extend_history(history, readings, is_stamped=stamps.is_stamped)
+            infer_changes_and_extend_history(
+                history, readings, is_stamped=stamps.is_stamped, is_default=stamps.is_default
+            )
         )
         drafts = [
             self._build_save_draft(path, change) for change in changes if change.should_publish
@@ -260,20 +291,19 @@ class FileSynchronizer:
             self._merged_cache = state, texts
         return self._merged_cache[1]
 
-    def _write_back_if_idle(
-        self, path: str, wanted: WantedText, now: float, shared_paths: Sequence[str]
-    ) -> None:
+    def _write_back_if_idle(self, path: str, wanted: WantedText, now: float) -> None:
         """Write incoming changes to a file, unless someone is editing it."""
         state = self._file_states.get(path, FileState(None, 0, ""))
-        text = wanted.render_for_disk(state.text, self._make_secret_finder(path))
-        shared_path = find_shared_root(path, shared_paths) or path
+        local_text = state.text
+        if local_text is None and wanted.merged is not None:
+            local_text = self.store.load_last_text(path)  # The log lacks its secret lines.
+        text = wanted.render_for_disk(local_text, self._make_secret_finder(path))
         if state.text == text or path in self._pending:
             return
         if now - state.changed_at < WRITE_BACK_DELAY_S:
             self.is_unsettled = True
             return
-        if path in self.reader.unshareable or self._is_root_missing(shared_path):
-            reason = self.reader.unshareable.get(path, f"the directory {shared_path} is missing")
+        if reason := self.reader.unshareable.get(path):
             self._set_blocked_reason(path, reason)
             return
         version = FileVersion(now, text, was_seen=False)

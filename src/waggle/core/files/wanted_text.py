@@ -12,7 +12,7 @@ from waggle.core.files.known_versions import FileState, VersionStore
 from waggle.core.files.merged_text import compute_merged_text
 from waggle.core.files.secret_lines import SecretFinder, restore_secret_lines
 from waggle.core.files.textmerge.merge import Text
-from waggle.core.files.textmerge.stamp import add_stamp, remove_stamps
+from waggle.core.files.textmerge.stamp import add_stamp, can_hold_stamp, remove_stamps
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.file_modes import StampHistory, load_stamp_history
 from waggle.core.state.file_saves import list_saved_paths
@@ -38,9 +38,14 @@ class WantedText(Struct, frozen=True, dict=True):
         return self._apply_mode(restore_secret_lines(self.merged, on_disk, find_secrets))
 
     def _apply_mode(self, text: Text) -> Text:
-        if self.stamps.is_stamped:
+        if should_have_stamp(self.stamps, text):
             return add_stamp(text)
         return text
+
+
+def should_have_stamp(stamps: StampHistory, text: Text) -> bool:
+    """Return whether a file with `text` has a stamp on disk. A default must not break a file."""
+    return stamps.is_stamped and (not stamps.is_default or can_hold_stamp(text))
 
 
 def load_wanted_text(space: LocalSpace, store: VersionStore, path: str) -> WantedText:

@@ -53,7 +53,7 @@ def open_synchronizer(
     require_main_worktree(space.repository)  # elsewhere, every shared file would look deleted
     with hold_lock(store_dir, LOCK_NAME, wait_ms), closing(VersionStore(store_dir)) as store:
         last_texts = {path: state.text for path, state in store.load_file_states().items()}
-        files = SharedFiles(root, store_dir)
+        files = SharedFiles(root, store_dir, store.load_locations())
         reader = SharedFileReader(
             files, last_texts, lambda: space.runtime.now_ms() / 1000, long_running=long_running
         )
@@ -74,7 +74,7 @@ def start_watcher(
                     closing(open_space()) as space,
                     open_synchronizer(space, long_running=True, wait_ms=5000) as synchronizer,
                 ):
-                    _sync_until_stopped(synchronizer, stopped)
+                    _sync_until_stopped(synchronizer, stopped, report)
             except (WaggleError, OSError, sqlite3.Error) as error:
                 # It may be temporary, such as a full disk.
                 if str(error) != last_error:
@@ -89,9 +89,11 @@ def start_watcher(
     return start_once_file_exists(database, IDLE_POLL_S, run_watcher)
 
 
-def _sync_until_stopped(synchronizer: FileSynchronizer, stopped: threading.Event) -> None:
+def _sync_until_stopped(
+    synchronizer: FileSynchronizer, stopped: threading.Event, report: Callable[[str], None]
+) -> None:
     """Save and write back in this thread, while another thread reads changes immediately."""
-    shared_paths = synchronizer.store.list_shared_paths()
+    shared_paths = synchronizer.refresh_shared_paths()
     finished = threading.Event()
     errors: list[OSError] = []
 
@@ -109,8 +111,11 @@ def _sync_until_stopped(synchronizer: FileSynchronizer, stopped: threading.Event
     thread.start()
     try:
         while not stopped.wait(TICK_S) and not errors:
+            with synchronizer.reader.lock:
+                shared_paths[:] = synchronizer.refresh_shared_paths()
             synchronizer.sync_files(synchronizer.space.runtime.now_ms() / 1000)
-            shared_paths[:] = synchronizer.store.list_shared_paths()
+            for message in synchronizer.take_restore_messages():
+                report(message)
         if errors:
             raise errors[0]
     finally:

@@ -28,17 +28,20 @@ class FileMode(Body, frozen=True, kw_only=True, omit_defaults=True):
     """The path of the shared file or directory."""
     stamp: bool
     """Whether each file ends with a line that names its version (`waggle share --stamp`)."""
+    is_default: bool = False
+    """Whether `waggle share` chose this for a new share. It then applies only to Markdown files
+    that had no save before it, and for which nobody has chosen a mode."""
 
 
 class FileModeFold:
     """The fold of file modes. See view/folds.py for the contract of a fold."""
 
     name = "file_modes"
-    version = 1
+    version = 2
     kinds: tuple[type[Body], ...] = (FileMode,)
     schema = """
 CREATE TABLE file_mode(path TEXT, at INTEGER, id TEXT, stamp INTEGER NOT NULL,
-  PRIMARY KEY(path, at, id)) WITHOUT ROWID;
+  is_default INTEGER NOT NULL, PRIMARY KEY(path, at, id)) WITHOUT ROWID;
 """
     digest_queries_by_table: Mapping[str, str] = {
         "file_mode": "SELECT * FROM file_mode ORDER BY path, at, id"
@@ -47,11 +50,11 @@ CREATE TABLE file_mode(path TEXT, at INTEGER, id TEXT, stamp INTEGER NOT NULL,
     def apply(self, tables: Tables, entries: Sequence[Entry]) -> None:
         """Store a batch of modes."""
         rows = [
-            (entry.body.path, entry.at, entry.id, entry.body.stamp)
+            (entry.body.path, entry.at, entry.id, entry.body.stamp, entry.body.is_default)
             for entry in entries
             if isinstance(entry.body, FileMode)
         ]
-        tables.db.executemany("INSERT OR IGNORE INTO file_mode VALUES(?,?,?,?)", rows)
+        tables.db.executemany("INSERT OR IGNORE INTO file_mode VALUES(?,?,?,?,?)", rows)
 
 
 FILE_MODE_FOLD = FileModeFold()
@@ -62,6 +65,8 @@ class StampHistory(Struct, frozen=True):
 
     changes: tuple[tuple[int, bool], ...]
     """The timestamp and the new setting of each change, oldest first."""
+    is_default: bool = False
+    """Whether it is only the default of a new share, which nobody has asked for."""
 
     @property
     def is_stamped(self) -> bool:
@@ -82,11 +87,23 @@ class StampHistory(Struct, frozen=True):
 def load_stamp_history(db: sqlite3.Connection, path: str) -> StampHistory:
     """Return the modes that were set for `path` or for a directory that contains it."""
     rows = db.execute(
-        "SELECT at, stamp FROM file_mode"
+        "SELECT at, stamp, is_default FROM file_mode"
         " WHERE path = ?1 OR substr(?1, 1, length(path) + 1) = path || '/' ORDER BY at, id",
         (path,),
-    )
-    return StampHistory(tuple((timestamp, bool(is_on)) for timestamp, is_on in rows))
+    ).fetchall()
+    chosen = [(timestamp, bool(is_on)) for timestamp, is_on, is_default in rows if not is_default]
+    defaults = [(timestamp, bool(is_on)) for timestamp, is_on, is_default in rows if is_default]
+    if not defaults or not path.endswith(".md"):  # Plain text has no comments.
+        return StampHistory(tuple(chosen))
+    default = defaults[0]
+    if chosen:
+        return StampHistory((default, *chosen))
+    saves = list_file_saves(db, path)
+    if saves and saves[0].at < default[0]:
+        # A device that had not synced yet took an existing share for a new one. The file stays
+        # without a stamp, but that device may have written some.
+        return StampHistory((default, (default[0], False)))
+    return StampHistory((default,), is_default=True)
 
 
 class ReplayableSave(StoredSave, frozen=True):

@@ -6,7 +6,7 @@
   skill           the text for agents: a short note in their instructions, and a skill
   draft_prompt    the prompt for the agent that drafts .waggle.toml
   installer       edits the files that a client declares; plans all changes before making any
-  claude_memory   point Claude Code's memory at a shared directory
+  claude_memory   find Claude Code's memory, and point a run at its copy
   shared_excludes hide shared files from git
 
 Edits are pure functions on text. For every text without the block, `remove(add(text)) == text`.

@@ -114,16 +114,16 @@ def test_truncated_write_deletes_nothing(device_a: SharingDevice) -> None:
 def test_deletion_propagates_unless_the_file_was_changed(
     device_a: SharingDevice, device_b: SharingDevice
 ) -> None:
-    device_a.write("- a\n")
-    device_a.write("- b\n", "notes/b.md")
+    for name in ("a", "b", "kept"):
+        device_a.write(f"- {name}\n", f"notes/{name}.md")
     sync_devices([device_a, device_b])
-    os.remove(device_a.get_path("MEMORY.md"))
+    os.remove(device_a.get_path("notes/a.md"))
     os.remove(device_a.get_path("notes/b.md"))
     device_a.advance(0)
     device_b.write("- b\n- c\n", "notes/b.md")
     device_a.advance(DELETION_DELAY_S)
     sync_devices([device_a, device_b])
-    assert device_a.read() == device_b.read() is None
+    assert device_a.read("notes/a.md") == device_b.read("notes/a.md") is None
     assert device_a.read("notes/b.md") == device_b.read("notes/b.md") == "- b\n- c\n"
 
 
@@ -152,16 +152,51 @@ def test_files_that_vanish_together_are_restored(device_a: SharingDevice) -> Non
     device_a.advance(1)
     device_a.advance()
     assert [device_a.read(name) for name in names] == [f"{name}\n" for name in names]
-    shutil.move(device_a.get_path("notes"), device_a.get_path("elsewhere"))
+
+
+@pytest.mark.parametrize(
+    ("names", "removed", "rewritten"),
+    [
+        (["MEMORY.md"], "MEMORY.md", None),
+        (["notes/a.md"], "notes/a.md", None),
+        (["notes/a.md", "notes/deep/b.txt"], "notes", None),
+        (["notes/a.md", "notes/b.md"], "notes", "notes/new.md"),
+        (["notes/a.md"], "notes", "notes/new.md"),
+        (["notes/a.md", "notes/b.md"], "notes", "notes/a.md"),
+    ],
+)
+def test_a_share_that_vanishes_is_restored_and_deleted_nowhere(
+    device_a: SharingDevice,
+    device_b: SharingDevice,
+    names: list[str],
+    removed: str,
+    rewritten: str | None,
+) -> None:
+    for name in names:
+        device_a.write(f"- {name}\n", name)
+    sync_devices([device_a, device_b])
+    shutil.move(device_a.get_path(removed), device_a.get_path("elsewhere"))
+    if rewritten:
+        device_a.write("- begun again\n", rewritten)
+    for seconds in (0, 3, DELETION_DELAY_S):
+        device_a.advance(seconds)
+    sync_devices([device_a, device_b])
+    for name in {*names} - {rewritten}:
+        assert device_a.read(name) == device_b.read(name) == f"- {name}\n"
+    assert len(device_a.synchronizer.take_restore_messages()) == 1
+
+
+def test_a_restored_share_has_its_secret_lines_and_its_unsaved_edit(
+    device_a: SharingDevice,
+) -> None:
+    text = "- a\n- token: ghp_" + "a1B2c3D4e5F6g7H8i9J0" + "k1L2m3N4o5P6q7R8\n"
+    device_a.write(text)
+    device_a.advance()
+    device_a.write(f"{text}- b\n")
+    os.remove(device_a.get_path("MEMORY.md"))
     device_a.advance(0)
-    device_a.advance(DELETION_DELAY_S)
     device_a.advance()
-    assert not os.path.exists(device_a.get_path("notes"))
-    assert device_a.get_merged_text(names[0]) == f"{names[0]}\n"
-    shutil.move(device_a.get_path("elsewhere"), device_a.get_path("notes"))
-    device_a.advance()
-    device_a.advance()
-    assert device_a.read(names[0]) == device_a.get_merged_text(names[0]) == f"{names[0]}\n"
+    assert device_a.read() == f"{text}- b\n"
 
 
 def test_late_write_to_a_swapped_out_file_is_merged(

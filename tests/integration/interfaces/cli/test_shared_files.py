@@ -59,7 +59,7 @@ def test_removal_of_most_of_a_file_is_reported_until_it_is_undone(clones: list[P
     file = directory / "my notes.md"
     text = "# Shop\n\n- opens at nine\n- closes at six\n\n# Kiln\n\n- takes a day\n"
     write_a_while_ago(file, text)
-    run_json(directory, "share", file.name)
+    run_json(directory, "share", "--no-stamp", file.name)
     write_a_while_ago(file, "- the wheel squeaks\n")
     (removal,) = run_json(directory, "files")["doubts"]["removed"]
     assert (removal["reason"], removal["count"]) == ("most", 5)
@@ -72,16 +72,29 @@ def test_removal_of_most_of_a_file_is_reported_until_it_is_undone(clones: list[P
     assert run_json(directory, "files")["doubts"]["removed"] == []
 
 
-def test_stamp_is_suggested_added_enforced_and_removed(clones: list[Path]) -> None:
+def test_a_cleaned_share_returns_until_it_is_deleted(clones: list[Path]) -> None:
     directory = clones[0]
     file = directory / "MEMORY.md"
-    write_a_while_ago(file, "- a\n- b\n- port: 1\n")
-    run_json(directory, "share", "MEMORY.md")
-    for port in (2, 3):  # the second writer may not have seen the first one's line
-        write_a_while_ago(file, f"- a\n- b\n- port: {port}\n")
-        run_json(directory, "status")
-    (command,) = run_json(directory, "share")["suggested"]
-    shared = run_json(directory, *shlex.split(command)[1:])
+    write_a_while_ago(file, "- a\n")
+    assert run_json(directory, "share", "MEMORY.md", "list.txt")["stamped"] == ["MEMORY.md"]
+    text = file.read_text()
+    git(directory, "clean", "-fdx")
+    (notice,) = run_json(directory, "files")["news"]
+    assert "waggle share --delete MEMORY.md" in notice["words"]
+    assert file.read_text() == text
+    assert run_json(directory, "share", "--delete", "MEMORY.md")["deleted"] == ["MEMORY.md"]
+    assert not file.exists()
+    assert run_json(directory, "files")["files"] == []
+    run_failing(directory, "share", "--delete", "MEMORY.md")
+
+
+def test_stamp_is_added_enforced_and_removed(clones: list[Path]) -> None:
+    directory = clones[0]
+    file = directory / "MEMORY.md"
+    write_a_while_ago(file, "- a\n- b\n- port: 3\n")
+    run_json(directory, "share", "--no-stamp", "MEMORY.md")
+    assert run_json(directory, "share", "MEMORY.md")["stamped"] == []
+    shared = run_json(directory, "share", "--stamp", "MEMORY.md")
     assert (shared["stamped"], shared["stamp_pending"]) == (["MEMORY.md"], [])
     assert file.read_text().splitlines()[-1].startswith("<!-- waggle ")
     write_a_while_ago(file, "- b\n- c\n- port: 3\n")

@@ -1,8 +1,9 @@
-"""`share --claude` shares Claude Code's memory of a repository, and restores it on stop."""
+"""`share --claude` shares Claude Code's memory of a repository where Claude Code keeps it."""
 
 from __future__ import annotations
 
 import json
+import os
 from pathlib import Path
 
 import pytest
@@ -11,7 +12,8 @@ from hypothesis import strategies as st
 from tests.conftest import git
 from tests.support.gossip.daemons import clones, run_failing, run_json
 
-from waggle.isolation.onboarding.claude_memory import derive_project_name, get_default_memory_dir
+from waggle.core.files.textmerge.stamp import remove_stamps
+from waggle.isolation.onboarding.claude_memory import derive_project_name, get_memory_dir
 from waggle.isolation.onboarding.jsonc import JsonSetting
 
 __all__ = ["clones"]
@@ -26,69 +28,96 @@ def memories(clones: list[Path], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     for clone in clones:
         git(clone, "remote", "add", "origin", "../hub")
         run_json(clone, "init", "--remote", "origin")
-    memory_dirs = [
-        Path(get_default_memory_dir(str(clone), {"CLAUDE_CONFIG_DIR": str(tmp_path / "settings")}))
-        for clone in clones
-    ]
+    memory_dirs = [Path(get_memory_dir(str(clone), str(tmp_path / "settings"))) for clone in clones]
     memory_dirs[0].mkdir(parents=True)
     (memory_dirs[0] / "hive.md").write_text(FACT.format("hive"))
     (memory_dirs[0] / "MEMORY.md").write_text("- [Hive](hive.md)\n")
+    for path in memory_dirs[0].iterdir():
+        os.utime(path, (1e9, 1e9))  # so that no command waits for its writer
     return memory_dirs
 
 
-def read_memory_files(directory: Path) -> dict[str, str]:
-    return {path.name: path.read_text() for path in directory.glob("**/*.md")}
+def read_memory_files(directory: Path) -> dict[str, list[str]]:
+    return {
+        path.name: sorted((remove_stamps(path.read_text()) or "").splitlines())
+        for path in directory.glob("**/*.md")
+    }
 
 
-def test_memory_is_shared_between_devices_and_restored_on_stop(
+def test_memory_is_shared_in_place_and_survives_git_clean(
     clones: list[Path], memories: list[Path]
 ) -> None:
     clone_a, clone_b = clones
     original = read_memory_files(memories[0])
     for clone in clones:
         assert run_json(clone, "share", "--claude")["items"] == ["claude-memory"]
-        assert not git(clone, "status", "--short")
-    assert not read_memory_files(memories[0])
-    (clone_b / "claude-memory" / "queen.md").write_text(FACT.format("queen"))
-    (clone_b / "claude-memory" / "MEMORY.md").write_text("- [Queen](queen.md)\n")
-    for clone in (clone_b, clone_a, clone_b, clone_a):
-        run_json(clone, "share", "--claude")  # once more does no harm
-        run_json(clone, "sync")
-    both = {*original, "queen.md"}
+        assert not git(clone, "clean", "-fdx")
     for clone in clones:
-        assert {*read_memory_files(clone / "claude-memory")} == both
-        index = (clone / "claude-memory" / "MEMORY.md").read_text()
-        assert sorted(index.splitlines()) == ["- [Hive](hive.md)", "- [Queen](queen.md)"]
-        settings = json.loads((clone / ".claude/settings.local.json").read_text())
-        assert settings == {"autoMemoryDirectory": str(clone / "claude-memory")}
+        run_json(clone, "sync")
+    assert read_memory_files(memories[1]) == original
     assert run_json(clone_a, "share", "--claude", "--stop")["items"] == []
-    assert {*read_memory_files(memories[0])} == both
-    assert not (clone_a / "claude-memory").exists()
-    assert not (clone_a / ".claude").exists()
-    run_json(clone_a, "sync")
-    run_json(clone_b, "sync")
-    assert {*read_memory_files(clone_b / "claude-memory")} == both
+    assert (memories[0] / "hive.md").read_text() == FACT.format("hive")
+    assert not git(clone_b, "clean", "-ndx")
 
 
-def test_later_writes_to_the_old_directory_are_merged(
-    clones: list[Path], memories: list[Path]
+@pytest.mark.parametrize("was_cleaned", [False, True])
+def test_memory_moves_out_of_the_working_tree(
+    clones: list[Path], memories: list[Path], was_cleaned: bool
+) -> None:
+    """The clone is set up as version 0.38.1 left it."""
+    clone = clones[0]
+    in_tree = memories[0].rename(clone / "claude-memory")
+    run_json(clone, "share", "--no-stamp", "claude-memory")
+    with (clone / ".git/info/exclude").open("a") as file:
+        file.write(
+            "# waggle:begin Claude Code's memory\n/claude-memory/\n"
+            "/.claude/settings.local.json\n# waggle:end\n"
+        )
+    settings = clone / ".claude/settings.local.json"
+    settings.parent.mkdir()
+    settings.write_text(json.dumps({"model": "a", "autoMemoryDirectory": str(in_tree)}))
+    (in_tree / "plan.png").write_bytes(b"\xff")
+    if was_cleaned:
+        git(clone, "clean", "-fdx")
+    memories[0].mkdir()
+    (memories[0] / "MEMORY.md").write_text("- [Late](late.md)\n")
+    run_json(clone, "status")
+    assert read_memory_files(memories[0]) == {
+        "MEMORY.md": ["- [Hive](hive.md)", "- [Late](late.md)"],
+        "hive.md": sorted(FACT.format("hive").splitlines()),
+    }
+    assert not in_tree.exists()
+    assert not git(clone, "status", "--short")
+    if not was_cleaned:
+        assert (memories[0] / "plan.png").read_bytes() == b"\xff"
+        assert json.loads(settings.read_text()) == {"model": "a"}
+        in_tree.mkdir()  # by a session that began before the move
+        (in_tree / "later.md").write_text("- later\n")
+        run_json(clone, "status")
+        assert read_memory_files(memories[0])["later.md"] == ["- later"]
+
+
+def test_memory_follows_a_repository_that_was_moved(
+    clones: list[Path], memories: list[Path], tmp_path: Path
 ) -> None:
     run_json(clones[0], "share", "--claude")
-    memories[0].mkdir(parents=True, exist_ok=True)
-    (memories[0] / "MEMORY.md").write_text("- [Late](late.md)\n")
-    run_json(clones[0], "share", "--claude")
-    index = (clones[0] / "claude-memory/MEMORY.md").read_text()
-    assert index == "- [Hive](hive.md)\n- [Late](late.md)\n"
+    moved = clones[0].rename(tmp_path / "moved")
+    run_json(moved, "status")
+    directory = Path(get_memory_dir(str(moved), str(tmp_path / "settings")))
+    assert read_memory_files(directory) == read_memory_files(memories[0]) != {}
 
 
-def test_users_own_settings_are_left_alone(clones: list[Path], memories: list[Path]) -> None:
-    settings = clones[0] / ".claude/settings.local.json"
-    settings.parent.mkdir()
-    settings.write_text('{"autoMemoryDirectory": "/elsewhere"}')
-    assert "/elsewhere" in run_failing(clones[0], "share", "--claude")
-    settings.write_text("{}")
-    git(clones[0], "add", "-f", ".claude")
-    assert "git tracks" in run_failing(clones[0], "share", "--claude")
+def test_a_memory_that_a_setting_has_moved_is_not_shared(
+    clones: list[Path], memories: list[Path], tmp_path: Path
+) -> None:
+    for settings in (
+        clones[0] / ".claude/settings.local.json",
+        tmp_path / "settings/settings.json",
+    ):
+        settings.parent.mkdir(exist_ok=True)
+        settings.write_text('{"autoMemoryDirectory": "/elsewhere"}')
+        assert "/elsewhere" in run_failing(clones[0], "share", "--claude")
+        settings.unlink()
     assert run_json(clones[0], "files")["items"] == []
     assert read_memory_files(memories[0])
 

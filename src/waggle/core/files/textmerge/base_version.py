@@ -20,7 +20,7 @@ from msgspec import Struct, structs
 from waggle.core.files.textmerge.lines import Key, remove_lines
 from waggle.core.files.textmerge.merge import Text
 from waggle.core.files.textmerge.seen_lines import find_possibly_unseen_lines
-from waggle.core.files.textmerge.stamp import compute_stamp, format_stamp
+from waggle.core.files.textmerge.stamp import can_hold_stamp, compute_stamp, format_stamp
 from waggle.core.files.textmerge.versions import (
     FileVersion,
     compare_versions,
@@ -76,13 +76,19 @@ class TextChange(Struct, frozen=True):
 
 
 def infer_changes_and_extend_history(
-    history: list[FileVersion], readings: Sequence[Reading], *, is_stamped: bool = False
+    history: list[FileVersion],
+    readings: Sequence[Reading],
+    *,
+    is_stamped: bool = False,
+    is_default: bool = False,
 ) -> Iterator[TextChange]:
     """Yield the change that each reading represents, in order, and append them to `history`.
 
     A text that the next one merely extends was partially written and is not a change. Someone may
     have read it, so it can be a base, but only after its continuation has been added. Before that,
     no other device has its lines, and as a base they would count as deleted by everyone else.
+
+    `is_default` says that the file `is_stamped` although nobody has asked for that.
     """
     partial_writes: list[FileVersion] = []
     for index, reading in enumerate(readings):
@@ -95,13 +101,35 @@ def infer_changes_and_extend_history(
             continue
         last = history[-1] if history else FileVersion(0, None)
         if (reading.text, reading.stamp) != (last.text, last.stamp):
-            change = infer_change(history, reading, is_stamped=is_stamped)
+            goes_by_stamp = is_stamped and not (is_default and _ignores_stamps(history, reading))
+            change = infer_change(history, reading, is_stamped=goes_by_stamp)
             yield change
             if change.should_publish:
                 history += [*partial_writes, structs.replace(version, text=change.text)]
             else:
                 history[-1:-1] = [*partial_writes, version]
         partial_writes = []
+
+
+def _ignores_stamps(history: Sequence[FileVersion], reading: Reading) -> bool:
+    """Return whether a write is to be read as in a file without a stamp.
+
+    A program such as `date > BEAT.md` never keeps a stamp. If its writes could only add lines,
+    a stamp that nobody has asked for would make the file grow forever.
+    """
+    if reading.stamp or not history:
+        return False
+    last = history[-1]
+    if reading.text is None or not can_hold_stamp(last.text):
+        return True
+    has_writer_kept_stamp = any(
+        version.stamp and not _has_own_stamp(version) for version in history
+    )
+    # A much shorter text is what an agent writes when it finds that the file has vanished.
+    is_much_shorter = 2 * len(FileVersion(reading.at, reading.text).line_keys) <= len(
+        last.line_keys
+    )
+    return not (has_writer_kept_stamp or is_much_shorter)
 
 
 def _is_partial_write(reading: Reading, next_reading: Reading) -> bool:

@@ -6,9 +6,11 @@ base, as an HTTP response carries its entity tag. The stamp exists only on disk.
 
 from __future__ import annotations
 
+import json
 import re
 from hashlib import sha256
 
+from waggle.core.files.textmerge.front_matter import find_front_matter_end
 from waggle.core.files.textmerge.lines import is_fence
 from waggle.core.files.textmerge.merge import Text
 
@@ -26,6 +28,31 @@ def compute_stamp(text: str) -> str:
 def format_stamp(stamp: str) -> str:
     """Return the line that carries `stamp`, without its line break."""
     return f"{_PREFIX}{stamp} -->"
+
+
+def can_hold_stamp(text: Text) -> bool:
+    """Return whether a line after the `text` of a .md file would be a Markdown comment."""
+    text = (text or "").removeprefix("\ufeff")
+    if text.startswith(("#!", "<?xml")) or _is_json(text):
+        return False
+    lines = text.splitlines()
+    if lines and lines[0].strip() == "---" and find_front_matter_end(lines) < 0:
+        return False
+    is_in_code_block = sum(map(is_fence, lines)) % 2 == 1
+    return not is_in_code_block
+
+
+def _is_json(text: str) -> bool:
+    """Return whether `text` begins with a line, or is a document, that is a JSON container."""
+    text = text.lstrip()
+    if not text.startswith(("{", "[")):
+        return False
+    try:
+        _, end = json.JSONDecoder().raw_decode(text)
+    except ValueError, RecursionError:
+        return False
+    rest_of_line = text[end:].partition("\n")[0]  # `[1] A footnote` and `[ ] A task` are Markdown
+    return not rest_of_line.strip()
 
 
 def add_stamp(text: Text) -> Text:

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import signal
+import sqlite3
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Annotated
 
 from msgspec import Struct
 
+from waggle.base.errors import WaggleError
 from waggle.base.utils.signals import get_termination_signals, schedule_on_signal
 from waggle.base.utils.text import format_count, join_sentences, sanitize_line
 from waggle.core.log.journal.wakeup import hold_up_lock
@@ -180,7 +182,10 @@ def _start_effect_request_handlers(
 def _start_file_watcher(context: Context, report: Callable[[str], None]) -> Callable[[], None]:
     """Start watching shared files, if there are any; return a function that stops it."""
     from waggle.core.files.watcher import start_watcher
+    from waggle.interfaces.commands.shared_files.scan import follow_client_memory
 
+    with suppress(WaggleError, OSError, sqlite3.Error):  # The watcher reports a damaged store.
+        follow_client_memory(context)
     return start_watcher(
         context.repository.store_dir, partial(context.open_space, DEFAULT_SPACE), report
     )

@@ -10,6 +10,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils import local_files
 from waggle.core.log.journal.wakeup import is_lock_held, is_up_running
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context
+from waggle.interfaces.registry import is_package_present
 
 if TYPE_CHECKING:
     from waggle.core.files.synchronizer import FileSynchronizer
@@ -52,6 +53,7 @@ def sync_shared_files(context: Context, *, wait_until_stable: bool = False) -> N
     from waggle.core.files.watcher import open_synchronizer
 
     try:
+        follow_client_memory(context)
         with open_synchronizer(context.space, long_running=False) as sharer:
             scan_shared_files(context, sharer, wait_until_stable=wait_until_stable)
     except (WaggleError, OSError, sqlite3.Error) as error:
@@ -63,13 +65,23 @@ def sync_shared_files(context: Context, *, wait_until_stable: bool = False) -> N
             )
 
 
+def follow_client_memory(context: Context) -> None:
+    """Keep a client's shared memory in the directory where that client looks for it."""
+    if may_share_files(context) and is_package_present("isolation"):
+        from waggle.interfaces.commands.shared_files.claude_memory import follow_memory
+
+        follow_memory(context)
+
+
 def scan_shared_files(
     context: Context, sharer: FileSynchronizer, *, wait_until_stable: bool
 ) -> None:
     """Scan all shared files once, or repeatedly until they stop changing."""
     for _ in range(int(SETTLE_TIMEOUT_S / _POLL_INTERVAL_S) if wait_until_stable else 1):
-        sharer.reader.scan_for_changes(sharer.store.list_shared_paths())
+        sharer.reader.scan_for_changes(sharer.refresh_shared_paths())
         sharer.sync_files(context.runtime.now_ms() / 1000)
+        for message in sharer.take_restore_messages():
+            context.emit("warning", message)
         if not (wait_until_stable and sharer.is_unsettled):
             return
         with context.space.snapshots.suspend():

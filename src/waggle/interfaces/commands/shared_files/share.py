@@ -8,6 +8,8 @@ from contextlib import closing
 from functools import partial
 from typing import Annotated
 
+from msgspec import structs
+
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import (
@@ -44,10 +46,10 @@ from waggle.core.files.merged_text import (
 from waggle.core.files.path_rules import require_shareable, resolve_shared_path
 from waggle.core.files.removals import restore_removed_lines
 from waggle.core.files.textmerge.merge import Text
-from waggle.core.files.wanted_text import load_wanted_text
+from waggle.core.files.wanted_text import load_wanted_text, should_have_stamp
 from waggle.core.files.watcher import require_main_worktree
 from waggle.core.log.format.device_labels import format_device
-from waggle.core.state.file_modes import ReplayableSave, list_replayable_saves, load_stamp_history
+from waggle.core.state.file_modes import ReplayableSave, list_replayable_saves
 from waggle.core.state.file_saves import FileSave, list_file_saves, list_saved_paths
 from waggle.interfaces.commands.context import DEFAULT_SPACE, Context, Durable
 from waggle.interfaces.commands.local_time import localize_time
@@ -55,15 +57,16 @@ from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
 from waggle.interfaces.commands.shared_files import stamps
 from waggle.interfaces.commands.shared_files.doubt_reader import (
     find_doubts,
-    find_doubts_or_warn,
-    format_path_argument,
 )
-from waggle.interfaces.commands.shared_files.scan import sync_shared_files, wait_until_watched
+from waggle.interfaces.commands.shared_files.scan import (
+    follow_client_memory,
+    sync_shared_files,
+    wait_until_watched,
+)
 from waggle.interfaces.registry import is_package_present
 
 FileArg = Annotated[str, arg("FILE", "a shared file")]
 MAX_ROWS_SHOWN = 20
-MAX_SUGGESTIONS_SHOWN = 3
 _STATE_LABELS = {
     "same": "up to date",
     "changed": "changed (not saved for other devices yet)",
@@ -80,28 +83,39 @@ class SharedItems(Model, frozen=True, kw_only=True):
     empty: tuple[str, ...] = ()
     """The paths that were just shared but hold no file to share yet."""
     stamped: tuple[str, ...] = ()
-    """The items whose files have stamps on all devices."""
+    """The items whose files have stamps on all devices, if their format allows it."""
     stamp_pending: tuple[str, ...] = ()
     """The files whose stamp has not been added, or removed, on this disk yet."""
-    suggested: tuple[str, ...] = ()
-    """Commands that stamp the files from which a save has removed lines on a guess."""
+    locations: dict[str, str] = {}
+    """The directory of each item that is outside the working tree."""
+    deleted: tuple[str, ...] = ()
+    """The files that were just deleted on all devices."""
 
 
 def _format_shared_items(result: SharedItems) -> Iterator[str]:
+    if result.deleted:
+        yield (
+            f"Deleted {format_truncated_list(result.deleted, 9)}. Other devices follow when they "
+            "sync. `waggle files log FILE` still lists the saved versions."
+        )
     yield (
         f"shared: {format_truncated_list(result.items, 9)}"
         if result.items
         else "No files are shared on this device."
     )
+    for path, directory in result.locations.items():
+        yield f"{path} is in {sanitize_line(directory, len(directory))}."
     if result.stamped:
-        yield f"stamped: {format_truncated_list(result.stamped, 9)}"
+        yield (
+            f"stamped: {format_truncated_list(result.stamped, 9)} (a comment in the last line "
+            "names the file's version; leave it in place when you edit)"
+        )
     for path in result.stamp_pending:
         yield (
             f"warning: waggle has not yet added or removed the stamp of {sanitize_line(path)}, "
             "which is the last line that names the file's version. To see why, run `waggle "
             "files`. If `waggle up` was started with an older version of waggle, restart it."
         )
-    yield from _format_suggestions(result.suggested)
     for path in result.empty:
         yield (
             f"note: There is no .md or .txt file at {sanitize_line(path)} yet. waggle will share "
@@ -112,27 +126,6 @@ def _format_shared_items(result: SharedItems) -> Iterator[str]:
             "To sync each edit immediately, run `waggle up`. Otherwise waggle picks up edits "
             "when you run `waggle sync` or `waggle files`."
         )
-
-
-def _format_suggestions(commands: Sequence[str]) -> Iterator[str]:
-    for command in commands[:MAX_SUGGESTIONS_SHOWN]:
-        yield (
-            "note: waggle removed lines from a shared file because a write lacked them, but "
-            "could only guess that the writer had seen them. If several agents rewrite that "
-            f"file, run `{sanitize_line(command, len(command))}`. A write can then remove only "
-            "lines that its writer has read."
-        )
-
-
-def _suggest_stamps(context: Context, doubts: FileDoubts) -> tuple[str, ...]:
-    """Return the commands that stamp each file without a stamp that has lost lines on a guess."""
-    db = context.space.refresh_view()
-    paths = {removal.path for removal in doubts.removed if removal.reason == "guess"}
-    return tuple(
-        f"waggle share --stamp {format_path_argument(context, path)}"
-        for path in sorted(paths)
-        if not load_stamp_history(db, path).is_stamped
-    )
 
 
 @operation(
@@ -149,20 +142,22 @@ def share(
     *,
     claude: Annotated[bool, opt("also share Claude Code's memory for this repository")] = False,
     stop: Annotated[bool, opt("stop sharing the paths, but keep the files")] = False,
+    delete: Annotated[bool, opt("delete the shared files at the paths, on all devices")] = False,
     stamp: Annotated[
         bool,
         opt(
-            "end each file with a line that names its version, on all devices, so that a write "
-            "can remove only lines that its writer has read"
+            "stamp every file at the paths, on all devices, and let no write without a stamp "
+            "remove a line"
         ),
     ] = False,
-    no_stamp: Annotated[bool, opt("remove the line that --stamp added, on all devices")] = False,
+    no_stamp: Annotated[bool, opt("keep the files free of stamps, on all devices")] = False,
 ) -> SharedItems:
     """Share text files between devices.
 
     Edits are merged line by line, so writing a file changes only the lines that were edited, on all
-    devices. With `--stamp`, a write can remove only lines that its writer has seen. `--claude`
-    moves Claude Code's memory into `claude-memory/`, and with `--stop` moves it back.
+    devices. Each Markdown file of a new share ends with a stamp, which is a comment that names its
+    version, so that a write removes only lines that its writer has seen. `--claude` shares Claude
+    Code's own memory directory under the name `claude-memory`.
     """
     if context.space_name != DEFAULT_SPACE:
         raise WaggleError(
@@ -171,31 +166,75 @@ def share(
             "WAGGLE_SPACE names",
             "Omit `--space`, and unset WAGGLE_SPACE.",
         )
-    _require_one_mode(has_paths=bool(paths) or claude, flags=(stop, stamp, no_stamp))
+    _require_one_mode(has_paths=bool(paths) or claude, flags=(stop, delete, stamp, no_stamp))
     if claude:
-        from waggle.interfaces.commands.shared_files import claude_memory
         from waggle.isolation.onboarding.claude_memory import MEMORY_DIR
 
         paths = (*paths, os.path.join(context.repository.work_tree or "", MEMORY_DIR))
     relative_paths = [_to_work_tree_path(context, path) for path in paths]
-    for path in () if stop else relative_paths:
+    if stop:
+        return _stop_sharing(context, relative_paths)
+    if delete:
+        deleted = _delete_files(context, relative_paths)
+        return structs.replace(_describe_shared_items(context, ()), deleted=deleted)
+    for path in relative_paths:
         require_shareable(context.repository, path, context.environ)
     if claude:
-        claude_memory.require_compatible_settings(context.repository)
-    if claude and not stop:
-        claude_memory.start_sharing(context.repository, context.environ)
-    items = _update_shared_paths(context, relative_paths, stop=stop)
-    disk = SharedFiles(context.repository.work_tree or "", context.space.store_dir)
-    if stop:
-        stamps.remove_stamps_from_unshared_files(context, disk, relative_paths, items)
-    if claude and stop:
-        claude_memory.stop_sharing(context.repository, context.environ)
+        from waggle.interfaces.commands.shared_files import claude_memory
+
+        claude_memory.start_sharing(context)
+    if not (stamp or no_stamp):
+        # This precedes the first save, which is how every device tells that the share is new.
+        stamps.record_default_modes(context, relative_paths, _open_disk(context)[1])
+    _update_shared_paths(context, relative_paths, stop=False)
     sync_shared_files(context, wait_until_stable=True)
     if stamp or no_stamp:
-        # The edits so far were made without a stamp, so they are saved under the old mode first.
+        # The edits so far were made under the old mode, so they are saved under it first.
         stamps.record_modes(context, relative_paths, stamp=stamp)
         sync_shared_files(context, wait_until_stable=True)
-    return _describe_shared_items(context, disk, items, () if stop else relative_paths)
+    return _describe_shared_items(context, relative_paths)
+
+
+def _open_disk(context: Context) -> tuple[SharedFiles, list[str]]:
+    """Return the shared files on this device, and the paths that it shares."""
+    store_dir = context.space.store_dir
+    with closing(VersionStore(store_dir)) as store:
+        disk = SharedFiles(context.repository.work_tree or "", store_dir, store.load_locations())
+        return disk, store.list_shared_paths()
+
+
+def _stop_sharing(context: Context, paths: Sequence[str]) -> SharedItems:
+    follow_client_memory(context)
+    disk, _ = _open_disk(context)  # Afterwards, the store no longer knows where the files are.
+    items = _update_shared_paths(context, paths, stop=True)
+    stamps.remove_stamps_from_unshared_files(context, disk, paths, items)
+    sync_shared_files(context, wait_until_stable=True)
+    return _describe_shared_items(context, ())
+
+
+def _delete_files(context: Context, paths: Sequence[str]) -> tuple[str, ...]:
+    """Delete the shared files at `paths` on all devices, and return them; raise `not_found`."""
+    sync_shared_files(context, wait_until_stable=True)
+    space = context.space
+    with closing(VersionStore(space.store_dir)) as store:
+        items = store.list_shared_paths()
+        texts = {
+            path: text
+            for path in list_saved_paths(space.refresh_view())
+            if find_shared_root(path, paths) and find_shared_root(path, items)
+            if (text := compute_merged_text(space, store, path)) is not None
+        }
+    for path in paths:
+        if not any(find_shared_root(file, [path]) for file in texts):
+            raise WaggleError(
+                "not_found",
+                f"nothing was deleted, because there is no shared file at {path}",
+                "Run `waggle files` to list the shared files.",
+            )
+    drafts = [build_edit_draft(space, FileSave, path, (text, None)) for path, text in texts.items()]
+    space.append_all(drafts, context.agent)
+    sync_shared_files(context, wait_until_stable=True)
+    return tuple(texts)
 
 
 def _update_shared_paths(context: Context, paths: Sequence[str], *, stop: bool) -> list[str]:
@@ -218,34 +257,33 @@ def _update_shared_paths(context: Context, paths: Sequence[str], *, stop: bool) 
     return shared_paths
 
 
-def _require_one_mode(*, has_paths: bool, flags: tuple[bool, bool, bool]) -> None:
-    """Raise `usage` unless the flags `--stop`, `--stamp` and `--no-stamp` make sense."""
+def _require_one_mode(*, has_paths: bool, flags: Sequence[bool]) -> None:
+    """Raise `usage` unless the flags `--stop`, `--delete`, `--stamp` and `--no-stamp` make sense."""
     if sum(flags) > 1:
         raise WaggleError(
             "usage",
-            "--stop, --stamp and --no-stamp exclude each other",
+            "--stop, --delete, --stamp and --no-stamp exclude each other",
             "Nothing was changed. Pass only one of them.",
         )
     if any(flags[1:]) and not has_paths:
         raise WaggleError(
             "usage",
-            "--stamp and --no-stamp need the name of a file",
-            "Nothing was changed. Name one, as in `waggle share --stamp MEMORY.md`.",
+            "--delete, --stamp and --no-stamp need the name of a file",
+            "Nothing was changed. Add the name of a file or directory, such as MEMORY.md.",
         )
 
 
-def _describe_shared_items(
-    context: Context, disk: SharedFiles, items: Sequence[str], added: Sequence[str]
-) -> SharedItems:
+def _describe_shared_items(context: Context, added: Sequence[str]) -> SharedItems:
+    disk, items = _open_disk(context)
     pending = stamps.wait_for_stamps(context, disk, added)
     db = context.space.refresh_view()
     return SharedItems(
         items=tuple(items),
         node=wait_until_watched(context),
         empty=tuple(path for path in added if not disk.list_files([path])),
-        stamped=tuple(path for path in items if load_stamp_history(db, path).is_stamped),
+        stamped=tuple(path for path in items if stamps.load_share_mode(db, path).is_stamped),
         stamp_pending=tuple(pending),
-        suggested=_suggest_stamps(context, find_doubts_or_warn(context)),
+        locations=dict(disk.locations),
     )
 
 
@@ -307,8 +345,6 @@ class SharedList(Model, frozen=True, kw_only=True):
     news: tuple[SharedFileNotice, ...]
     node: bool
     doubts: FileDoubts = FileDoubts()
-    suggested: tuple[str, ...] = ()
-    """Commands that stamp the files from which a save has removed lines on a guess."""
 
 
 def _format_files(result: SharedList) -> Iterator[str]:
@@ -345,7 +381,6 @@ def _format_files(result: SharedList) -> Iterator[str]:
             f"To see {format_count(len(omitted), 'earlier removal')} too, run `waggle files "
             "--json`."
         )
-    yield from _format_suggestions(result.suggested)
     for notice in result.news[-MAX_ROWS_SHOWN:]:
         words = sanitize_line(notice.words, len(notice.words))
         yield f"{localize_time(notice.at)}  {sanitize_line(notice.path)}: {words}"
@@ -384,7 +419,6 @@ def files(context: Context) -> SharedList:
         ),
         node=wait_until_watched(context),
         doubts=doubts,
-        suggested=_suggest_stamps(context, doubts),
     )
 
 
@@ -424,7 +458,7 @@ def _describe_files(
             state=state,
             waits=local.blocked_reason,
             saves=len(list_file_saves(db, path)),
-            stamped=wanted.stamps.is_stamped,
+            stamped=should_have_stamp(wanted.stamps, wanted.merged),
         )
         rows.append(row)
     return rows, concurrent_edits

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import sqlite3
 import time
 from collections.abc import Sequence
 
 from waggle.base.utils.text import sanitize_line
-from waggle.core.files.disk import SharedFiles, UnshareableFileError, find_shared_root
+from waggle.core.files.disk import SharedFiles, UnshareableFileError, find_shared_root, is_shareable
 from waggle.core.files.textmerge.stamp import split_off_stamp
+from waggle.core.files.wanted_text import should_have_stamp
 from waggle.core.log.journal.wakeup import is_up_running
 from waggle.core.log.space import Draft
-from waggle.core.state.file_modes import FileMode, load_stamp_history
+from waggle.core.state.file_modes import FileMode, StampHistory, load_stamp_history
 from waggle.core.state.file_saves import list_saved_paths
 from waggle.interfaces.commands.context import Context
 
@@ -19,14 +21,42 @@ DAEMON_WAIT_S = 6.0
 _POLL_INTERVAL_S = 0.1
 
 
+def record_default_modes(context: Context, paths: Sequence[str], shared: Sequence[str]) -> None:
+    """Turn stamps on for those of `paths` that neither this device nor the log knows as shares.
+
+    `shared` is what this device shares already.
+    """
+    db = context.space.refresh_view()
+    shared_elsewhere = [path for path in list_saved_paths(db) if not find_shared_root(path, shared)]
+    drafts = []
+    for path in paths:
+        is_known = (
+            find_shared_root(path, shared)
+            or any(find_shared_root(saved, [path]) for saved in shared_elsewhere)
+            or load_share_mode(db, path).changes
+        )
+        if not is_known and not path.endswith(".txt"):
+            drafts.append(Draft(body=FileMode(path=path, stamp=True, is_default=True)))
+    if drafts:
+        context.space.append_all(drafts, context.agent)
+
+
+def load_share_mode(db: sqlite3.Connection, shared_path: str) -> StampHistory:
+    """Return the modes of a shared file, or those of a new Markdown file in a shared directory."""
+    if is_shareable(shared_path):
+        return load_stamp_history(db, shared_path)
+    return load_stamp_history(db, f"{shared_path}/.md")  # No file can have this name.
+
+
 def record_modes(context: Context, shared_paths: Sequence[str], *, stamp: bool) -> None:
     """Record for all devices whether `shared_paths` have stamps, unless the log says so already."""
     db = context.space.refresh_view()
     drafts = []
     for shared_path in shared_paths:
         inside = [path for path in list_saved_paths(db) if find_shared_root(path, [shared_path])]
-        modes = {load_stamp_history(db, path).is_stamped for path in (shared_path, *inside)}
-        if modes != {stamp}:
+        modes = [load_share_mode(db, path) for path in (shared_path, *inside)]
+        # A choice is recorded even where it changes nothing yet, so that no default overrides it.
+        if any(not mode.changes or mode.is_default or mode.is_stamped != stamp for mode in modes):
             drafts.append(Draft(body=FileMode(path=shared_path, stamp=stamp)))
     if drafts:
         context.space.append_all(drafts, context.agent)
@@ -50,10 +80,10 @@ def _lags(context: Context, disk: SharedFiles, path: str) -> bool:
     if not stamps.may_hold_stamps:
         return False
     try:
-        _, stamp = split_off_stamp(disk.read(path))
+        text, stamp = split_off_stamp(disk.read(path))
     except UnshareableFileError:
-        return stamps.is_stamped
-    return bool(stamp) != stamps.is_stamped
+        return stamps.is_stamped and not stamps.is_default
+    return bool(stamp) != should_have_stamp(stamps, text)
 
 
 def remove_stamps_from_unshared_files(
