@@ -382,7 +382,7 @@ def record_secret(workspace):
 
 def overwrite_shared_file(workspace):
     workspace.write({"MEMORY.md": "".join(f"- Shelf {n} holds mugs\n" for n in range(40))})
-    workspace.json("share", "MEMORY.md")
+    workspace.json("share", "--no-stamp", "MEMORY.md")
     workspace.write({"MEMORY.md": "- The wheel squeaks\n"})
     workspace.json("files")  # it saves the edit
 

@@ -99,7 +99,7 @@ def test_facts_and_shared_files_reach_another_clone(mac: Mac) -> None:
         waggle init --remote origin; waggle share MEMORY.md; waggle sync; waggle fact get build tool
     """)
     assert "ninja" in output.splitlines()[-1]
-    assert (mac.home / "other/MEMORY.md").read_text() == "remember\n"
+    assert (mac.home / "other/MEMORY.md").read_text().startswith("remember\n<!-- waggle ")
 
 
 def test_once_runs_its_command_once(mac: Mac) -> None:

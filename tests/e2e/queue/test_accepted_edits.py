@@ -10,7 +10,7 @@ from waggle.base.utils.sqlite import hold_lock
 from waggle.core.files import synchronizer
 from waggle.core.files.merged_text import UnreadableTextError, build_edit_draft
 from waggle.core.files.textmerge.merge import MERGE_RULES_VERSION
-from waggle.core.files.textmerge.stamp import add_stamp
+from waggle.core.files.textmerge.stamp import add_stamp, remove_stamps
 from waggle.core.files.watcher import LOCK_NAME
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
@@ -35,7 +35,7 @@ def share_memory(team, monkeypatch):
 
 
 def read_memory(team, device=None):
-    return ((device or team.repo_root) / "MEMORY.md").read_text()
+    return remove_stamps(((device or team.repo_root) / "MEMORY.md").read_text())
 
 
 def save_edit(team, base, text, rules=MERGE_RULES_VERSION):

@@ -9,6 +9,7 @@ import pytest
 from tests.support.race.workspace import FIX, TEST, Workspace
 
 import waggle
+from waggle.core.files.textmerge.stamp import remove_stamps
 from waggle.isolation.sandbox import mounts
 
 AGENT = """\
@@ -27,7 +28,7 @@ def test_winners_memory_is_applied_with_its_candidate(
 ) -> None:
     settings = {"CLAUDE_CONFIG_DIR": str(tmp_path / "settings")}
     workspace.json("init")
-    shared = workspace.json("share", "--claude", "--no-stamp", env=settings)
+    shared = workspace.json("share", "--claude", env=settings)
     memory = Path(shared["locations"]["claude-memory"])
     (memory / "MEMORY.md").write_text("- first\n- wrong\n")
     agents = {
@@ -49,12 +50,12 @@ def test_winners_memory_is_applied_with_its_candidate(
     assert applied["shared"] == ["claude-memory/MEMORY.md", "claude-memory/winner.md"]
     assert not [flag for flag in applied["flags"] if "ignores" in flag]
     assert {path.name for path in memory.iterdir()} == {"MEMORY.md", "winner.md"}
-    lines = {*(memory / "MEMORY.md").read_text().splitlines()}
+    lines = {*remove_stamps((memory / "MEMORY.md").read_text()).splitlines()}
     assert lines == {"- first", "- winner was here", "- mine, meanwhile"}
 
     workspace.json("apply", "--undo")
     assert {path.name for path in memory.iterdir()} == {"MEMORY.md"}
-    lines = {*(memory / "MEMORY.md").read_text().splitlines()}
+    lines = {*remove_stamps((memory / "MEMORY.md").read_text()).splitlines()}
     assert lines == {"- first", "- wrong", "- mine, meanwhile"}
 
 
@@ -76,7 +77,10 @@ def test_agent_keeps_its_shared_file_edits_after_review_comments(workspace: Work
         "notes/a.md",
         "notes/b.md",
     ]
-    assert (workspace.repo_root / "notes/a.md").read_text() == "- a\n- first\n- second\n"
+    assert (
+        remove_stamps((workspace.repo_root / "notes/a.md").read_text())
+        == "- a\n- first\n- second\n"
+    )
     assert not (workspace.repo_root / "notes/b.md").exists()
 
 
@@ -96,7 +100,7 @@ def test_symlinks_left_by_an_agent_are_not_followed(workspace: Workspace) -> Non
     )
     workspace.race("--agent", workspace.write_agent("linker", links), "--test", TEST, "--no-box")
     assert workspace.json("apply")["shared"] == []
-    assert (workspace.repo_root / "notes/a.md").read_text() == "- a\n"
+    assert remove_stamps((workspace.repo_root / "notes/a.md").read_text()) == "- a\n"
 
 
 LEARN = "open('notes/a.md', 'a').write('- {}\\n')\n"
@@ -130,7 +134,7 @@ def test_an_agent_gets_the_shared_files_and_cannot_commit_them(
     applied = workspace.json("apply")
     assert applied["paths"] == ["calc.py"]
     assert applied["shared"] == ["notes/a.md", "notes/new.md", "notes/old.md"]
-    assert notes.read_text() == "- a\n- b\n"
+    assert remove_stamps(notes.read_text()) == "- a\n- b\n"
 
 
 def test_a_note_finishes_a_race_only_if_nothing_asks_for_a_change(workspace: Workspace) -> None:
@@ -139,12 +143,12 @@ def test_a_note_finishes_a_race_only_if_nothing_asks_for_a_change(workspace: Wor
     assert workspace.race(*writer, "--test", TEST, status=10).result["winner"] is None
     raced = workspace.race(*writer, "--agent", workspace.write_fixer(), "--test", "true").result
     assert (bool(raced["winner"]["commit"]), raced["rivals"]) == (True, [])
-    assert notes.read_text() == "- a\n"
+    assert remove_stamps(notes.read_text()) == "- a\n"
 
     raced = workspace.race(*writer, "--test", "true", "--land").result
     assert (raced["runs"][0]["status"], raced["passed"]) == ("done", False)
     assert raced["task"] not in [task["id"] for task in workspace.json("task", "list")["tasks"]]
-    assert notes.read_text() == "- a\n- b\n"
+    assert remove_stamps(notes.read_text()) == "- a\n- b\n"
 
 
 def test_a_merge_of_two_candidates_has_the_edits_of_both(workspace: Workspace) -> None:
@@ -155,7 +159,7 @@ def test_a_merge_of_two_candidates_has_the_edits_of_both(workspace: Workspace) -
         agents += ["--agent", f"{name}={workspace.write_agent(name, script)}"]
     workspace.race(*agents, "--test", "true")
     workspace.json("apply", workspace.json("combine", "x", "y")["candidate"])
-    assert notes.read_text() == "- a\n- x\n- y\n"
+    assert remove_stamps(notes.read_text()) == "- a\n- x\n- y\n"
 
 
 def test_a_step_of_decide_keeps_the_edits_of_its_answer(
@@ -167,4 +171,4 @@ def test_a_step_of_decide_keeps_the_edits_of_its_answer(
         monkeypatch.setenv(name, value)
     with waggle.open(str(workspace.repo_root)) as space:
         asyncio.run(space.decide("How many?", agents=agent, key="count", lead=1))
-    assert notes.read_text() == "- a\n- b\n"
+    assert remove_stamps(notes.read_text()) == "- a\n- b\n"

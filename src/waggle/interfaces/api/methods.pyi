@@ -1054,12 +1054,13 @@ class MethodGroup:
         *,
         claude: bool = ...,
         stop: bool = ...,
+        delete: bool = ...,
         stamp: bool = ...,
         no_stamp: bool = ...,
         by: str | Agent | None = ...,
         key: str | None = ...,
     ) -> SharedItems:
-        """Share text files between devices. Edits are merged line by line, so writing a file changes only the lines that were edited, on all devices. With `--stamp`, a write can remove only lines that its writer has seen. `--claude` moves Claude Code's memory into `claude-memory/`, and with `--stop` moves it back."""
+        """Share text files between devices. Edits are merged line by line, so writing a file changes only the lines that were edited, on all devices. Each Markdown file of a new share ends with a stamp, which is a comment that names its version, so that a write removes only lines that its writer has seen. `--claude` shares Claude Code's own memory directory under the name `claude-memory`."""
     def stats(
         self,
         *,

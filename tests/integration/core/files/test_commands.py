@@ -10,6 +10,8 @@ from typing import Any
 import pytest
 from tests.support.gossip.daemons import clones, run_failing, run_json
 
+from waggle.core.files.textmerge.stamp import remove_stamps
+
 __all__ = ["clones"]
 
 
@@ -31,9 +33,9 @@ def test_an_earlier_text_can_be_restored(clones: list[Path]) -> None:
     assert run_json(directory, "files", "restore", "notes/a.md", "--at", saves[1]["id"][:8])[
         "changed"
     ]
-    assert file.read_text() == "- a\n"
+    assert remove_stamps(file.read_text()) == "- a\n"
     run_json(directory, "files", "restore", "notes/a.md", "--at", saves[0]["id"].upper())
-    assert file.read_text() == "- b\n"
+    assert remove_stamps(file.read_text()) == "- b\n"
     assert "`waggle files log notes/a.md`" in run_failing(
         directory, "files", "restore", "notes/a.md", "--at", "00000000", status=3
     )
@@ -58,4 +60,4 @@ def test_edits_by_editors_and_shells_are_saved(clones: list[Path], option: str) 
     subprocess.run(["sh", "-c", script], cwd=directory, check=True)
     (file_status,) = as_list(run_json(directory, "files")["files"])
     assert (file_status["state"], file_status["saves"]) == ("same", 3)
-    assert (directory / "MEMORY.md").read_text() == "- a\n- c\n- vim\n- d\n"
+    assert remove_stamps((directory / "MEMORY.md").read_text()) == "- a\n- c\n- vim\n- d\n"

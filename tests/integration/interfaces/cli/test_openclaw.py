@@ -52,7 +52,7 @@ def test_skill_leads_to_the_shared_memory(workspace: Workspace, settings: Path) 
     notes = workspace.repo_root / "MEMORY.md"
     notes.write_text("- I like short emails.\n")
     workspace.waggle(*CONNECT)
-    workspace.json("share", "--stamp", "MEMORY.md")
+    workspace.json("share", "MEMORY.md")
     skill = (settings.with_name("skills") / "waggle" / "SKILL.md").read_text()
     assert "remember" in skill.split("---")[1]
     section = skill.partition("## Read and add memories")[2].partition("##")[0]
