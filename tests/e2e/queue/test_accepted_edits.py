@@ -266,7 +266,7 @@ def test_dropping_the_stamp_is_no_edit_and_the_stamp_is_never_offered(team):
     team.work("--land")
     saves = team.json("files", "log", "MEMORY.md")["saves"]
     assert [save["lines"] for save in saves] == [["+ - b"], ["+ - one", "+ - two"]]
-    assert read_memory(team) == add_stamp(f"{START}- b\n")
+    assert (team.repo_root / "MEMORY.md").read_text() == add_stamp(f"{START}- b\n")
 
 
 def test_edits_that_are_not_kept_are_named(team, monkeypatch):
