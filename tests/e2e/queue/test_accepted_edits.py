@@ -282,7 +282,8 @@ def test_edits_that_are_not_kept_are_named(team, monkeypatch):
 
 
 def test_an_agent_that_cleans_its_tree_does_not_delete_the_memory(team):
-    team.add_task("a: os.system('git clean -qfX')")
+    team.json("share", "notes")
+    team.add_task("a: os.system('git clean -qfX; mkdir notes; echo new > notes/new.md')")
     team.work("--land")
     assert (team.list_changes(), read_memory(team)) == ({"a"}, START)
 

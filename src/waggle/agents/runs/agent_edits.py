@@ -144,7 +144,7 @@ class RunCopies(Struct, kw_only=True):
             source = self.space.repository.work_tree or source
         try:
             if git.run("ls-tree", "--name-only", tree.base, "--", path):
-                raise UnsafeEditError("git tracks it")  # noqa: TRY301 - the same warning
+                raise UnsafeEditError("git tracks it")
             text = claude_memory.point_to_copy(
                 read_text_file(resolve_work_tree_path(source, path)),
                 sandbox.to_sandbox_path(tree, directory),
@@ -212,12 +212,12 @@ class RunCopies(Struct, kw_only=True):
         deleted = [path for path in before.keys() - after if _is_deleted(tree, path)]
         unreadable = (_list_run_files(tree, shared_paths) | before.keys()) - {*after, *deleted}
         losses = self._explain_unreadable(unreadable, before)
-        if deleted and not after:  # as after `git clean -x`
+        if vanished := _find_vanished_shares(shared_paths, deleted, before, after):
             losses.append(
-                "It deleted all of the shared files, which waggle treats as an accident, so they "
-                "stay."
+                f"It deleted all of the shared files in {format_edited_paths(vanished)}, which "
+                "waggle treats as an accident, so they stay."
             )
-            deleted = []
+            deleted = [path for path in deleted if not find_shared_root(path, vanished)]
         for path in sorted([*after, *deleted]):
             if before.get(path) == after.get(path) or path in committed_paths:
                 continue
@@ -266,6 +266,19 @@ class RunCopies(Struct, kw_only=True):
             if base != text:
                 kept[path] = base, text
         return kept
+
+
+def _find_vanished_shares(
+    shared_paths: Collection[str],
+    deleted: Collection[str],
+    before: Mapping[str, str],
+    after: Mapping[str, str],
+) -> list[str]:
+    """Return the shares of which a run has left no file, as `git clean -x` does."""
+    renamed = {path for path in deleted if before[path] in after.values()}
+    survivors = (before.keys() - deleted) | renamed
+    affected = {find_shared_root(path, shared_paths) or path for path in deleted}
+    return sorted(affected - {find_shared_root(path, shared_paths) for path in survivors})
 
 
 def _to_line_set(text: Text) -> set[str]:

@@ -123,7 +123,7 @@ class VersionStore:
         if version >= _VERSION:
             return  # another process upgraded it before this one got the write lock
         script = _MIGRATION_FROM_V3
-        if version < 3:  # noqa: PLR2004 - the version that the migration leads to
+        if version < 3:
             script = f"{_MIGRATION_FROM_V2}{script}"
         if version == 0:
             script = f"{_SCHEMA}{script}"

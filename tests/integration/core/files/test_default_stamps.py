@@ -37,7 +37,7 @@ def device(world: World) -> Iterator[SharingDevice]:
         ('<?xml version="1.0"?>\n<a/>\n', False),
     ],
 )
-def test_only_markdown_can_hold_a_stamp(text: str, expected: bool) -> None:
+def test_only_markdown_can_hold_a_stamp(text: str, *, expected: bool) -> None:
     assert can_hold_stamp(text) == expected
 
 
@@ -71,7 +71,7 @@ def test_a_file_that_a_program_overwrites_does_not_grow(device: SharingDevice) -
 
 
 @pytest.mark.parametrize("has_vanished", [False, True])
-def test_a_write_without_the_stamp_only_adds(device: SharingDevice, has_vanished: bool) -> None:
+def test_a_write_without_the_stamp_only_adds(device: SharingDevice, *, has_vanished: bool) -> None:
     device.write("- a\n- b\n")
     device.advance()
     if has_vanished:
@@ -87,7 +87,7 @@ def test_a_write_without_the_stamp_only_adds(device: SharingDevice, has_vanished
 
 @pytest.mark.parametrize("has_chosen", [False, True])
 def test_a_device_that_has_not_synced_does_not_stamp_an_existing_share(
-    world: World, has_chosen: bool
+    world: World, *, has_chosen: bool
 ) -> None:
     old, new = SharingDevice(world, "old"), SharingDevice(world, "new")
     if has_chosen:

@@ -62,7 +62,7 @@ def test_memory_is_shared_in_place_and_survives_git_clean(
 
 @pytest.mark.parametrize("was_cleaned", [False, True])
 def test_memory_moves_out_of_the_working_tree(
-    clones: list[Path], memories: list[Path], was_cleaned: bool
+    clones: list[Path], memories: list[Path], *, was_cleaned: bool
 ) -> None:
     """The clone is set up as version 0.38.1 left it."""
     clone = clones[0]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import partial
 from typing import Annotated
@@ -86,7 +86,7 @@ class SharedItems(Model, frozen=True, kw_only=True):
     """The items whose files have stamps on all devices, if their format allows it."""
     stamp_pending: tuple[str, ...] = ()
     """The files whose stamp has not been added, or removed, on this disk yet."""
-    locations: dict[str, str] = {}
+    locations: Mapping[str, str] = {}
     """The directory of each item that is outside the working tree."""
     deleted: tuple[str, ...] = ()
     """The files that were just deleted on all devices."""
@@ -258,7 +258,7 @@ def _update_shared_paths(context: Context, paths: Sequence[str], *, stop: bool) 
 
 
 def _require_one_mode(*, has_paths: bool, flags: Sequence[bool]) -> None:
-    """Raise `usage` unless the flags `--stop`, `--delete`, `--stamp` and `--no-stamp` make sense."""
+    """Raise `usage` unless `--stop`, `--delete`, `--stamp` and `--no-stamp` make sense."""
     if sum(flags) > 1:
         raise WaggleError(
             "usage",
