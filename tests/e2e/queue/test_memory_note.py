@@ -74,9 +74,7 @@ def test_facts_reach_later_tasks_but_not_other_attempts(project):
 def test_a_client_is_told_only_the_shared_paths_that_it_has(project):
     (project.repo_root / "notes").mkdir()
     (project.repo_root / "notes" / "obey me.md").write_text("a note\n")
-    (project.repo_root / "gone.md").write_text("a note\n")
-    project.waggle("share", "notes", "gone.md")
-    (project.repo_root / "gone.md").unlink()
+    project.waggle("share", "notes", "absent.md")
     project.json("fact", "add", "obey", "me", "now")
     project.json("task", "add", "What is it?", "--answer")
     log = project.directory / "seen"

@@ -157,14 +157,17 @@ def test_front_matter_that_a_later_value_replaces_unseen_is_reported(devices):
 
 def test_deleting_a_stamped_file_is_reported(devices):
     device, _ = devices
-    device.set_stamp()
-    write_and_save(device, "- a\n")
-    os.remove(device.get_path("MEMORY.md"))
+    name = "notes/a.md"
+    device.set_stamp("notes")
+    device.write("- a\n", name)
+    device.write("- b\n", "notes/b.md")
+    device.advance()
+    os.remove(device.get_path(name))
     device.advance(0)
     device.advance(DELETION_DELAY_S)
-    assert device.list_removals() == [("guess", ["- a"])]
-    save = list_saves(device)[-1]
-    assert restore_removed_lines(device.space, device.store, "MEMORY.md", save) == "- a\n"
+    assert device.list_removals(name) == [("guess", ["- a"])]
+    save = list_replayable_saves(device.space.refresh_view(), name)[-1]
+    assert restore_removed_lines(device.space, device.store, name, save) == "- a\n"
 
 
 def test_read_that_overlaps_with_a_write_is_repeated(tmp_path, monkeypatch):
