@@ -88,7 +88,7 @@ class RunCopies(Struct, kw_only=True):
                 self._point_client_to_memory(tree, sandbox)
             _save_base_copies(tree, shared_paths)
             if is_fresh:
-                _merge_edits_into_run(tree, shared_paths, inherited)
+                _merge_edits_into_run(self.space, tree, shared_paths, inherited)
         if is_fresh:  # the checkpoint carries the edits to files that this device does not share
             self._record(inherited)
 
@@ -300,13 +300,17 @@ def _save_base_copies(tree: Worktree, shared_paths: list[str]) -> None:
     os.rename(staging_dir, get_base_dir(tree))
 
 
-def _merge_edits_into_run(tree: Worktree, shared_paths: list[str], edits: FileEdits) -> None:
+def _merge_edits_into_run(
+    space: LocalSpace, tree: Worktree, shared_paths: list[str], edits: FileEdits
+) -> None:
     current = _read_run_texts(tree, shared_paths)
     # Deletions come first, because a renamed file may have the same name on this disk.
     for path in sorted(edits, key=lambda path: edits[path][1] is not None):
         if find_shared_root(path, shared_paths):
             base, text = edits[path]
-            _write_copy(tree, path, merge_text(base, current.get(path), text))
+            # A stamp would count as an edit, which brings back a file that the agent has deleted.
+            copy = remove_file_stamps(space, path, current.get(path))
+            _write_copy(tree, path, merge_text(base, copy, text))
 
 
 # --- Where the copies are ------------------------------------------------------------------------

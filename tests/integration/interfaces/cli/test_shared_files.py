@@ -85,7 +85,7 @@ def test_a_cleaned_share_returns_until_it_is_deleted(clones: list[Path]) -> None
     assert run_json(directory, "share", "--delete", "MEMORY.md")["deleted"] == ["MEMORY.md"]
     assert not file.exists()
     assert run_json(directory, "files")["files"] == []
-    run_failing(directory, "share", "--delete", "MEMORY.md")
+    run_failing(directory, "share", "--delete", "MEMORY.md", status=3)
 
 
 def test_stamp_is_added_enforced_and_removed(clones: list[Path]) -> None:
