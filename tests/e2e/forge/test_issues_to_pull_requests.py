@@ -11,7 +11,6 @@ from tests.support.forge.gitea import GiteaWorld
 from tests.support.forge.project import ForgeProject
 from tests.support.forge.world import BOT, OUTSIDER
 
-from waggle.core.files.textmerge.stamp import remove_stamps
 from waggle.forge.model import PullRequest
 
 AGENT = """
@@ -154,7 +153,7 @@ def test_two_devices_take_each_kind_of_issue_to_its_outcome(forge_project: Forge
         ) == [(number, "done", "merged") for number in sorted(issues.values())]
     for device in (*devices, *devices):
         project.json("sync", cwd=device)
-    learned = (remove_stamps((devices[0] / "MEMORY.md").read_text()) or "").splitlines()
+    learned = (devices[0] / "MEMORY.md").read_text().splitlines()
     assert {f"- {name}: {text}" for name, text in EXPECTED_TEXTS.items()} <= set(learned)
     assert f"- unwanted: {maintainer.closed_text}" not in learned
 
