@@ -49,7 +49,7 @@ def _is_json(text: str) -> bool:
         return False
     try:
         _, end = json.JSONDecoder().raw_decode(text)
-    except ValueError, RecursionError:
+    except ValueError, RecursionError:  # It is not JSON.
         return False
     rest_of_line = text[end:].partition("\n")[0]  # `[1] A footnote` and `[ ] A task` are Markdown
     return not rest_of_line.strip()
