@@ -151,7 +151,7 @@ def _merge_into_file(path: str, data: bytes) -> None:
 def _merge_notes(first: bytes, second: bytes) -> bytes | None:
     try:
         texts = remove_stamps(first.decode()), remove_stamps(second.decode())
-    except UnicodeDecodeError:
+    except UnicodeDecodeError:  # It is not text, so both files are kept.
         return None
     return (merge_text(None, *texts) or "").encode()
 
