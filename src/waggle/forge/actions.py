@@ -17,6 +17,7 @@ from waggle.base.utils.model import Model
 from waggle.core.log.format.entry import Body
 from waggle.core.task_actions import build_reject_action
 from waggle.forge.errors import ForgeError
+from waggle.forge.lease import LeaseLostError
 from waggle.forge.model import Comment, Issue, PullRequest
 from waggle.forge.round import Round, format_marker
 from waggle.workqueue.attention.forge_waits import ForgeWait
@@ -96,6 +97,10 @@ class Plan(Struct, frozen=True, kw_only=True):
     """What a person should know, one line each."""
     waits: tuple[ForgeWait, ...] = ()
     """What does not go on until a person acts."""
+    is_partial: bool = False
+    """Whether the stage stopped observing early, so that what it has found is recorded first."""
+    stopped_by: WaggleError | None = None
+    """The fatal error that made it stop, which ends the round once the actions are applied."""
 
 
 StagePlanner = Callable[[Round], Plan]
@@ -104,7 +109,9 @@ StagePlanner = Callable[[Round], Plan]
 
 def is_fatal(error: WaggleError) -> bool:
     """Return whether every further request of the round would fail too."""
-    return isinstance(error, ForgeError) and error.affects_all_requests
+    if isinstance(error, ForgeError):
+        return error.affects_all_requests
+    return isinstance(error, LeaseLostError)
 
 
 class AppendEntries(Action, frozen=True, kw_only=True):

@@ -10,6 +10,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.git.locate import Repository
 from waggle.base.utils import local_files
 from waggle.core.log.space import Runtime
+from waggle.forge.pacer import Pacer
 from waggle.isolation.worktree.commits import open_common_git
 from waggle.workqueue.integration import target
 from waggle.workqueue.settings.checkout import Checkout
@@ -37,7 +38,7 @@ def read_remote_url(repository: Repository) -> str:
 
 
 def build_http_options(
-    checkout: Checkout, runtime: Runtime, *, is_dry_run: bool = False
+    checkout: Checkout, runtime: Runtime, *, is_dry_run: bool = False, pacer: Pacer | None = None
 ) -> HttpOptions:
     from waggle.forge.http import HttpOptions  # only commands that use the forge may load httpx
     from waggle.forge.http_transport import apply_git_settings
@@ -52,17 +53,23 @@ def build_http_options(
         environ=apply_git_settings(git, remote_url, checkout.environ),
         cache_dir=cache_dir if os.path.isdir(store_dir) else None,
         is_dry_run=is_dry_run,
+        pacer=pacer or Pacer(),
     )
 
 
 def open_forge_driver(
-    checkout: Checkout, runtime: Runtime, settings: ForgeSettings, *, is_dry_run: bool = False
+    checkout: Checkout,
+    runtime: Runtime,
+    settings: ForgeSettings,
+    *,
+    is_dry_run: bool = False,
+    pacer: Pacer | None = None,
 ) -> ForgeDriver:
     """Return a driver that the caller must close. Raise if there is no token for the forge."""
     from waggle.forge import detect, factory
 
     remote_url = read_remote_url(checkout.repository)
-    options = build_http_options(checkout, runtime, is_dry_run=is_dry_run)
+    options = build_http_options(checkout, runtime, is_dry_run=is_dry_run, pacer=pacer)
     location = detect.detect_forge(
         remote_url,
         options,

@@ -1,7 +1,7 @@
 """The HTTP client that the drivers share: pagination, caching, rate limits and errors.
 
-A request is repeated only with a renewed token. Otherwise the next round is the retry, and it looks
-before it writes.
+A request is repeated only if the forge has refused it: with a renewed token, or after a short rate
+limit. Otherwise the next round is the retry, and it looks before it writes.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from waggle.forge.errors import ForgeError
 from waggle.forge.http_cache import HttpCache
 from waggle.forge.http_transport import HttpTransport, Response, TransportError
 from waggle.forge.model import ForgeLocation
+from waggle.forge.pacer import Pacer
 from waggle.forge.rate_limit import RateLimitState
 from waggle.forge.tokens import Token
 
@@ -54,6 +55,7 @@ class HttpOptions(Model, frozen=True, kw_only=True):
     is_dry_run: bool = False
     """Whether to leave the cache on disk unchanged."""
     page_size: int = PAGE_SIZE
+    pacer: Pacer = msgspec.field(default_factory=Pacer)
 
 
 class _CachedResponse(Model, frozen=True):
@@ -179,11 +181,18 @@ class HttpClient:
         is_fresh = cached is not None and 0 <= now_ms - cached.loaded_ms < age_s_max * 1000
         if cached is not None and is_fresh and cached.updated_ms == updated_ms:
             return cached.value
-        is_settled = 0 < updated_ms <= self._forge_time_ms - SETTLE_MS
+        is_settled = self.has_settled(updated_ms)
         value = load()
         if is_settled:
             self._cache.write(key, _Recalled(updated_ms, now_ms, value))
         return value
+
+    def has_settled(self, updated_ms: int, lag_ms: int = 0) -> bool:
+        """Return whether the next change to an item will move its time of update, `updated_ms`.
+
+        `lag_ms` is how long after an update the forge leaves that time alone.
+        """
+        return 0 < updated_ms <= self._forge_time_ms - SETTLE_MS - lag_ms
 
     def read_log(self, path: str) -> str:
         """Return the end of a text, or "" if it is gone. It may be stored on another host."""
@@ -249,6 +258,31 @@ class HttpClient:
         etag: str = "",
         is_write: bool = False,
         tail_bytes: int = 0,
+    ) -> Response:
+        """Send a request when the rate limit allows it, and again if the forge refuses it briefly."""
+        retries = 0
+        while True:
+            self._wait_for_turn(is_write=is_write)
+            try:
+                return self._request_once(
+                    method, path, params, body=body, etag=etag, is_write=is_write,
+                    tail_bytes=tail_bytes,
+                )  # fmt: skip
+            except ForgeError as error:
+                if error.failure != "rate_limited" or retries == rate_limit.RETRIES_MAX:
+                    raise
+            retries += 1
+
+    def _request_once(
+        self,
+        method: str,
+        path: str,
+        params: Params | None,
+        *,
+        body: bytes | None,
+        etag: str,
+        is_write: bool,
+        tail_bytes: int,
         may_renew: bool = True,
     ) -> Response:
         """Send a request, follow its redirects, and raise unless it succeeds."""
@@ -260,7 +294,6 @@ class HttpClient:
             headers["Content-Type"] = "application/json"
         if etag:
             headers["If-None-Match"] = etag
-        self._wait_for_turn(is_write=is_write)
         for _ in range(REDIRECTS_MAX + 1):
             if (url.scheme, url.netloc) == (self._api_url.scheme, self._api_url.netloc):
                 try:
@@ -273,7 +306,7 @@ class HttpClient:
                         may_have_written=is_write and error.was_sent,
                     ) from None  # fmt: skip
                 if response.status == 401 and may_renew and self._token.renew():
-                    return self._request(
+                    return self._request_once(
                         method, path, params, body=body, etag=etag, is_write=is_write,
                         tail_bytes=tail_bytes, may_renew=False,
                     )  # fmt: skip
@@ -313,16 +346,27 @@ class HttpClient:
         return self._cache.read(_RATE_LIMIT_KEY, RateLimitState) or RateLimitState()
 
     def _wait_for_turn(self, *, is_write: bool) -> None:
-        """Raise during a rate limit, and keep writes apart."""
-        traits = self.location.traits
+        """Wait out a short rate limit, raise during a long one, and keep writes apart."""
+        traits, pacer = self.location.traits, self._options.pacer
         state, now_ms = self._read_rate_limit(), self._options.now_ms()
         if end_ms := rate_limit.find_block_end_ms(state, traits, now_ms, is_write=is_write):
-            raise errors.make_rate_limit_error(self.location, end_ms)
+            self._pause_until(end_ms, (end_ms - now_ms) / 1000)
+        pacer.keep_lease(0)  # reading many issues can take longer than the lease lasts
         if is_write and traits.write_interval_ms:
+            state, now_ms = self._read_rate_limit(), self._options.now_ms()
             if delay_ms := rate_limit.compute_write_delay_ms(state, traits, now_ms):
                 self._options.sleep_s(delay_ms / 1000)
             state = rate_limit.record_write(state, traits, self._options.now_ms())
             self._cache.write(_RATE_LIMIT_KEY, state)
+
+    def _pause_until(self, end_ms: int, wait_s: float) -> None:
+        pacer = self._options.pacer
+        if wait_s <= rate_limit.PAUSE_S_MAX:
+            # The lease is in git, which the same limit may block until the pause is over.
+            pacer.keep_lease(wait_s)
+            if pacer.pause(wait_s):
+                return
+        raise errors.make_rate_limit_error(self.location, end_ms)
 
     def _check_response(
         self, method: str, path: str, response: Response, *, is_write: bool
@@ -335,6 +379,10 @@ class HttpClient:
         state = rate_limit.record_response(before, status, headers, detail, self._options.now_ms())
         if state != before:
             self._cache.write(_RATE_LIMIT_KEY, state)
+        pacer = self._options.pacer
+        pacer.has_seen_limit |= rate_limit.shows_limit(status, headers)
+        if status != 304 or not self.location.traits.is_not_modified_free:
+            pacer.charged_requests += 1
         self._forge_time_ms = parse_http_date(headers.get("date", "")) or 0
         is_in_repository = f"{path}/".startswith(f"{self.repository_path}/")
         if status < 400:

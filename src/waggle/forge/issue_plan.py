@@ -82,6 +82,21 @@ def plan_issue_changes(facts: IssueFacts) -> Plan:
     return Plan(actions=tuple(actions), notes=tuple(notes), waits=tuple(stops))
 
 
+def plan_new_tasks(facts: IssueFacts) -> Plan:
+    """Return only the actions that give issues their first task, which partial `facts` justify.
+
+    Such a task is on hold if a blocker has no task yet. Everything else, including the comment about
+    that hold, waits for a plan that has seen all issues.
+    """
+    waits = _Waits(facts)
+    actions = [
+        _plan_new_task(facts, wanted, wanted.text, waits)
+        for number, wanted in sorted(facts.wanted.items())
+        if number not in facts.tasks and isinstance(wanted.text, ApprovedText)
+    ]
+    return Plan(actions=tuple(actions), is_partial=True)
+
+
 def is_followed(task: IssueTask) -> bool:
     """Return whether changes to the task's issue still affect it."""
     return task.status in {"active", "withdrawn"} and not task.has_landed

@@ -28,7 +28,13 @@ from waggle.forge.issue_facts import (
     format_subject,
     has_label,
 )
-from waggle.forge.issue_plan import get_generation, is_followed, plan_issue_changes, will_have_task
+from waggle.forge.issue_plan import (
+    get_generation,
+    is_followed,
+    plan_issue_changes,
+    plan_new_tasks,
+    will_have_task,
+)
 from waggle.forge.issue_text import (
     asks_for_more,
     build_task_text,
@@ -57,7 +63,16 @@ def plan_issues(round_: Round) -> Plan:
     """Observe the issues, and return the plan for their tasks and comments."""
     # The list comes before the snapshot, so that the target has whatever closed an issue.
     observer = _IssueObserver(round_, round_.driver.list_issues(round_.settings.label))
-    plan = plan_issue_changes(observer.observe())
+    try:
+        is_complete = observer.observe()
+    except WaggleError as error:
+        if not (observer.new_task_count and is_fatal(error)):
+            raise
+        # Adding a task needs no request, so what was read before a rate limit is not lost.
+        plan = replace(plan_new_tasks(observer.build_facts()), stopped_by=error)
+    else:
+        facts = observer.build_facts()
+        plan = plan_issue_changes(facts) if is_complete else plan_new_tasks(facts)
     return replace(plan, failures=tuple(observer.failures.values()))
 
 
@@ -127,7 +142,9 @@ class _IssueObserver:
         self._round = round_
         self._driver = round_.driver
         self._label = round_.settings.label
+        self._repository_id = round_.repository_id  # after a fatal error, it could not be read
         self.failures: dict[int, RoundFailure] = {}
+        self.new_task_count = 0
         self._issues: dict[int, Issue | None] = {issue.number: issue for issue in labelled}
         self._wanted: dict[int, WantedIssue] = {}
         self._unwanted: dict[int, str] = {}
@@ -150,26 +167,37 @@ class _IssueObserver:
             link.number: task for task, link in round_.read_links(untrusted).items()
         }
 
-    def observe(self) -> IssueFacts:
-        """Read the labelled issues, their sub-issues, and the issues of all active tasks."""
+    def observe(self) -> bool:
+        """Read the labelled issues, their sub-issues, and the issues of all active tasks.
+
+        Return False if that stopped early, because the round first adds the tasks found so far.
+        """
         active = [number for number, task in self._tasks.items() if task.status == "active"]
         for number in active:
             self._run_for_issue(number, self._get_issue)
         pending = [
             number for number, issue in self._issues.items() if has_label(issue, self._label)
         ]
+        # New issues go first, so that the others are not read again for each batch of a backlog.
+        pending.sort(key=lambda number: number in self._tasks)
         for number in pending:  # it grows as sub-issues are found
             self._run_for_issue(number, partial(self._observe_wanted, pending=pending))
+            if self.new_task_count >= self._round.new_tasks_max:
+                return False
         is_complete = not self.failures
         for number in active:
             if number not in self._wanted:
                 self._run_for_issue(number, partial(self._observe_gone, is_complete=is_complete))
         for number in self._list_recently_merged():
             self._run_for_issue(number, self._observe_merged)
+        return True
+
+    def build_facts(self) -> IssueFacts:
+        """Return what has been observed, without making a request."""
         return IssueFacts(
             forge=self._driver.location.kind,
             repository=self._driver.location.repository,
-            repository_id=self._round.repository_id,
+            repository_id=self._repository_id,
             label=self._label,
             tasks=self._tasks,
             wanted=self._wanted,
@@ -213,6 +241,8 @@ class _IssueObserver:
         if will_have_task(wanted, task):
             wanted = replace(wanted, links=tuple(self._driver.list_links(issue)))
         self._wanted[number] = wanted
+        if task is None and isinstance(wanted.text, ApprovedText):
+            self.new_task_count += 1
         for link in wanted.links:
             is_child = link.kind == "sub_issue" and link.is_open and not link.repository
             if is_child and link.number not in pending:

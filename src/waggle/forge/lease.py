@@ -22,7 +22,7 @@ _NAME = "forge"
 
 
 class LeaseLostError(BusyError):
-    """Another device has taken over, so the round must write nothing more."""
+    """Another device has taken over, or soon may, so the round must write nothing more."""
 
 
 class ForgeLease:
@@ -61,15 +61,20 @@ class ForgeLease:
         self._renew_at_ms = self._now_ms() + LEASE_S * 1000 // 2
         return ""
 
-    def renew_if_due(self) -> None:
-        """Extend the lease once half of it has passed. Raise `busy` if it was taken over."""
-        if self._now_ms() < self._renew_at_ms:
+    def renew_if_due(self, pause_s: float = 0) -> None:
+        """Extend the lease if half of it will have passed in `pause_s` seconds.
+
+        Raise `LeaseLostError` if it was taken over, or is running out and cannot be extended.
+        """
+        if self._now_ms() + pause_s * 1000 < self._renew_at_ms:
             return
         try:
-            self._renew_at_ms = self._now_ms() + int(self._lock.renew(LEASE_S) * 1000)
+            self._renew_at_ms = self._now_ms() + int(self._lock.renew(LEASE_S + pause_s) * 1000)
         except WaggleError as error:
-            if error.code != "undecided":
+            if error.code == "interrupted":
                 raise
+            if error.code != "undecided":
+                raise LeaseLostError(error.code, error.message, error.next_step) from error
             raise LeaseLostError(
                 "busy",
                 "this sync with the forge took so long that another device took it over, so this "

@@ -2,7 +2,8 @@
 
 A round that plans nothing takes no lease. Otherwise it takes the lease, syncs the log and plans
 again, so that it acts on everything that the previous holder did. It needs no state of its own,
-which is why it can be killed anywhere.
+which is why it can be killed anywhere. A backlog of issues becomes tasks in batches, so the log
+keeps the progress of a round that is killed or meets a long rate limit.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from waggle.forge.driver import ForgeDriver
 from waggle.forge.findings import collect_findings
 from waggle.forge.issue_stage import plan_issues
 from waggle.forge.lease import ForgeLease, LeaseLostError
+from waggle.forge.pacer import Pacer
 from waggle.forge.pull_stage import plan_pull_requests
 from waggle.forge.repository_stage import plan_repository_change
 from waggle.forge.round import CommitRewriter, Round
@@ -34,6 +36,8 @@ from waggle.workqueue.settings.forge_settings import ForgeSettings
 STAGES: tuple[StagePlanner, ...] = (plan_repository_change, plan_issues, plan_pull_requests)
 PASSES_MAX = 6
 """How often a stage is planned and applied in one round. What remains is left for the next."""
+NEW_TASKS_PER_BATCH = 20
+"""Each batch costs a list of the issues and a push, and a round that is killed loses at most one."""
 SYNC_TIMEOUT_S = 120.0
 
 
@@ -69,11 +73,13 @@ def reconcile(  # noqa: PLR0913 - the options of a round are keywords
     wait_s: float = 0.0,
     rewrite: CommitRewriter | None = None,
     on_done: Callable[[ReportedAction], None] = lambda _step: None,
+    pacer: Pacer | None = None,
 ) -> RoundReport:
     """Run one round, and report errors instead of raising them. Record what is left to a person.
 
     `tests` and `onto` are the queue's test commands and target. `wait_s` is how long to wait for
-    the lease. `on_done` receives each action as soon as it has been applied.
+    the lease. `on_done` receives each action as soon as it has been applied. `pacer` is the one that
+    `driver` was opened with.
     """
     round_ = Round(
         space,
@@ -85,7 +91,7 @@ def reconcile(  # noqa: PLR0913 - the options of a round are keywords
         is_dry_run=dry_run,
         rewrite=rewrite,
     )
-    runner = _RoundRunner(round_, on_done)
+    runner = _RoundRunner(round_, on_done, pacer or Pacer())
     runner.run_and_record_error(lambda: runner.run(wait_s))
     report = runner.build_report()
     if not dry_run:
@@ -146,8 +152,10 @@ class _RoundRunner:
         self,
         round_: Round,
         on_done: Callable[[ReportedAction], None],
+        pacer: Pacer,
     ) -> None:
         self._round = round_
+        self._pacer = pacer
         self._on_done = on_done
         self._plans: dict[StagePlanner, Plan] = {}
         """The latest plan of each stage."""
@@ -166,6 +174,7 @@ class _RoundRunner:
         remotes = _list_remotes(round_.space)
         # This also publishes what a killed round left in the journal.
         is_synced = self.run_and_record_error(lambda: sync_log(round_, remotes))
+        round_.new_tasks_max = 1  # one is reason enough to take the lease, and to plan again then
         if not self._plan_all_stages():
             self._has_tried_all = True
             return
@@ -175,10 +184,10 @@ class _RoundRunner:
         try:
             self._holder = lease.acquire(wait_s)
             if not self._holder:
-                round_.confirm_lease = lease.renew_if_due
+                round_.confirm_lease = self._pacer.keep_lease = lease.renew_if_due
                 round_.record_own_login()  # the sync publishes it before the first comment
                 sync_log(round_, remotes)
-                self.run_and_record_error(self._apply_all_stages)
+                self.run_and_record_error(lambda: self._apply_all_stages(remotes))
                 sync_log(round_, remotes)
         finally:
             lease.release()
@@ -195,9 +204,14 @@ class _RoundRunner:
         return True
 
     def _plan_all_stages(self) -> bool:
-        """Plan every stage, and return whether any has an action."""
-        plans = [self._plan_stage(stage) for stage in STAGES]
-        return any(plan.actions for plan in plans)
+        """Plan the stages up to the first partial plan, and return whether any has an action."""
+        for stage in STAGES:
+            plan = self._plan_stage(stage)
+            if plan.stopped_by:
+                raise plan.stopped_by
+            if plan.is_partial:
+                break
+        return any(plan.actions for plan in self._plans.values())
 
     def _plan_stage(self, stage: StagePlanner) -> Plan:
         try:
@@ -210,21 +224,40 @@ class _RoundRunner:
         self._unannounced.update(wait.identity for wait in plan.waits if not wait.was_announced)
         return plan
 
-    def _apply_all_stages(self) -> None:
+    def _apply_all_stages(self, remotes: Sequence[Remote]) -> None:
         """Plan and apply the stages in turn, until none of them has anything left to do."""
         idle_count = 0
         for stage in STAGES * PASSES_MAX:
             done_before = len(self._done)
-            for action in self._plan_stage(stage).actions:
-                # A forge may still show the old state, so a finished action is not repeated.
-                if action not in self._done and not self._has_failed(action.subject):
-                    self._round.confirm_lease()
-                    if not self._apply_action(action):
-                        return
+            if not self._apply_stage(stage, remotes):
+                return
             idle_count = 0 if len(self._done) > done_before else idle_count + 1
             if idle_count == len(STAGES):
                 break
         self._has_tried_all = True
+
+    def _apply_stage(self, stage: StagePlanner, remotes: Sequence[Remote]) -> bool:
+        """Plan and apply `stage`, batch by batch, and return whether the round can continue."""
+        while True:
+            tried_before = len(self._done) + len(self._failed)
+            # An issue whose task could not be added is found again, and must not fill the batch.
+            self._round.new_tasks_max = NEW_TASKS_PER_BATCH + len(self._failed)
+            plan = self._plan_stage(stage)
+            for action in plan.actions:
+                # A forge may still show the old state, so a finished action is not repeated.
+                if action not in self._done and not self._has_failed(action.subject):
+                    self._round.confirm_lease()
+                    if not self._apply_action(action):
+                        return False
+            if plan.stopped_by:
+                raise plan.stopped_by
+            if not plan.is_partial or len(self._done) + len(self._failed) == tried_before:
+                return True
+            try:
+                sync_log(self._round, remotes)  # if this device dies, another goes on from here
+            except WaggleError as error:  # the round's last sync tries again, and reports a failure
+                if error.code == "interrupted":
+                    raise
 
     def _has_failed(self, subject: str) -> bool:
         return any(failure.subject == subject for _, failure in self._failed)

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
 from hashlib import blake2b
+from math import inf
 
 from waggle.core.log.format.entry import Agent, Body
 from waggle.core.log.journal.journal import Written
@@ -66,6 +67,8 @@ class Round:
         self.rewrite: CommitRewriter = rewrite or (lambda _base, tip, _previous, _target: tip)
         self.confirm_lease: Callable[[], None] = lambda: None
         """Raises `busy` if another device has taken over the lease."""
+        self.new_tasks_max = inf
+        """After finding this many issues that get a new task, a plan reads no further."""
         self.merge_cache = MergeCache(space.repository)
         self._snapshot: Snapshot | None = None
         self._write_access: dict[str, bool] = {}

@@ -33,6 +33,8 @@ class ForgeTraits(Struct, frozen=True, kw_only=True):
     write_interval_ms: int = 0
     hourly_writes_max: int = 0
     """0 means that there is no limit."""
+    is_not_modified_free: bool = False
+    """Whether the rate limit leaves out requests that are answered with 304."""
     pull_request_prefix: str = "#"
     """What precedes the number in a reference to a pull request."""
     token_requirements: str

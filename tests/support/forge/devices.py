@@ -27,6 +27,7 @@ from waggle.core.votes.comparisons import Comparison
 from waggle.core.votes.rulings import Ruling
 from waggle.core.votes.verdicts import Verdict
 from waggle.forge.driver import ForgeDriver
+from waggle.forge.pacer import Pacer
 from waggle.forge.reconciler import RoundReport, reconcile, sync_log
 from waggle.forge.round import Round
 from waggle.testrunner.comparison.contenders import list_uncompared_pairs
@@ -52,7 +53,12 @@ class Device:
         self.settings = msgspec.convert(location.to_dict() | settings, ForgeSettings)
 
     def reconcile(
-        self, driver: ForgeDriver | None = None, *, dry_run: bool = False, wait_s: float = 0
+        self,
+        driver: ForgeDriver | None = None,
+        *,
+        dry_run: bool = False,
+        wait_s: float = 0,
+        pacer: Pacer | None = None,
     ) -> RoundReport:
         """Run one round, which may fail."""
         driver = driver or self.forge.open_driver()
@@ -64,6 +70,7 @@ class Device:
             tests=TESTS,
             dry_run=dry_run,
             wait_s=wait_s,
+            pacer=pacer,
         )
 
     def reconcile_cleanly(self) -> list[str]:

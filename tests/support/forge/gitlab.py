@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Self
@@ -16,7 +15,9 @@ from tests.support.forge.world import LABEL, OUTSIDER, OWNER, REVIEWER, ReviewSt
 from waggle.forge.drivers.gitlab import GitLabDriver
 from waggle.forge.http import PAGE_SIZE, HttpClient, HttpOptions
 from waggle.forge.model import CheckState, ForgeLocation, ReviewComment
+from waggle.forge.pacer import Pacer
 from waggle.forge.tokens import Token
+from waggle.interfaces import system
 
 VERDICTS = {
     "approved": "approved this merge request",
@@ -38,13 +39,14 @@ def _describe_position(comment: ReviewComment) -> Record:
 class GitLabWorld:
     """A project in a subgroup, on a GitLab that is installed under a path."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, now_ms: Callable[[], int] = system.now_ms) -> None:
         self.repository = BareRepository(directory / "project.git")
         self.repository.commit("main", {"README.md": "A project.\n"})
         self.clone_url = str(self.repository.path)
-        self.project = GitLabProject(self.repository)
+        self.project = GitLabProject(self.repository, now_ms)
         api = GitLabApi(self.project)
         self.server = api.server
+        self.throttle = api.throttle
         self.location = ForgeLocation(kind="gitlab", url=api.url, repository=PROJECT_PATH)
         self._cache_dir = str(directory / "cache")
         self._stack = ExitStack()
@@ -66,12 +68,14 @@ class GitLabWorld:
         repository: str = "",
         page_size: int = 0,
         token: str = "",
+        pacer: Pacer | None = None,
     ) -> GitLabDriver:
         location = ForgeLocation(
             kind="gitlab", url=self.location.url, repository=repository or PROJECT_PATH
         )
         options = HttpOptions(
-            now_ms=lambda: time.time_ns() // 1_000_000,
+            now_ms=self.project.now_ms,
+            pacer=pacer or Pacer(),
             sleep_s=lambda _: None,
             cache_dir=self._cache_dir,
             page_size=page_size or PAGE_SIZE,

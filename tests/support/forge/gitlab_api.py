@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from functools import partial
 
 from tests.support.forge.gitlab_description import DESCRIPTION_PATH, load_gitlab_description
+from tests.support.forge.gitlab_limits import Throttle
 from tests.support.forge.gitlab_project import (
     PROJECT_ID,
     PROJECT_PATH,
@@ -58,6 +59,7 @@ class GitLabApi:
 
     def __init__(self, project: GitLabProject) -> None:
         self.project = project
+        self.throttle = Throttle(project.now_ms)
         routes = {route: self._add_project_check(h) for route, h in self._list_routes().items()}
         description, unchecked = Description({"paths": {}}), set(routes)
         if DESCRIPTION_PATH.exists():
@@ -128,7 +130,7 @@ class GitLabApi:
                 "access token.",
             })  # fmt: skip
         self.project.refresh_merge_requests()
-        return respond(request)
+        return self.throttle(request, respond)
 
     def _add_project_check(self, handler: Handler) -> Handler:
         def check_project(request: Request) -> Response:

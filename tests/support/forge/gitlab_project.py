@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import itertools
 import re
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -88,7 +89,8 @@ class Pipeline:
 
 
 class GitLabProject:
-    def __init__(self, repository: BareRepository) -> None:
+    def __init__(self, repository: BareRepository, now_ms: Callable[[], int]) -> None:
+        self.now_ms = now_ms
         self.repository = repository
         self.web_url = ""
         self.members = {
@@ -103,11 +105,12 @@ class GitLabProject:
         """The commands that were run because they appeared in a text."""
         self._ids = itertools.count(1000)
         self._issue_numbers = itertools.count(1)
-        self._time = datetime.now(UTC)
+        self._time = datetime.fromtimestamp(now_ms() / 1000, UTC)
 
     def take_time(self) -> str:
         """Return the current time, which is always later than the previous one."""
-        self._time = max(datetime.now(UTC), self._time + timedelta(milliseconds=2))
+        now = datetime.fromtimestamp(self.now_ms() / 1000, UTC)
+        self._time = max(now, self._time + timedelta(milliseconds=2))
         return self._time.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
     def create_issue(self, title: str, body: str, author: str) -> Item:
@@ -156,6 +159,14 @@ class GitLabProject:
     def update_item(self, item: Item, **fields: object) -> None:
         item.record |= fields | {"updated_at": self.take_time()}
 
+    def touch(self, item: Item) -> None:
+        """Move `updated_at`, at most once a minute (app/models/concerns/throttled_touch.rb)."""
+        if (
+            self.now_ms() / 1000 - datetime.fromisoformat(item.record["updated_at"]).timestamp()
+            > 60
+        ):
+            self.update_item(item)
+
     def change_state(self, item: Item, event: str) -> None:
         """Apply the event `closed` or `reopened`."""
         self.update_item(item, state="closed" if event == "closed" else "opened")
@@ -174,13 +185,14 @@ class GitLabProject:
             self.update_item(item, description=self.run_quick_actions(body))
 
     def add_note(self, item: Item, author: str, body: str, **fields: object) -> Record:
-        """Add a note. It leaves `updated_at` alone, which GitLab touches at most once a minute."""
+        """Add a note, and touch `item`."""
         note = {
             "id": next(self._ids), "type": None, "author": describe_user(author), "system": False,
             "body": body if fields.get("system") else self.run_quick_actions(body),
             "created_at": self.take_time(), "internal": False, "confidential": False, **fields,
         }  # fmt: skip
         item.notes.append(note)
+        self.touch(item)
         if "user_notes_count" in item.record and not note["system"]:
             item.record["user_notes_count"] += 1
         return note

@@ -86,6 +86,7 @@ class GitHubDriver(HttpDriver):
         ),
         build_api_url=_build_api_url,
         write_interval_ms=1000,  # as GitHub asks
+        is_not_modified_free=True,
         hourly_writes_max=450,  # GitHub allows an account 500, and its owner needs some of them
         token_requirements=(  # noqa: S106 - not a secret
             "the `repo` scope, or write access to contents, issues, pull requests and commit "

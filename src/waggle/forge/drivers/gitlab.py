@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property, partial
+from itertools import islice
 from urllib.parse import quote
 
 from waggle.forge.drivers import gitlab_responses as responses
@@ -27,6 +28,13 @@ from waggle.forge.tokens import read_host
 from waggle.forge.traits import ForgeTraits
 
 WORK_ITEMS_PER_QUERY = 100
+TOUCH_INTERVAL_MS = 60_000
+"""For this long after an update, a note or a label need not move an issue's time of update.
+
+See app/models/concerns/throttled_touch.rb in GitLab.
+"""
+SETTLED_AGE_S_MAX = 3600
+"""How long to remember the details of an issue that were read after that interval."""
 
 _CONFLICT = 409
 _OLDEST_FIRST = {"order_by": "created_at", "sort": "asc"}
@@ -86,6 +94,8 @@ class GitLabDriver(GitLabPipelines):
         super().__init__(client)
         self._can_write_by_login: dict[str, bool] = {}
         self._commented_paths: set[str] = set()
+        self._notes_for_reviews: tuple[PullRequest, list[responses.Note]] | None = None
+        """A merge request whose comments were just read. The same notes have its reviews."""
 
     def _get_path(self, item: Issue | PullRequest) -> str:
         """Return the resource of `item`. Issues and merge requests are numbered separately."""
@@ -131,11 +141,22 @@ class GitLabDriver(GitLabPipelines):
         found = self._client.get_optional(path, responses.Project)
         return format_repository_id(found.id, found.created_at) if found else None
 
+    @property
+    def _members_path(self) -> str:
+        return f"{self._project}/members/all"  # includes those who inherit a role from a group
+
+    @cached_property
+    def _all_members(self) -> list[responses.Member] | None:
+        """The members if they fit one page, so that one request answers for every commenter."""
+        first, *more = islice(self._client.iter_pages(self._members_path, responses.Member), 2)
+        return None if more else first
+
     def can_write(self, login: str) -> bool:
         if login and login not in self._can_write_by_login:
-            # `all` includes those who inherit their role from a group. `query` matches loosely.
-            path = f"{self._project}/members/all"
-            members = self._client.get_pages(path, responses.Member, {"query": login})
+            members = self._all_members
+            if members is None:
+                query = {"query": login}  # it matches loosely
+                members = self._client.get_pages(self._members_path, responses.Member, query)
             self._can_write_by_login[login] = any(
                 member.can_write and member.username.lower() == login.lower() for member in members
             )
@@ -230,6 +251,18 @@ class GitLabDriver(GitLabPipelines):
         return items
 
     def get_label_event(self, issue: Issue, label: str) -> LabelEvent | None:
+        load = partial(self._read_label_event, issue, label)
+        if not self._client.has_settled(issue.updated_ms, TOUCH_INTERVAL_MS):
+            return load()
+        # The event approves a text, so it is never recalled for another one.
+        key = f"labelling {(issue.number, label, issue.title, issue.body)!r}"
+        events = self._client.recall(
+            key, issue.updated_ms, list[LabelEvent | None], lambda: [load()],
+            age_s_max=SETTLED_AGE_S_MAX,
+        )  # fmt: skip
+        return events[0]
+
+    def _read_label_event(self, issue: Issue, label: str) -> LabelEvent | None:
         path = f"{self._get_path(issue)}/resource_label_events"
         events = [
             event
@@ -268,14 +301,22 @@ class GitLabDriver(GitLabPipelines):
         count = item.comment_count if isinstance(item, Issue) else None
         if count is None or path in self._commented_paths:
             return self._read_comments(item)
-        # A comment moves the time of update at most once a minute, so the count is in the key.
-        key, load = f"{path} {count} comments", partial(self._read_comments, item)
-        return self._client.recall(key, item.updated_ms, list[Comment], load) if count else []
+        if count == 0:
+            return []
+        # Until the issue has settled, only the count shows a new comment, and nothing an edited one.
+        is_settled = self._client.has_settled(item.updated_ms, TOUCH_INTERVAL_MS)
+        key, load = f"{path} {count} comments {is_settled}", partial(self._read_comments, item)
+        return self._client.recall(
+            key, item.updated_ms, list[Comment], load, age_s_max=SETTLED_AGE_S_MAX
+        )
 
     def _read_comments(self, item: Issue | PullRequest) -> list[Comment]:
+        notes = self._list_notes(item)
+        if isinstance(item, PullRequest):
+            self._notes_for_reviews = (item, notes)
         return [
             note.to_comment(item.url)
-            for note in self._list_notes(item)
+            for note in notes
             if note.is_public_comment and note.position is None
         ]
 
@@ -360,7 +401,8 @@ class GitLabDriver(GitLabPipelines):
         self._client.send("PUT", self._get_path(pull), object, {"state_event": "close"})
 
     def list_reviews(self, pull: PullRequest, trusted: Collection[str] = ()) -> list[Review]:
-        notes = self._list_notes(pull)
+        kept, self._notes_for_reviews = self._notes_for_reviews, None
+        notes = kept[1] if kept and kept[0] is pull else self._list_notes(pull)
         approvers: set[str] = set()
         if has_approval(notes):
             approvals = self._client.get(f"{self._get_path(pull)}/approvals", responses.Approvals)

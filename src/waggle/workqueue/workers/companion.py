@@ -65,6 +65,8 @@ class CompanionRunner:
 
     def abandon_round(self) -> None:
         """Stop waiting for the current round. The next worker completes what it leaves undone."""
+        if self._context.companion is not None:
+            self._context.companion.stop_waiting()
         if self._job is not None:
             self._job.cancel()
             self._job = None

@@ -82,6 +82,9 @@ class Companion(Protocol):
     def run_round(self, options: WorkerOptions) -> None:
         """Do one round. It runs in a thread, never twice at once, and keeps its own errors."""
 
+    def stop_waiting(self) -> None:
+        """Make a round that is waiting for something give up, because the worker stops."""
+
     def report_round(self) -> None:
         """Report those errors. A round that the worker's stop cut short is not reported."""
 

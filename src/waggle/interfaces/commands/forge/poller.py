@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import closing, suppress
+from functools import partial
+from threading import Event
 
 from waggle.base.actions import Reason, UserAction, format_reason
 from waggle.base.errors import WaggleError
-from waggle.base.utils.text import join_sentences, sanitize_line
+from waggle.base.utils.text import format_duration, join_sentences, sanitize_line
+from waggle.forge import rate_limit
 from waggle.forge.failure_text import describe_failure
+from waggle.forge.pacer import Pacer
 from waggle.forge.round_hooks import RoundOptions
 from waggle.interfaces.commands.attention.forge_reader import read_forge_waits
 from waggle.interfaces.commands.context import Context
@@ -17,6 +21,7 @@ from waggle.interfaces.commands.forge.rounds import ForgeProblem, ForgeSynced
 from waggle.workqueue.attention.forge_items import needs_person
 from waggle.workqueue.attention.forge_waits import ROUND_SUBJECT, ForgeWait, forget_waits
 from waggle.workqueue.integration.work_settings import WorkSettings
+from waggle.workqueue.settings.forge_settings import ForgeSettings
 from waggle.workqueue.workers.worker_factory import WorkerFactory
 from waggle.workqueue.workers.worker_setup import WorkerOptions
 
@@ -51,6 +56,9 @@ class ForgePoller:
         """Whether the store may have any. An earlier worker may have left them."""
         self._reported: dict[tuple[str, str], bool] = {}
         """Whether it needs a person, for each wait that was reported and has not ended."""
+        self._stopped = Event()
+        self._allowance = rate_limit.IDLE_ALLOWANCE
+        self._has_reported_slow_polls = False
         self.interval_s = UNCONFIGURED_INTERVAL_S
         self.problems: tuple[ForgeProblem, ...] = ()
         """The problems of the latest round."""
@@ -73,7 +81,40 @@ class ForgePoller:
             warnings=self._warnings,
         )
         self._is_round_unfinished = True
-        self._result = self._reconcile(round_options)
+        pacer = Pacer(partial(self._pause, policy.forge.url, options.until_ms))
+        self._result = self._reconcile(round_options, pacer)
+        if pacer.has_seen_limit and not self._result.done:
+            self._slow_idle_polls(policy.forge, pacer.charged_requests)
+
+    def stop_waiting(self) -> None:
+        """End a pause for the forge's rate limit, and start no other."""
+        self._stopped.set()
+
+    def _pause(self, url: str, until_ms: int | None, seconds: float) -> bool:
+        """Wait for the rate limit of `url`, and return False if the worker ends first."""
+        end_ms = self._context.runtime.now_ms() + seconds * 1000
+        if self._stopped.is_set() or (until_ms and end_ms > until_ms):
+            return False
+        self._context.emit("forge", rounds.describe_pause(url, seconds))
+        return not self._stopped.wait(seconds)
+
+    def _slow_idle_polls(self, forge: ForgeSettings, requests: int) -> None:
+        """Delay the next poll if this one's `requests` exceed the worker's share of the limit."""
+        self._allowance, wait_s = rate_limit.spend_idle_requests(
+            self._allowance, self._context.runtime.now_ms(), requests
+        )
+        if wait_s <= self.interval_s:
+            return
+        self.interval_s = wait_s
+        if not self._has_reported_slow_polls:
+            self._has_reported_slow_polls = True
+            self._context.emit(
+                "forge",
+                "This worker now checks the issues and pull requests less often than every "
+                f"{format_duration(forge.poll_seconds)} (`poll_seconds`), to stay within the rate "
+                f"limit of {forge.url}. The last check took {requests:,} requests. To check "
+                "immediately, run `waggle forge sync`.",
+            )
 
     def release_lease(self) -> None:
         """Release the forge's lease if the worker was stopped during a round."""
@@ -92,7 +133,7 @@ class ForgePoller:
         self._may_have_waits = False
         self._waits = []
 
-    def _reconcile(self, options: RoundOptions) -> ForgeSynced:
+    def _reconcile(self, options: RoundOptions, pacer: Pacer) -> ForgeSynced:
         shared = self._context
         context = Context(  # a space belongs to one thread
             cwd=shared.cwd,
@@ -102,7 +143,7 @@ class ForgePoller:
             on_event=shared.on_event,
         )
         try:
-            return rounds.run_round(context, options)
+            return rounds.run_round(context, options, pacer)
         except WaggleError as error:
             problem = ForgeProblem(
                 subject=ROUND_SUBJECT,

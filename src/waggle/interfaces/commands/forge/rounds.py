@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
+from math import ceil
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -10,9 +11,10 @@ import msgspec
 from waggle.base.errors import WaggleError
 from waggle.base.utils.model import Model
 from waggle.base.utils.parsing import prepare_type
-from waggle.base.utils.text import sanitize_line
+from waggle.base.utils.text import format_duration, sanitize_line
 from waggle.forge.connection import open_forge_driver
 from waggle.forge.failure_text import describe_failure
+from waggle.forge.pacer import Pacer
 from waggle.forge.round_hooks import RoundOptions, prepare_rewrite
 from waggle.interfaces.commands.context import Context
 from waggle.workqueue.attention.forge_waits import ROUND_SUBJECT
@@ -63,7 +65,15 @@ class ForgeSynced(Model, frozen=True, kw_only=True):
     """What waits for a person."""
 
 
-def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
+def describe_pause(url: str, seconds: float) -> str:
+    """Return the message that a round waits for the rate limit of the forge at `url`."""
+    return (
+        f"The sync pauses for {format_duration(ceil(seconds))} to stay within the rate limit of "
+        f"{url}, and then continues by itself."
+    )
+
+
+def run_round(context: Context, options: RoundOptions, pacer: Pacer) -> ForgeSynced:
     """Run a round, emit its actions and return its problems. Raise if no driver can be opened."""
     from waggle.forge import reconciler  # slow to load, and most workers have no forge
 
@@ -78,7 +88,11 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
 
     try:
         driver = open_forge_driver(
-            context.checkout, context.runtime, options.forge, is_dry_run=options.dry_run
+            context.checkout,
+            context.runtime,
+            options.forge,
+            is_dry_run=options.dry_run,
+            pacer=pacer,
         )
     except WaggleError as error:
         if not options.dry_run and error.code != "interrupted":
@@ -95,6 +109,7 @@ def run_round(context: Context, options: RoundOptions) -> ForgeSynced:
             dry_run=options.dry_run,
             wait_s=options.wait_s,
             rewrite=rewrite,
+            pacer=pacer,
             on_done=lambda step: context.emit("forge", f"Done for {format_step(step)}"),
         )
     context.space.commit_journal()

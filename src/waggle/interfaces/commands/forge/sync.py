@@ -12,6 +12,7 @@ from waggle.base.actions import UserAction
 from waggle.base.errors import EXIT_PARTIAL, WaggleError
 from waggle.base.utils.text import format_count, sanitize_line
 from waggle.forge.config import load_forge_config, select_sync_settings
+from waggle.forge.pacer import Pacer
 from waggle.forge.round_hooks import RoundOptions
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store, has_store
@@ -96,7 +97,13 @@ def forge_sync(
         wait_s=LEASE_WAIT_S,
         dry_run=dry_run,
     )
-    result = rounds.run_round(context, options)
+
+    def pause(seconds: float) -> bool:
+        context.emit("forge", rounds.describe_pause(settings.url, seconds))
+        context.runtime.sleep_s(seconds)
+        return True
+
+    result = rounds.run_round(context, options, Pacer(pause))
     _raise_if_nothing_happened(result)
     if config.active is None:
         note = (
