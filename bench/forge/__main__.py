@@ -8,11 +8,8 @@ import statistics
 import tempfile
 import time
 from collections import deque
-from collections.abc import Iterator
-from concurrent.futures import ProcessPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
-from itertools import repeat
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -21,25 +18,21 @@ from tests.conftest import World
 from tests.support.forge.bare_repository import IDENTITY
 from tests.support.forge.devices import create_devices
 from tests.support.forge.github.world import DESCRIPTIONS, GitHubWorld
-from tests.support.forge.gitlab import GitLabWorld
 from tests.support.forge.world import ForgeWorld
 
 from bench import pages
+from bench.forge import gitlab
 from bench.speed.timing import report_progress
 from waggle.forge.drivers.github import GitHubDriver
-from waggle.forge.drivers.gitlab import GitLabDriver
 from waggle.forge.http import RECALL_AGE_S_MAX, SETTLE_MS, HttpClient, HttpOptions
 from waggle.forge.http_transport import HttpTransport, Response
 from waggle.forge.model import PullRequest
 from waggle.forge.pull_model import format_issue_branch
 from waggle.forge.tokens import Token
-from waggle.isolation.catalog.forges import FORGES, ForgeKind
 
 POLL_S = 60
 POLLS_PER_HOUR = 3600 // POLL_S
 GITHUB_REQUESTS_PER_HOUR = 5000
-DRIVERS = {"github": GitHubDriver, "gitlab": GitLabDriver}
-FORGE_NAMES = {kind: forge.name for kind, forge in FORGES.items() if kind in DRIVERS}
 
 
 @dataclass(frozen=True)
@@ -101,7 +94,7 @@ class Meter:
             cache_dir=str(self.world.directory / "measured-cache"),
         )
         client = HttpClient(self.forge.location, Token(self.forge.get_token()), options)
-        driver: Any = DRIVERS[self.forge.location.kind](client)
+        driver = GitHubDriver(client)
         with closing(driver), mock.patch.object(HttpTransport, "exchange", count_exchange):
             report = self.device.reconcile(driver)
         assert (report.failed, report.planned) == ((), ()), report
@@ -165,70 +158,56 @@ def _summarize_idle_polls(polls: list[Count], closed: int) -> dict[str, Count]:
     }
 
 
-@contextmanager
-def _start_forge(kind: ForgeKind, directory: Path) -> Iterator[tuple[ForgeWorld, str]]:
-    """Yield an empty repository on a forge, and the URL to clone it from."""
-    if kind == "github":
-        with GitHubWorld(directory) as github:
-            yield github, github.clone_url
-    else:
-        with GitLabWorld(directory) as gitlab:
-            yield gitlab, str(gitlab.repository.path)
-
-
-def measure_forge(kind: ForgeKind, sizes: Sizes) -> dict[str, Count]:
+def measure_github(sizes: Sizes) -> dict[str, Count]:
     """Return the requests of each situation, by the name of its row."""
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        forge, clone_url = stack.enter_context(_start_forge(kind, directory))
-        meter = Meter(forge, stack.enter_context(closing(World(directory))), clone_url, sizes)
+        forge = stack.enter_context(GitHubWorld(directory))
+        meter = Meter(forge, stack.enter_context(closing(World(directory))), forge.clone_url, sizes)
         meter.add_closed_issues(sizes.few_closed)
         meter.add_open_issues()
         rows = {f"First round, which adds {sizes.open_issues} tasks": meter.poll()}
         for _ in range(sizes.pull_requests):
             meter.open_pull_request()
         rows |= _summarize_idle_polls(meter.measure_idle_polls(), sizes.few_closed)
-        report_progress(f"{FORGE_NAMES[kind]} is halfway")
+        report_progress("GitHub is halfway")
         rounds = [count for _ in range(sizes.finished_tasks) for count in meter.replace_task()]
         meter.add_closed_issues(sizes.many_closed - sizes.few_closed - sizes.finished_tasks)
         rows |= _summarize_idle_polls(meter.measure_idle_polls(), sizes.many_closed)
         rows["One finished task"] = _add_counts(rounds, 1 / sizes.finished_tasks)
-    report_progress(f"Measured {FORGE_NAMES[kind]}")
+    report_progress("Measured GitHub")
     return rows
 
 
-def format_results(results: dict[ForgeKind, dict[str, Count]]) -> str:
-    lines = [
-        f"| Requests: all (not 304) | {' | '.join(FORGE_NAMES[kind] for kind in results)} |",
-        f"|---|{'---:|' * len(results)}",
-    ]
-    for name in next(iter(results.values())):
-        cells = (f"{rows[name].total:,.0f} ({rows[name].full:,.0f})" for rows in results.values())
-        lines.append(f"| {name} | {' | '.join(cells)} |")
-    if "github" in results:
-        charged = max(row.full for name, row in results["github"].items() if "hour" in name)
-        lines.append(
-            f"\nAn idle hour uses {100 * charged / GITHUB_REQUESTS_PER_HOUR:.1f} % of GitHub's "
-            f"{GITHUB_REQUESTS_PER_HOUR:,} requests an hour."
-        )
+def format_results(rows: dict[str, Count]) -> str:
+    lines = ["## GitHub", "", "| Situation | Requests | Not answered with 304 |", "|---|---:|---:|"]
+    lines += [f"| {name} | {row.total:,.0f} | {row.full:,.0f} |" for name, row in rows.items()]
+    charged = max(row.full for name, row in rows.items() if "hour" in name)
+    lines.append(
+        f"\nAn idle hour uses {100 * charged / GITHUB_REQUESTS_PER_HOUR:.1f} % of GitHub's "
+        f"{GITHUB_REQUESTS_PER_HOUR:,} requests an hour."
+    )
     return "\n".join(lines)
 
 
 def main() -> None:
-    """Measure the forges, and update the page if all of them were measured."""
+    """Measure the forges, and update their sections of the page."""
     parser = argparse.ArgumentParser(prog="python -m bench forge", description=__doc__)
+    measurements = {
+        "github": lambda: format_results(measure_github(Sizes())),
+        "gitlab": gitlab.measure_free_plan,
+    }
     parser.add_argument(
-        "--forge", action="append", choices=FORGE_NAMES, help="measure only this one; repeatable"
+        "--forge", action="append", choices=measurements, help="measure only this one; repeatable"
     )
-    kinds = parser.parse_args().forge or list(FORGE_NAMES)
+    kinds = parser.parse_args().forge or list(measurements)
     if "github" in kinds and not DESCRIPTIONS.is_dir():
         parser.error("the fake GitHub needs its API description, which `make test-all` installs")
     os.environ.update(IDENTITY, GIT_CONFIG_GLOBAL=os.devnull, GIT_CONFIG_SYSTEM=os.devnull)
-    with ProcessPoolExecutor(len(FORGE_NAMES)) as pool:
-        results = dict(zip(kinds, pool.map(measure_forge, kinds, repeat(Sizes())), strict=True))
-    print(format_results(results))
-    if len(results) == len(FORGE_NAMES):
-        pages.write_results(pages.get_page("forge"), format_results(results))
+    for kind in kinds:
+        section = measurements[kind]()
+        print(section)
+        pages.write_results_section(pages.get_page("forge"), section)
 
 
 if __name__ == "__main__":

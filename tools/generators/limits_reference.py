@@ -178,6 +178,7 @@ _SECTIONS: dict[str, tuple[str, dict[str, str]]] = {
         {
             "One response": "forge.http_transport:RESPONSE_BYTES_MAX",
             "Pages of one list": "forge.http:PAGES_MAX",
+            "Seconds of a rate limit that a sync waits out": "forge.rate_limit:PAUSE_S_MAX",
             "A CI log that is downloaded": "forge.http_transport:LOG_DOWNLOAD_BYTES_MAX",
             "The part of a CI log that is read": "forge.driver:CHECK_LOG_BYTES_MAX",
             "A hook's output that a comment quotes": "forge.hook_output:HOOK_OUTPUT_CHARS_MAX",

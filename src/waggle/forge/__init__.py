@@ -8,6 +8,7 @@ http.py            the HTTP client that the drivers share
 http_cache.py      responses and rate limits that are remembered between processes
 http_transport.py  single HTTP exchanges, with the user's proxy and CA settings
 rate_limit.py      decides when the next request may be sent (pure)
+pacer.py           what a round does while the forge limits its requests
 tokens.py          finds the user's token for a host
 detect.py          derives the forge and the repository from a remote's URL
 factory.py         opens the driver for a repository

@@ -350,7 +350,10 @@ class HttpClient:
         traits, pacer = self.location.traits, self._options.pacer
         state, now_ms = self._read_rate_limit(), self._options.now_ms()
         if end_ms := rate_limit.find_block_end_ms(state, traits, now_ms, is_write=is_write):
-            self._pause_until(end_ms, (end_ms - now_ms) / 1000)
+            if not self._try_pause(end_ms - now_ms):
+                raise errors.make_rate_limit_error(self.location, end_ms)
+        elif state.reserved_until_ms > now_ms:
+            self._try_pause(state.reserved_until_ms - now_ms)  # or else the reserve is used
         pacer.keep_lease(0)  # reading many issues can take longer than the lease lasts
         if is_write and traits.write_interval_ms:
             state, now_ms = self._read_rate_limit(), self._options.now_ms()
@@ -359,14 +362,14 @@ class HttpClient:
             state = rate_limit.record_write(state, traits, self._options.now_ms())
             self._cache.write(_RATE_LIMIT_KEY, state)
 
-    def _pause_until(self, end_ms: int, wait_s: float) -> None:
-        pacer = self._options.pacer
-        if wait_s <= rate_limit.PAUSE_S_MAX:
-            # The lease is in git, which the same limit may block until the pause is over.
-            pacer.keep_lease(wait_s)
-            if pacer.pause(wait_s):
-                return
-        raise errors.make_rate_limit_error(self.location, end_ms)
+    def _try_pause(self, wait_ms: int) -> bool:
+        """Sleep for `wait_ms` if that is short and the caller can wait. Return whether it did."""
+        pacer, wait_s = self._options.pacer, wait_ms / 1000
+        if wait_s > rate_limit.PAUSE_S_MAX:
+            return False
+        # The lease is in git, which the same limit may block until the pause is over.
+        pacer.keep_lease(wait_s)
+        return pacer.pause(wait_s)
 
     def _check_response(
         self, method: str, path: str, response: Response, *, is_write: bool

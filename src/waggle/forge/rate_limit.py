@@ -35,6 +35,8 @@ class RateLimitState(Model, frozen=True, kw_only=True):
     """What a token has used up. Times are on this device's clock."""
 
     blocked_until_ms: int = 0
+    reserved_until_ms: int = 0
+    """Until then, only the reserve of a short limit is left."""
     refusals: int = 0
     """The number of consecutive responses that reported a rate limit."""
     write_times_ms: tuple[int, ...] = ()
@@ -94,7 +96,7 @@ def record_response(
     is_refused = is_rate_limited(status, headers, detail)
     if not (is_refused or status == 503 or _is_exhausted(headers)):
         if reserve_ms := _find_reserve_wait_ms(headers, now_ms):
-            return replace(state, blocked_until_ms=now_ms + reserve_ms, refusals=0)
+            return replace(state, reserved_until_ms=now_ms + reserve_ms, refusals=0)
         return replace(state, refusals=0)
     wait_ms = _find_wait_ms(headers, now_ms)
     if wait_ms is None:

@@ -69,6 +69,7 @@ class GitLabWorld:
         page_size: int = 0,
         token: str = "",
         pacer: Pacer | None = None,
+        cache: str = "",
     ) -> GitLabDriver:
         location = ForgeLocation(
             kind="gitlab", url=self.location.url, repository=repository or PROJECT_PATH
@@ -77,7 +78,7 @@ class GitLabWorld:
             now_ms=self.project.now_ms,
             pacer=pacer or Pacer(),
             sleep_s=lambda _: None,
-            cache_dir=self._cache_dir,
+            cache_dir=self._cache_dir + cache,
             page_size=page_size or PAGE_SIZE,
         )
         driver = GitLabDriver(HttpClient(location, Token(token or self.get_token(kind)), options))

@@ -25,6 +25,7 @@ from waggle.forge.drivers.github import GitHubDriver
 from waggle.forge.errors import ForgeError
 from waggle.forge.http import HttpClient, HttpOptions
 from waggle.forge.model import ForgeLocation
+from waggle.forge.pacer import Pacer
 from waggle.forge.tokens import Token
 from waggle.isolation.catalog.forges import ForgeKind
 from waggle.isolation.sandbox.network import hosts, http_clients
@@ -42,6 +43,7 @@ class Device:
         self.server, self.cache_dir, self.stack = server, cache_dir, stack
         self.clock = FakeClock()
         self.environ: dict[str, str] = {}
+        self.pacer = Pacer()
 
     def open(
         self, kind: ForgeKind = "github", *, url: str = "", secret: str = SECRET, dry: bool = False
@@ -53,11 +55,24 @@ class Device:
             cache_dir=str(self.cache_dir),
             is_dry_run=dry,
             page_size=2,
+            pacer=self.pacer,
         )
         location = ForgeLocation(kind=kind, url=url or self.server.url, repository="o/r")
         client = HttpClient(location, Token(secret), options)
         self.stack.callback(client.close)
         return client
+
+    def allow_pauses(self) -> list[float]:
+        """Wait out short limits from now on, and return the list of the pauses."""
+        pauses: list[float] = []
+
+        def pause(seconds: float) -> bool:
+            pauses.append(seconds)
+            self.clock.advance_ms(round(seconds * 1000))
+            return True
+
+        self.pacer = Pacer(pause)
+        return pauses
 
     def get(self) -> object:
         return self.open().get("/x", object)
@@ -200,6 +215,45 @@ def test_the_last_allowed_request_succeeds_and_no_other_is_sent(device: Device) 
     device.server.expect(Reply("ok", headers={**DATE, **limits}))
     assert device.get() == "ok"
     assert catch_error(device.get).retry_at_ms == START_MS + 5000
+
+
+@pytest.mark.parametrize("kind", ["github", "gitlab", "gitea"])
+def test_a_refused_write_is_sent_again_after_a_short_limit(device: Device, kind: ForgeKind) -> None:
+    pauses = device.allow_pauses()
+    device.server.expect(Reply(b"Retry later", 429, {"Retry-After": "41"}), Reply({}, 429))
+    device.server.expect(Reply("ok"))
+    assert (device.open(kind).send("POST", "/x", str, {}), pauses) == ("ok", [41, 120])
+
+
+@pytest.mark.parametrize(
+    ("retry_after_s", "expected"),
+    [(0, [1] * rate_limit.RETRIES_MAX), (rate_limit.PAUSE_S_MAX + 1, [])],
+)
+def test_an_endless_or_long_limit_is_not_waited_out(
+    device: Device, retry_after_s: int, expected: list[float]
+) -> None:
+    pauses = device.allow_pauses()
+    refusal = Reply({}, 429, {"Retry-After": str(retry_after_s)})
+    device.server.expect(*[refusal] * (len(expected) + 1))
+    assert (catch_error(device.get).failure, pauses) == ("rate_limited", expected)
+
+
+def test_only_a_caller_that_can_wait_leaves_the_reserve(device: Device) -> None:
+    limits = {"RateLimit-Limit": "100", "RateLimit-Remaining": "20"}
+    limits["RateLimit-Reset"] = str(FORGE_NOW_S + 30)
+    device.server.expect(*[Reply("ok", headers={**DATE, **limits})] * 3)
+    assert device.get() == device.get() == "ok"
+    pauses = device.allow_pauses()
+    assert (device.get(), pauses, device.pacer.has_seen_limit) == ("ok", [30], True)
+
+
+@pytest.mark.parametrize(("kind", "charged"), [("github", 1), ("gitlab", 2)])
+def test_only_github_does_not_charge_for_an_unchanged_response(
+    device: Device, kind: ForgeKind, charged: int
+) -> None:
+    device.server.expect(Reply("ok", headers={"ETag": "a"}), Reply(b"", 304))
+    assert [device.open(kind).get("/x", str) for _ in range(2)] == ["ok", "ok"]
+    assert (device.pacer.charged_requests, device.pacer.has_seen_limit) == (charged, False)
 
 
 def test_waits_double_until_a_request_succeeds(device: Device) -> None:

@@ -33,6 +33,7 @@ def test_only_a_finished_round_is_reported(*, is_abandoned: bool) -> None:
 
     asyncio.run(run_worker())
     assert companion.report_round.called != is_abandoned
+    assert companion.stop_waiting.called == is_abandoned
 
 
 def test_a_revision_that_fails_during_a_round_needs_another_round() -> None:

@@ -93,7 +93,9 @@ class ForgePoller:
     def _pause(self, url: str, until_ms: int | None, seconds: float) -> bool:
         """Wait for the rate limit of `url`, and return False if the worker ends first."""
         end_ms = self._context.runtime.now_ms() + seconds * 1000
-        if self._stopped.is_set() or (until_ms and end_ms > until_ms):
+        # The last round starts at the end time, and may pause too to deliver the agents' work.
+        is_too_late = until_ms is not None and end_ms > until_ms + rate_limit.PAUSE_S_MAX * 1000
+        if self._stopped.is_set() or is_too_late:
             return False
         self._context.emit("forge", rounds.describe_pause(url, seconds))
         return not self._stopped.wait(seconds)
