@@ -56,6 +56,7 @@ def test_short_limits_are_waited_out_under_the_lease(
         return True
 
     report = sync(forge, devices[0], pause)
+    forge.throttle.limits = {}
     assert (report.failed, report.planned, len(devices[0].read_links())) == ((), (), ISSUES)
     assert len(holders) > 1
     assert all(holders)
@@ -74,9 +75,10 @@ def test_a_long_limit_keeps_the_tasks_and_drops_none(
     for device in devices:  # the lease is free, and the other device has the tasks
         (failure,) = sync(forge, device, lambda _: pytest.fail("it waited")).failed
         assert failure.forge_failure == "rate_limited"
-        counts.append(len(device.read_links()))
         world.clock.advance_ms(3_600_000)
+        counts.append(len(device.read_links()))
     assert counts[0] < counts[1] < counts[2] < ISSUES
+    forge.throttle.limits = {}
     assert {devices[1].get_task(number).state for number in devices[1].read_links()} == {"open"}
 
 
