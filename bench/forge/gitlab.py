@@ -92,10 +92,11 @@ def measure_free_plan() -> str:
         start_ms = world.clock.now
         _sync(world, forge, devices[0])
         minutes = (world.clock.now - start_ms) / MINUTE_MS
-        rows = [
+        first_row = (
             f"| First sync, which adds {ISSUES} tasks | {len(exchanges):,} | "
             f"{len(exchanges) / ISSUES:.1f} for each issue; it pauses for {minutes:.0f} minutes |"
-        ]
+        )
+        rows = [first_row]
         for count in MERGE_REQUEST_COUNTS:
             world.clock.advance_ms(rate_limit.HOUR_MS)
             _open_merge_requests(world, forge, devices[0], count)

@@ -88,8 +88,8 @@ def make_rate_limit_error(location: ForgeLocation, retry_at_ms: int) -> ForgeErr
         "rate_limited",
         f"waggle has reached the rate limit of {location.url}, which allows no more requests "
         f"until {retry_at}. The request had no effect",
-        "Run `waggle forge sync` after that time, which keeps what has been done and does the rest. "
-        "If `waggle work` is running, it resumes by itself.",
+        "Run `waggle forge sync` after that time, which keeps what has been done and does the "
+        "rest. If `waggle work` is running, it resumes by itself.",
         retry_at_ms=retry_at_ms,
     )
 

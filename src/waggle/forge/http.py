@@ -259,7 +259,7 @@ class HttpClient:
         is_write: bool = False,
         tail_bytes: int = 0,
     ) -> Response:
-        """Send a request when the rate limit allows it, and again if the forge refuses it briefly."""
+        """Send a request when the rate limit allows it, and again if a short limit refuses it."""
         retries = 0
         while True:
             self._wait_for_turn(is_write=is_write)

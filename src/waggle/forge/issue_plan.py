@@ -85,8 +85,8 @@ def plan_issue_changes(facts: IssueFacts) -> Plan:
 def plan_new_tasks(facts: IssueFacts) -> Plan:
     """Return only the actions that give issues their first task, which partial `facts` justify.
 
-    Such a task is on hold if a blocker has no task yet. Everything else, including the comment about
-    that hold, waits for a plan that has seen all issues.
+    Such a task is on hold if a blocker has no task yet. Everything else, including the comment
+    about that hold, waits for a plan that has seen all issues.
     """
     waits = _Waits(facts)
     actions = [

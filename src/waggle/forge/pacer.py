@@ -8,8 +8,8 @@ from collections.abc import Callable
 class Pacer:
     """Links the HTTP client, which meets the limits, to the round, which holds the lease.
 
-    `pause` receives the seconds until a limit ends. It sleeps that long and returns True, or returns
-    False if the round should stop instead. By default, nothing is waited out.
+    `pause` receives the seconds until a limit ends. It sleeps that long and returns True, or
+    returns False if the round should stop instead. By default, nothing is waited out.
     """
 
     def __init__(self, pause: Callable[[float], bool] = lambda _seconds: False) -> None:

@@ -141,6 +141,6 @@ def compute_write_delay_ms(state: RateLimitState, traits: ForgeTraits, now_ms: i
 def spend_idle_requests(
     allowance: Allowance, now_ms: int, requests: int
 ) -> tuple[Allowance, float]:
-    """Return `allowance` after a round that did nothing, and the seconds until it allows another."""
+    """Return `allowance` after an idle round, and the seconds until it allows another."""
     allowance = allowance.spend(now_ms / 1000, requests * _IDLE_REQUEST_S)
     return allowance, allowance.compute_wait_s(now_ms / 1000, is_urgent=True)

@@ -37,7 +37,7 @@ STAGES: tuple[StagePlanner, ...] = (plan_repository_change, plan_issues, plan_pu
 PASSES_MAX = 6
 """How often a stage is planned and applied in one round. What remains is left for the next."""
 NEW_TASKS_PER_BATCH = 20
-"""Each batch costs a list of the issues and a push, and a round that is killed loses at most one."""
+"""Each batch costs a list of the issues and a push, and a killed round loses at most one."""
 SYNC_TIMEOUT_S = 120.0
 
 
@@ -78,8 +78,8 @@ def reconcile(  # noqa: PLR0913 - the options of a round are keywords
     """Run one round, and report errors instead of raising them. Record what is left to a person.
 
     `tests` and `onto` are the queue's test commands and target. `wait_s` is how long to wait for
-    the lease. `on_done` receives each action as soon as it has been applied. `pacer` is the one that
-    `driver` was opened with.
+    the lease. `on_done` receives each action as soon as it has been applied. `pacer` is the one
+    that `driver` was opened with.
     """
     round_ = Round(
         space,

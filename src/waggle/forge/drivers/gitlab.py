@@ -303,7 +303,8 @@ class GitLabDriver(GitLabPipelines):
             return self._read_comments(item)
         if count == 0:
             return []
-        # Until the issue has settled, only the count shows a new comment, and nothing an edited one.
+        # Until the issue has settled, only the count shows a new comment. Nothing shows an edit,
+        # so the comments are read once more afterwards.
         is_settled = self._client.has_settled(item.updated_ms, TOUCH_INTERVAL_MS)
         key, load = f"{path} {count} comments {is_settled}", partial(self._read_comments, item)
         return self._client.recall(
