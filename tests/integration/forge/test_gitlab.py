@@ -106,6 +106,13 @@ def test_active_developers_can_write(
     assert forge.open_driver().can_write("kim") == can_write
 
 
+@pytest.mark.parametrize("page_size", [2, 100])
+def test_access_is_known_after_many_commenters(forge: GitLabWorld, page_size: int) -> None:
+    driver = forge.open_driver(page_size=page_size)
+    assert not any(driver.can_write(f"visitor-{number}") for number in range(5))
+    assert all(map(driver.can_write, (OWNER, REVIEWER, BOT)))
+
+
 def test_part_of_a_members_name_has_no_access(forge: GitLabWorld) -> None:
     assert not forge.open_driver().can_write(OWNER[:-1])
 
@@ -175,10 +182,14 @@ def test_comments_are_read_again_only_if_their_count_changed(forge: GitLabWorld)
         comments = driver.list_comments(*driver.list_issues(LABEL))
         return len(comments), sum(item.path.endswith("/notes") for item in forge.server.exchanges)
 
-    forge.project.issues[forge.create_issue("A")].record["updated_at"] = "2020-01-01T00:00:00Z"
-    forge.comment_on_issue(1, "First")
+    def add_comment(body: str) -> None:
+        forge.comment_on_issue(1, body)
+        forge.project.issues[1].record["updated_at"] = "2020-01-01T00:00:00Z"
+
+    forge.create_issue("A")
+    add_comment("First")
     assert read_comments() == read_comments() == (1, 1)
-    forge.comment_on_issue(1, "Second")
+    add_comment("Second")
     assert read_comments() == (2, 2)
 
 

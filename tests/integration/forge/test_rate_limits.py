@@ -120,7 +120,7 @@ def test_an_idle_round_costs_nothing_for_each_comment_or_refused_issue(
         world.clock.advance_ms(15 * 60_000)
         forge.server.exchanges.clear()
         devices[0].reconcile_cleanly()
-    assert len(forge.server.exchanges) <= 6
+    assert len(forge.server.exchanges) <= 9
     forge.unlabel_issue(refused)
     forge.label_issue(refused)
     devices[0].reconcile_cleanly()

@@ -220,8 +220,8 @@ def test_the_last_allowed_request_succeeds_and_no_other_is_sent(device: Device) 
 @pytest.mark.parametrize("kind", ["github", "gitlab", "gitea"])
 def test_a_refused_write_is_sent_again_after_a_short_limit(device: Device, kind: ForgeKind) -> None:
     pauses = device.allow_pauses()
-    device.server.expect(Reply(b"Retry later", 429, {"Retry-After": "41"}), Reply({}, 429))
-    device.server.expect(Reply("ok"))
+    refusal = Reply(b"Retry later", 429, {"Retry-After": "41"})
+    device.server.expect(refusal, Reply({}, 429), Reply("ok"))
     assert (device.open(kind).send("POST", "/x", str, {}), pauses) == ("ok", [41, 120])
 
 

@@ -28,6 +28,8 @@ from waggle.forge.tokens import read_host
 from waggle.forge.traits import ForgeTraits
 
 WORK_ITEMS_PER_QUERY = 100
+MEMBER_QUERIES_MAX = 3
+"""After asking about this many users one by one, a round tries to list all members."""
 TOUCH_INTERVAL_MS = 60_000
 """For this long after an update, a note or a label need not move an issue's time of update.
 
@@ -153,7 +155,9 @@ class GitLabDriver(GitLabPipelines):
 
     def can_write(self, login: str) -> bool:
         if login and login not in self._can_write_by_login:
-            members = self._all_members
+            members = None
+            if len(self._can_write_by_login) >= MEMBER_QUERIES_MAX:
+                members = self._all_members
             if members is None:
                 query = {"query": login}  # it matches loosely
                 members = self._client.get_pages(self._members_path, responses.Member, query)
