@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import random
+from collections.abc import Set as AbstractSet
+from functools import partial
 from typing import Literal, get_args
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.core.votes.verdicts import Verdict
+from waggle.core.votes.doubts import make_doubt
+from waggle.core.votes.verdicts import Verdict, add_doubts
 from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.runs.results import build_results
 from waggle.testrunner.suites.flaky import confirm_failures
 from waggle.testrunner.suites.intended_failures import IntendedFailures
+from waggle.testrunner.suites.intermittent import Outcomes, drop_flaky_suspects, list_suspects
 from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
 from waggle.testrunner.verdicts.tree_runs import plan_reruns
 from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, decide_verdict
@@ -23,6 +27,7 @@ Change = Literal[
 ]
 TRIALS = 2000
 SEED = 1
+QUEUE_LENGTH = 8
 STABLE_TESTS = 10
 """The tests that never flake. Their number does not affect any rule."""
 NEW_TEST_FILE = "tests/test_new.py"
@@ -36,12 +41,15 @@ class Scenario(Struct, frozen=True):
     failure_rate_alone: float
 
 
-INDEPENDENT = [Scenario(*pair, pair[1]) for pair in ((3, 0.1), (3, 0.3), (30, 0.03), (30, 0.1))]
+INDEPENDENT = [
+    Scenario(*pair, pair[1])
+    for pair in ((1, 0.1), (1, 0.3), (3, 0.1), (3, 0.3), (30, 0.03), (30, 0.1))
+]
 IN_BURSTS = [replace(scenario, failure_rate_alone=0.5) for scenario in INDEPENDENT]
 
 
 class Simulation:
-    """One change in a new repository, in which no test is known to be flaky yet."""
+    """Changes of one kind in a new repository, in which no test is known to be flaky yet."""
 
     def __init__(self, scenario: Scenario, change: Change, generator: random.Random) -> None:
         self.scenario, self.change, self.generator = scenario, change, generator
@@ -59,7 +67,28 @@ class Simulation:
             assert answer.run in ("base", "own", "old", "probe")
             run = await self._run_and_confirm(answer.run, evidence)
             evidence = replace(evidence, runs={**evidence.runs, answer.run: run})
+        if not answer.is_accepted:
+            return answer
+        for name in ("own", "old"):
+            if name in evidence.runs and (tests := await self._list_doubted(name, evidence)):
+                return add_doubts(answer, [make_doubt("intermittent_tests", tests)])
         return answer
+
+    async def _list_doubted(self, run: RunName, evidence: Evidence) -> list[str]:
+        """Return the flaky tests of `run` that the change may have made intermittent."""
+
+        async def rerun(side: str, names: AbstractSet[str]) -> Outcomes:
+            ran = [name for name in sorted(names) if side != "base" or name in self.tests]
+            # These reruns are too many for a burst, and independent failures hold more changes.
+            failed = {name for name in ran if self._fails(name, side, alone=True, in_burst=False)}
+            return Outcomes(passed={*ran} - failed, failed=failed)
+
+        suite = evidence.runs[run]
+        names = suite.flaky - self.known_flaky
+        suspects = await list_suspects(partial(rerun, run), names, suite.failed_again)
+        doubted = await drop_flaky_suspects(partial(rerun, "base"), suspects)
+        self.known_flaky |= suspects.keys() - doubted.keys()
+        return sorted(doubted)
 
     async def _run_and_confirm(self, run: RunName, evidence: Evidence) -> SuiteRun:
         has_new_test = self.adds_test and run in {"own", "probe"}
@@ -81,11 +110,14 @@ class Simulation:
             test_count=len(tests),
         )
         result = await confirm_failures(await run_tests(()), run_tests, expectation)
-        self.known_flaky.update(result.flaky)
+        if run == "base":
+            self.known_flaky.update(result.flaky)
         return build_suite_run({"pytest": result})
 
-    def _fails(self, name: str, run: str, *, alone: bool) -> bool:
-        rate = self.scenario.failure_rate_alone if alone else self.scenario.failure_rate
+    def _fails(self, name: str, run: str, *, alone: bool, in_burst: bool = True) -> bool:
+        rate = (
+            self.scenario.failure_rate_alone if alone and in_burst else self.scenario.failure_rate
+        )
         if name.startswith(NEW_TEST_FILE):
             if self.change == "flaky test":
                 return self.generator.random() < rate
@@ -98,6 +130,18 @@ class Simulation:
             if (self.change, name) == ("intermittent", "stable0"):
                 return self.generator.random() < 0.5
         return name.startswith("flaky") and self.generator.random() < rate
+
+
+def measure_holds(scenario: Scenario, trials: int = TRIALS) -> tuple[float, float]:
+    """Return the share of correct changes with a doubt: of a queue's first change, and of all."""
+
+    async def judge_queue(generator: random.Random) -> list[bool]:
+        simulation = Simulation(scenario, "with test", generator)
+        return [bool((await simulation.judge()).doubts) for _ in range(QUEUE_LENGTH)]
+
+    generator = random.Random(SEED)
+    queues = [asyncio.run(judge_queue(generator)) for _ in range(trials)]
+    return sum(held[0] for held in queues) / trials, sum(map(sum, queues)) / trials / QUEUE_LENGTH
 
 
 def measure_errors(scenario: Scenario, trials: int = TRIALS) -> dict[Change, float]:

@@ -50,6 +50,7 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task, find_task
 from waggle.core.votes import candidates
 from waggle.core.votes.answer_rule import QuestionAction
+from waggle.core.votes.verdicts import Verdict
 from waggle.isolation.sandbox import process
 from waggle.isolation.worktree import change_monitor, legacy_layout, run_dirs
 from waggle.testrunner.comparison import differential
@@ -62,6 +63,7 @@ from waggle.testrunner.suites import baselines
 from waggle.testrunner.suites.baseline_check import check_baseline
 from waggle.testrunner.suites.suite_run import SuiteRun, find_race_excuses
 from waggle.testrunner.suites.suite_runner import SuiteRunner
+from waggle.testrunner.suites.suspect_runs import list_intermittent_tests
 from waggle.testrunner.suites.untested import describe_untested_parts
 
 Listener = Callable[[Event], None]
@@ -434,13 +436,15 @@ class Race:
         key = f"race/{task.id[:16]}/check/{candidate[:16]}"
         judging.record_judgement(space, candidate, judgement, lambda number: f"{key}/{number}")
         for test_run in judgement.test_runs:
-            self._report_test_run(run, candidate, test_run)
+            self._report_test_run(run, candidate, test_run, judgement.verdict)
         mutation = judgement.gate.mutation
         if mutation and mutation.test_run and mutation.fooled_tests:
             self._add_failure(run, mutation.test_run, ())
 
-    def _report_test_run(self, run: Run, candidate: str, test_run: runner.TestRun) -> None:
-        if test_run.flaky:
+    def _report_test_run(
+        self, run: Run, candidate: str, test_run: runner.TestRun, verdict: Verdict
+    ) -> None:
+        if test_run.flaky and not list_intermittent_tests(verdict):
             names = format_test_names(test_run.flaky, 3, 100)
             warning = (
                 f"These tests are flaky on {run.name}'s change, so waggle ignores them: {names}. "

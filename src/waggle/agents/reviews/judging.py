@@ -24,7 +24,9 @@ from waggle.core.log.format.entry import Agent
 from waggle.core.log.journal.journal import Written
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task, read_allowed_and_denied_globs
+from waggle.core.votes import candidates
 from waggle.core.votes.checks import HIDDEN_TEST_LABEL, MUTATED_TESTS
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.verdicts import Verdict, read_verdicts
 from waggle.testrunner.changes.stray_files import load_stray_files, may_ask_for_script
 from waggle.testrunner.runs.runner import TestRun
@@ -32,6 +34,12 @@ from waggle.testrunner.suites import baselines, recording
 from waggle.testrunner.suites.clean_runs import find_clean_runner
 from waggle.testrunner.suites.suite_run import build_suite_run, find_race_excuses
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
+from waggle.testrunner.suites.suspect_runs import (
+    SuspectRuns,
+    list_intermittent_doubts,
+    list_intermittent_tests,
+    make_intermittent_doubt,
+)
 from waggle.testrunner.verdicts.gate import (
     GateRequest,
     GateResult,
@@ -107,6 +115,7 @@ def load_origin(space: LocalSpace, task: Task, candidate: str, author: str, base
         outcome = replace(outcome, rejection=HIDDEN_TESTS_FAIL)
     if earlier:  # some may be slow tests, which do not run again
         outcome = replace(outcome, unexcused_failures=frozenset(earlier.unexcused_failures))
+    outcome = replace(outcome, doubts=list_intermittent_doubts(earlier))
     return Origin(base=base, name=candidate[:12], outcome=outcome)
 
 
@@ -142,6 +151,7 @@ async def _judge_with(suite: SuiteRunner, task: Task, commit: str, origin: Origi
         required_commands=task.body.tests,
         stray_files=strays,
         may_want_script=may_ask_for_script(task.prompt),
+        earlier_suspects=_list_earlier_suspects(space, task),
     )
     visible = hidden = CheckRuns()
     if suite.commands and not is_queued:
@@ -152,9 +162,12 @@ async def _judge_with(suite: SuiteRunner, task: Task, commit: str, origin: Origi
         )
     if hidden_suite := build_hidden_suite(suite, task):
         renamed = replace(origin, name=f"{origin.name}{HIDDEN_LOG_SUFFIX}")
-        _, hidden = await run_base_tests(hidden_suite, task, commit, renamed)
+        tested, hidden = await run_base_tests(hidden_suite, task, commit, renamed)
         has_failed = any(test_run.ended.exit for test_run in hidden.test_runs)
         evidence = replace(evidence, rejection=HIDDEN_TESTS_FAIL if has_failed else "")
+        if not has_failed:
+            doubts = await _examine_hidden_tests(hidden_suite, origin.base, tested)
+            evidence = replace(evidence, doubts=(*evidence.doubts, *doubts))
     elif hidden_tests.were_run_for_task(space, task.id):
         evidence = replace(evidence, missing_check=_HIDDEN_TESTS_MISSING)
     request = GateRequest(
@@ -169,6 +182,22 @@ async def _judge_with(suite: SuiteRunner, task: Task, commit: str, origin: Origi
     if is_queued and gate.own:
         visible = CheckRuns(gate.own.test_runs, suite.compute_notes_name(origin.base))
     return Judgement(gate=gate, visible=visible, hidden=hidden)
+
+
+def _list_earlier_suspects(space: LocalSpace, task: Task) -> frozenset[str]:
+    view = space.read_snapshot()
+    verdicts = read_verdicts(view, candidates.get_ids_by_number(view.db, task.id).values())
+    return frozenset().union(*map(list_intermittent_tests, verdicts.values()))
+
+
+async def _examine_hidden_tests(suite: SuiteRunner, base: str, tested: TestedTree) -> list[Doubt]:
+    """Return a doubt if hidden tests are intermittent in `tested`. It does not name them."""
+    mixed = tested.test_runs[0].test_commit if tested.suite.flaky else None
+    if mixed is None:
+        return []
+    if await SuspectRuns(suite, mixed.commit, tested.suite).list_suspects(tested.suite.flaky, base):
+        return [make_intermittent_doubt(suite.space, ["the hidden tests"])]
+    return []
 
 
 def build_hidden_suite(suite: SuiteRunner, task: Task) -> SuiteRunner | None:

@@ -231,7 +231,9 @@ DRAFTS = LocalFile("draft-{}/", "The drafts of `waggle init --draft`", Loss.WORK
 CASE_OUTCOMES = LocalFile(
     "tests/{}.json", "The outcome of each single test for a candidate", Loss.EVIDENCE
 )
-FLAKY_TESTS = LocalFile("tests/flaky.json", "The tests that have been flaky", Loss.EVIDENCE)
+FLAKY_TESTS = LocalFile(
+    "tests/flaky-on-target.json", "The tests that have been flaky on your branch", Loss.EVIDENCE
+)
 PASS_HISTORY = LocalFile(
     "tests/passed-{}.json", "The tests that have passed on your branch before", Loss.EVIDENCE
 )

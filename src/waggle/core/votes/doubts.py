@@ -64,7 +64,10 @@ def describe_doubt(doubt: Doubt) -> str:
             return f"The change lacks some of what its agent wrote, namely {names}."
         case "intermittent_tests":
             tests = format_test_names(doubt.names, NAMES_SHOWN)
-            return f"Some tests now fail at times, and never failed without the change: {tests}."
+            return (
+                f"The change may have made these tests fail at times: {tests}. They were not seen "
+                "to be flaky without it."
+            )
         case "unchanged_revision":
             return "The agent was asked for changes, but left the change exactly as it was."
         case "reviewer_rejected":

@@ -77,6 +77,11 @@ class Verdict(Model, frozen=True, kw_only=True):
     """The reviewer agent that approved it, or `--work` if the task allows these edits."""
     flaky_tests: Names = ()
     """Tests that failed and then passed on the same tree. They neither prove nor fail a change."""
+    inherited_flaky_tests: Names = ()
+    """Tests that were also flaky with only the queued changes below it, but not on the target.
+
+    The test of the merge queue looks for the change that causes that.
+    """
     caveats: Names = ()
     """What the test runs could not show, such as a changed file that no test loaded."""
     shares_target_failure: bool = False

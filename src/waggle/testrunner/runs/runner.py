@@ -107,6 +107,8 @@ class TestRun(Struct, frozen=True, kw_only=True):
     """The outcomes of its test cases, if any were reported."""
     flaky: tuple[str, ...] = ()
     """Flaky tests, which do not count against the candidate."""
+    failed_again: tuple[str, ...] = ()
+    """Those of them that failed more than once."""
     passed_alone: tuple[str, ...] = ()
     """The failing tests that passed when they were rerun on their own."""
     test_commit: TestCommit | None = None

@@ -12,9 +12,11 @@ pass_history         remembers on this device which tests have passed on the tar
 clean_runs           decides whether a tree is tested without the user's ignored code
 flaky                tells flaky tests from failing ones by running them again
 reruns               performs those reruns
+intermittent         tells a test that a change made intermittent from one that was flaky all along
+suspect_runs         performs the reruns for that
 interruptions        repeats a run that was killed or met a full disk
 intended_failures    which tests are meant to fail on other code
-known_flaky          remembers on this device which tests have been flaky
+known_flaky          remembers on this device which tests have been flaky on the target
 selection            derives a tree's result from one full run and a run of a few test files
 recording            records test runs in the log as checks
 machine_failures     finds the failures that the machine causes

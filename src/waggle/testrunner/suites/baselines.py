@@ -48,6 +48,7 @@ class BaselineRun(Struct, frozen=True, kw_only=True):
     """Whether its runner found no test to run."""
     reads: FileReads | None = None
     flaky: tuple[str, ...] = ()
+    failed_again: tuple[str, ...] = ()
     passed_alone: tuple[str, ...] = ()
     timed_out: bool = False
     interruption: str = ""
@@ -64,6 +65,7 @@ class BaselineRun(Struct, frozen=True, kw_only=True):
             reporting_mode=self.reporting_mode,
             reads=(self.reads,),
             flaky=self.flaky,
+            failed_again=self.failed_again,
             passed_alone=self.passed_alone,
             interruption=self.interruption,
         )
@@ -78,6 +80,7 @@ def to_command_result(test_run: TestRun) -> CommandResult:
         reporting_mode=test_run.reporting_mode,
         reads=(test_run.reads,),
         flaky=test_run.flaky,
+        failed_again=test_run.failed_again,
         passed_alone=test_run.passed_alone,
         interruption=test_run.interruption,
         repeated_after=test_run.repeated_after,
@@ -199,6 +202,7 @@ def save_baseline(
             found_no_tests=parse_run_output(test_run).found_no_tests,
             reads=test_run.reads,
             flaky=test_run.flaky,
+            failed_again=test_run.failed_again,
             passed_alone=test_run.passed_alone,
             timed_out=test_run.ended.timed_out,
             interruption=test_run.interruption,

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 from waggle.testrunner.runs.results import PASSING, build_results
 from waggle.testrunner.suites.intended_failures import IntendedFailures, lacks_name
+from waggle.testrunner.suites.intermittent import Outcomes
 from waggle.testrunner.suites.suite_run import CommandResult
 
 SELECTED_RERUNS_MAX = 5
@@ -80,6 +81,38 @@ async def confirm_failures(
     return await _Confirmation(first, rerun, expectation).run()
 
 
+def read_rerun(
+    result: CommandResult, earlier: CommandResult, names: AbstractSet[str], whole: str
+) -> Outcomes:
+    """Return which of `names` pass and fail in `result`, a rerun of the command of `earlier`.
+
+    `whole` is the name of the command itself, which fails if no test accounts for its failure.
+    """
+    if result.interruption or not _is_usable(result):
+        return Outcomes()
+    failed = set(result.results.failing)
+    if earlier.results.outcomes:
+        passed = _list_passing_cases(result)
+    else:
+        passed = set(names) - failed if _has_full_summary(result, earlier.results.tests) else set()
+    if _fails_as_a_whole(result, Expectation(failures=frozenset(earlier.results.failing))):
+        failed.add(whole)
+    elif not result.was_cut_short:
+        passed.add(whole)
+    return Outcomes(passed=(passed - failed) & names, failed=failed & names)
+
+
+def _list_passing_cases(result: CommandResult) -> set[str]:
+    return {name for name, outcome in result.results.outcomes.items() if outcome in PASSING}
+
+
+def _has_full_summary(result: CommandResult, test_count: int) -> bool:
+    """Return whether the tests that a summary does not name as failures have run and passed."""
+    if not result.exit:
+        return True
+    return bool(_list_failing_cases(result)) and result.results.tests >= test_count
+
+
 def _is_usable(result: CommandResult) -> bool:
     """Return whether the outcomes that a run has reported can be believed."""
     reported = result.results
@@ -116,6 +149,7 @@ class _Confirmation:
         """The best outcome of each test in a full run."""
         self._messages = dict(first.results.messages)
         self._ever_failed = _list_failing_cases(first)
+        self._failed_again: set[str] = set()
         self._passed_alone: set[str] = set()
         self._failed_alone: set[str] = set()
         self._reruns = Counter[str]()
@@ -133,7 +167,12 @@ class _Confirmation:
                 return self._build_result()
             if not self._first.results.outcomes:  # then this is the only kind of rerun
                 self._reruns.update(self._list_suspects())
-            self._add_full_run(await self._rerun(()))
+            self._add_full_run(await self._rerun_and_note_failures(()))
+
+    async def _rerun_and_note_failures(self, names: tuple[str, ...]) -> CommandResult:
+        result = await self._rerun(names)
+        self._failed_again |= self._ever_failed.intersection(result.results.failing)
+        return result
 
     def _list_failing(self) -> set[str]:
         """Return the tests that have not been shown to be flaky."""
@@ -165,7 +204,7 @@ class _Confirmation:
             if self._full_reruns >= FULL_RERUNS_MAX:
                 break
             self._reruns.update(names)
-            result = await self._rerun(tuple(sorted(names)))
+            result = await self._rerun_and_note_failures(tuple(sorted(names)))
             ran_all_tests = result.results.tests >= self._test_count > len(names)
             if ran_all_tests and not self._incomplete:  # otherwise their number is not known
                 self._add_full_run(result)
@@ -191,11 +230,8 @@ class _Confirmation:
         if not _is_usable(result):
             return set()
         if self._first.results.outcomes:
-            return {name for name, outcome in result.results.outcomes.items() if outcome in PASSING}
-        # A summary names only failures, so the other tests passed if they all ran.
-        if not result.exit or (
-            _list_failing_cases(result) and result.results.tests >= self._test_count
-        ):
+            return _list_passing_cases(result)
+        if _has_full_summary(result, self._test_count):
             return self._outcomes.keys() - set(result.results.failing)
         return set()
 
@@ -243,4 +279,5 @@ class _Confirmation:
             exit=0 if has_passed else first.exit,
             results=reported,
             flaky=tuple(sorted(flaky)),
+            failed_again=tuple(sorted(flaky & self._failed_again)),
         )

@@ -1,4 +1,7 @@
-"""Remember on this device which tests have been flaky."""
+"""Remember on this device which tests have been flaky on the target.
+
+A failure with a change is never remembered, because it would excuse that change's next attempt.
+"""
 
 from __future__ import annotations
 

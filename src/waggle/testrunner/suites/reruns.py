@@ -38,7 +38,7 @@ async def confirm_run(
     names = build_suite_run({first.command: result}).flaky
     if names:
         listed = format_test_names(sorted(names), len(names))
-        append_log_message(shown, f"ignoring flaky failures: {listed}")
+        append_log_message(shown, f"these failed, and then passed: {listed}")
     if result.passed_alone:
         listed = format_test_names(result.passed_alone, len(result.passed_alone))
         append_log_message(shown, f"these pass alone, but not with the others: {listed}")
@@ -47,6 +47,7 @@ async def confirm_run(
         ended=replace(shown.ended, exit=result.exit),
         results=result.results if shown.results else None,
         flaky=tuple(sorted(names)),
+        failed_again=result.failed_again,
         passed_alone=result.passed_alone,
         repeated_after=next((run.repeated_after for run in all_runs if run.repeated_after), ""),
     )

@@ -30,6 +30,8 @@ class CommandResult(Struct, frozen=True, kw_only=True):
     """The files that each run behind this result read; None where that could not be observed."""
     flaky: tuple[str, ...] = ()
     """The tests that failed and then passed. They count as passed."""
+    failed_again: tuple[str, ...] = ()
+    """Those of them that failed more than once."""
     passed_alone: tuple[str, ...] = ()
     """The failing tests that passed on their own. They depend on other tests, or are flaky."""
     has_flaky_exit: bool = False
@@ -98,6 +100,11 @@ class SuiteRun(Struct, frozen=True, kw_only=True, dict=True):
         whole = (command for command, result in self.commands.items() if result.has_flaky_exit)
         tests = (name for result in self.commands.values() for name in result.flaky)
         return frozenset((*map(format_command_as_test_name, whole), *tests))
+
+    @property
+    def failed_again(self) -> frozenset[str]:
+        """The flaky tests that failed more than once."""
+        return frozenset().union(*(result.failed_again for result in self.commands.values()))
 
     @property
     def passed_alone(self) -> frozenset[str]:

@@ -259,6 +259,7 @@ class SuiteRunner:
             tested = await self.drop_flaky_failures(
                 commit, first, flaky.Expectation(failures=listed)
             )
+            known_flaky.remember_flaky_tests(self.space, tested.suite.flaky)
             self._baseline = tested.suite.commands
             self.latest_baseline = tested
             if tested.suite.was_interrupted:  # `check_baseline` decides whether it can be used
@@ -391,9 +392,7 @@ class SuiteRunner:
             confirmed = summarize_runs([test_runs[index]]).suite.failing
             if not confirmed.isdisjoint(expectation.must_pass):
                 break  # the reruns of later commands could not save the change
-        tested = summarize_runs(test_runs)
-        known_flaky.remember_flaky_tests(self.space, tested.suite.flaky)
-        return tested
+        return summarize_runs(test_runs)
 
     async def _confirm(
         self,

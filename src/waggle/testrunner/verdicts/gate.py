@@ -17,7 +17,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils.text import WITHHELD_TEXT
 from waggle.core.log.space import Draft, LocalSpace
 from waggle.core.state.tasks import WorkPaths
-from waggle.core.votes.verdicts import Verdict, VerdictRecord
+from waggle.core.votes.verdicts import Verdict, VerdictRecord, add_doubts, read_verdicts
 from waggle.testrunner.changes.dependencies import list_added_packages
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.changes.mutated_tests import MutatedTests
@@ -28,7 +28,7 @@ from waggle.testrunner.runs.environment_errors import UnexplainedFailure, explai
 from waggle.testrunner.runs.protections import list_missing_protections
 from waggle.testrunner.runs.run_cache import Reuse
 from waggle.testrunner.runs.runner import TestRun, append_log_message, find_run_blocker
-from waggle.testrunner.suites import selection
+from waggle.testrunner.suites import intermittent, selection
 from waggle.testrunner.suites.baseline_check import list_skipped_steps
 from waggle.testrunner.suites.command_order import add_earlier_builds, list_test_commands
 from waggle.testrunner.suites.flaky import Expectation
@@ -43,6 +43,11 @@ from waggle.testrunner.suites.suite_run import (
     find_new_failures,
 )
 from waggle.testrunner.suites.suite_runner import SuiteRunner, TestedTree
+from waggle.testrunner.suites.suspect_runs import (
+    SuspectRuns,
+    list_intermittent_doubts,
+    make_intermittent_doubt,
+)
 from waggle.testrunner.suites.visibility import check_change_was_seen
 from waggle.testrunner.verdicts import mutation_check
 from waggle.testrunner.verdicts.tree_runs import Commits, TreeRuns, list_excused_failures
@@ -107,6 +112,8 @@ class GateResult(Struct, frozen=True, kw_only=True):
         own, verdict = self.evidence.runs.get("own"), self.verdict
         if own is None or own.is_derived or own.setup_error or self.evidence.skipped_commands:
             return False
+        if verdict.inherited_flaky_tests:  # only a test of the branch can find their cause
+            return False
         has_new_failures = find_new_failures(self.evidence.runs["base"], own, self.evidence.excuses)
         return not has_new_failures and (verdict.is_accepted or verdict.awaits_review)
 
@@ -117,6 +124,10 @@ async def run_gate(suite_runner: SuiteRunner, request: GateRequest) -> GateResul
     evidence = await asyncio.to_thread(runs.gather_static_evidence)
     while isinstance(verdict := decide_verdict(evidence), RunRequest):
         evidence = await runs.add_evidence(verdict, evidence)
+    if verdict.is_accepted or verdict.awaits_review:
+        evidence = await runs.examine_flaky_tests(evidence)
+        verdict = decide_verdict(evidence)
+        assert isinstance(verdict, Verdict), "a doubt needs no further test run"  # noqa: S101
     return GateResult(
         verdict=_remove_secrets(suite_runner.space, verdict),
         evidence=evidence,
@@ -148,7 +159,13 @@ def to_rejected_result(space: LocalSpace, judged: GateResult, reason: str) -> Ga
 
 
 def record_verdict(space: LocalSpace, candidate: str, verdict: Verdict) -> None:
-    """Append the `verdict` on a candidate that is already published."""
+    """Append the `verdict` on a candidate that is already published.
+
+    It keeps an earlier doubt about intermittent tests, which no later pass disproves.
+    """
+    earlier = read_verdicts(space.read_snapshot(), [candidate]).get(candidate)
+    if doubts := list_intermittent_doubts(earlier):
+        verdict = add_doubts(verdict, doubts)
     body = VerdictRecord(candidate=candidate, verdict=_remove_secrets(space, verdict))
     space.append(Draft(body=body), CHECKER)
 
@@ -172,6 +189,7 @@ def _remove_secrets(space: LocalSpace, verdict: Verdict) -> Verdict:
             name if keep_safe([name]) else "*" for name in verdict.unexcused_failures
         ),
         flaky_tests=keep_safe(verdict.flaky_tests),
+        inherited_flaky_tests=keep_safe(verdict.inherited_flaky_tests),
         caveats=keep_safe(verdict.caveats),
         commands=keep_safe(verdict.commands),
         skipped_commands=keep_safe(verdict.skipped_commands),
@@ -275,6 +293,29 @@ class _GateRuns:
                 flaky_known_failures=await self._find_flaky_known_failures(evidence, tested.suite),
             )
         return replace(evidence, runs={**evidence.runs, request.run: tested.suite})
+
+    async def examine_flaky_tests(self, evidence: Evidence) -> Evidence:
+        """Return `evidence` with a doubt if the candidate may have made tests intermittent."""
+        doubted, inherited = set[str](), set[str]()
+        checks = [
+            (commit, run, run.flaky)
+            for commit, run in await self.trees.list_runs_with_change(evidence)
+        ]
+        if "own" in evidence.runs:  # one lucky run must not clear a rebase or another attempt
+            unseen = evidence.earlier_suspects.difference(*(names for _, _, names in checks))
+            checks.append((self.commit, evidence.runs["own"], unseen))
+        for commit, run, names in checks:
+            runs = SuspectRuns(self.suite_runner, commit, run)
+            suspects = await runs.list_suspects(names - doubted - inherited, self.target)
+            caused = suspects
+            if self.base != self.target:
+                caused = await intermittent.drop_flaky_suspects(runs.on_commit(self.base), suspects)
+            doubted |= caused.keys()
+            inherited |= suspects.keys() - caused.keys()
+        doubts = evidence.doubts
+        if doubted:
+            doubts += (make_intermittent_doubt(self.suite_runner.space, doubted),)
+        return replace(evidence, doubts=doubts, inherited_flaky_tests=frozenset(inherited))
 
     async def _find_flaky_known_failures(self, evidence: Evidence, own: SuiteRun) -> frozenset[str]:
         """Return the known failures that `own` seems to fix, but that can pass on the base too.

@@ -9,6 +9,7 @@ from functools import partial
 from msgspec import Struct
 from msgspec.structs import replace
 
+from waggle.isolation.worktree.commits import get_tree_id
 from waggle.testrunner.changes.mixed_trees import TreeMixer
 from waggle.testrunner.ecosystems import placeholders
 from waggle.testrunner.runs.run_cache import Reuse
@@ -85,6 +86,8 @@ class TreeRuns:
         self._results: dict[str, TestedTree] = {}
         self._on_candidate = TestedTree(SuiteRun())
         """A run of all commands on the candidate as it is, perhaps with only some test files."""
+        self._discarded: list[tuple[str, Sequence[str], TestedTree]] = []
+        """The runs of some test files that a full run has replaced, by commit and files."""
 
     def build_commit(self, name: RunName) -> str:
         """Return the commit that the run `name` tests."""
@@ -221,11 +224,39 @@ class TreeRuns:
         if commit == self._commits.candidate and selected.suite.is_complete:
             self._on_candidate = selected
         if not selection.is_clean_run(selected.suite, expected):
+            self._discarded.append((commit, sorted(kept or files), selected))
             return None  # these tests may depend on others, or be flaky
         new = kept - self._mixer.get_tree(self._commits.base).paths
         if not new <= selection.list_reported_files(selected.suite, paths):
             return None  # a file without tests may be one that the runner loads for all of them
         return selected
+
+    async def list_runs_with_change(self, evidence: Evidence) -> list[tuple[str, SuiteRun]]:
+        """Return each run that had the candidate's code, with its commit.
+
+        That includes a run of some test files, if a test failed there and passed in the full run.
+        """
+        runs = {commit: tested.suite for commit, tested in self._results.items()}
+        if "old" in evidence.runs:  # a race starts with this run
+            runs.setdefault(await asyncio.to_thread(self.build_commit, "old"), evidence.runs["old"])
+        if "target_start" in evidence.runs:
+            runs.pop(await asyncio.to_thread(self.build_commit, "target_start"), None)
+        # A derived run only repeats what is known of its source.
+        by_tree = {
+            get_tree_id(self._runner.space.repository, commit): (commit, run)
+            for commit, run in runs.items()
+            if not run.is_derived
+        }
+        listed = list(by_tree.values())
+        for commit, files, selected in self._discarded:
+            full, failing = runs.get(commit, selected.suite), selected.suite.failing
+            if passed_later := failing - full.failing - full.flaky:
+                expectation = Expectation(failures=failing - passed_later)
+                tested = await self._runner.drop_flaky_failures(
+                    commit, selected, expectation, files
+                )
+                listed.append((commit, tested.suite))
+        return listed
 
     def _find_edits(
         self, older: str, newer: str, code: Sequence[str] = (), tests: Iterable[str] = ()

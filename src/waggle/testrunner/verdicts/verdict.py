@@ -94,6 +94,10 @@ class Evidence(Struct, frozen=True, kw_only=True):
     """The known failures that even those commands may keep, because a race took them over."""
     flaky_known_failures: frozenset[str] = frozenset()
     """The known failures that passed in a rerun of the start commit, and so prove no fix."""
+    earlier_suspects: frozenset[str] = frozenset()
+    """The tests that other candidates for its task may have made intermittent."""
+    inherited_flaky_tests: frozenset[str] = frozenset()
+    """The tests that are flaky on the start commit, and were not on the target."""
     excuses: Excuses = Excuses()
     unexcused_failures: frozenset[str] = frozenset()
     """The failures of the target that nothing excuses; see suites/excuses.py."""
@@ -554,6 +558,7 @@ def _add_common_evidence(verdict: Verdict, evidence: Evidence) -> Verdict:
         stray_files=_limit_names(map(to_display_path, evidence.stray_files)),
         caveats=() if verdict.kind == "failed" else _limit_names(caveats, sort=False),
         flaky_tests=_limit_names({name for run in evidence.runs.values() for name in run.flaky}),
+        inherited_flaky_tests=_limit_names(evidence.inherited_flaky_tests),
     )
     if base is None or own is None or own.setup_error:
         return verdict

@@ -25,6 +25,7 @@ commit_message   the agent's message with waggle's trailers
 refs             the local branches waggle/next and waggle/review
 branch_tests     runs the branch's tests
 failure_holds    releases candidates once the failing tests of the target can check them
+intermittent_holds  holds the change with which a test of the branch starts to fail at times
 failure_output   what failing tests printed, for the next agent
 bisection        which tree of the branch to test next
 target           finds, fetches and moves the target branch

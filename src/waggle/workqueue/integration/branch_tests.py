@@ -41,6 +41,7 @@ from waggle.workqueue.integration.blame import list_unreviewed_skips
 from waggle.workqueue.integration.failure_holds import release_checked_candidates
 from waggle.workqueue.integration.failure_output import read_failure_output
 from waggle.workqueue.integration.goal_runs import list_expected_failures
+from waggle.workqueue.integration.intermittent_holds import hold_intermittent_changes
 from waggle.workqueue.integration.loader import compute_tests_digest
 from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.records.branch import FAILING_MAX, QUEUE_RULES, TreeCheck
@@ -74,6 +75,8 @@ class QueueTests:
         """Describes the commands that start no test, and have never passed here."""
         self._interrupted_counts = Counter[str]()
         """How many of the latest checks of each tree were killed or met a full disk."""
+        self._cleared_tests: set[tuple[str, str]] = set()
+        """The trees and flaky tests for which reruns have shown that no change is at fault."""
         self._blocker_warnings: list[str] = []
         self._extended: dict[tuple[str, ...], QueueTests] = {}
         self._baseline_lock = asyncio.Lock()
@@ -265,6 +268,7 @@ class QueueTests:
         baseline = (await runner.test_commit(prefix.onto, "base")).suite
         tested = await _test_tip(runner, baseline, prefix)
         if not _is_failed_or_invalid_run(baseline, tested.suite, runner.settings.excuses):
+            await hold_intermittent_changes(runner, prefix, tested.suite, self._cleared_tests)
             return None
         # A failure here discards an agent's work, which is worth another try of a killed run.
         return await self._judge_branch(prefix, None if tested.suite.was_interrupted else tested)
@@ -277,7 +281,8 @@ class QueueTests:
         """Test the tip of `prefix` as it is, and return the record of its tree.
 
         It passes if it fails only what is excused on the target, and skips no test that passes
-        there unless a review covers that. The slow tests run only if the others pass.
+        there unless a review covers that. The slow tests run only if the others pass. Raise
+        ChangeHeldError if one of its changes may have made a test intermittent.
         """
         return await self._judge_branch(prefix)
 
@@ -317,6 +322,9 @@ class QueueTests:
                     failing=self._limit_names(failing) or check.failing,
                     output=read_failure_output(runner.space, tested, failing),
                 )
+            await hold_intermittent_changes(
+                clean or runner, prefix, tested.suite, self._cleared_tests
+            )
         self.release_holds(prefix)
         return self.build_tree_check_entry(prefix.tip, _join_results(results), passes=True)
 

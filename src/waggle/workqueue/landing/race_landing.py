@@ -13,12 +13,14 @@ from waggle.base.utils.text import end_sentence, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import is_forge_task
 from waggle.core.state.tasks import Task
+from waggle.core.votes.doubts import describe_doubt
 from waggle.core.votes.stored_reasons import describe_failing_tests
 from waggle.testrunner.runs.settings import Excuses
 from waggle.testrunner.suites.baselines import load_current_baseline
 from waggle.testrunner.suites.clean_runs import find_clean_runner
 from waggle.testrunner.suites.suite_run import explain_invalid_run, find_known_failures
 from waggle.testrunner.suites.suite_runner import SuiteRunner
+from waggle.testrunner.suites.suspect_runs import SuspectRuns, make_intermittent_doubt
 from waggle.workqueue.integration.model import BranchPrefix
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.task_targets import find_task_target, map_tasks_to_landings
@@ -132,6 +134,10 @@ async def require_winner_to_pass_clean(
     unexcused = after.failing - find_known_failures(before, excuses)
     if failing := [name for name in unexcused if not excuses.is_expected(name)]:
         problem = describe_failing_tests(failing)
+    if not problem and (
+        suspects := await SuspectRuns(clean, tip, after).list_suspects(after.flaky, base)
+    ):
+        problem = describe_doubt(make_intermittent_doubt(runner.space, suspects))
     if problem:
         raise WaggleError(
             "failed",

@@ -33,6 +33,7 @@ from waggle.workqueue.integration.bisection import (
     list_suspects,
 )
 from waggle.workqueue.integration.branch_tests import QueueTests
+from waggle.workqueue.integration.intermittent_holds import ChangeHeldError
 from waggle.workqueue.integration.loader import read_tree_test_results
 from waggle.workqueue.integration.model import GATE_VERSION
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
@@ -447,6 +448,9 @@ class BranchTester:
             self._last_test_error = "", ""
             self._wakeup.set()
             self._notify("tested", f"{description}: {self._describe_tree_test_result(check)}")
+        except ChangeHeldError as held:
+            self._wakeup.set()
+            self._notify("tested", f"{description}: {held.reason}. {held.next_step}")
         except WaggleError as error:
             self._last_test_error = tree, f"{error.message}. {error.next_step}"
             consequence = f"waggle could not test {description}, and will try again"
