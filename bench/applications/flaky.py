@@ -27,6 +27,7 @@ Change = Literal[
 ]
 TRIALS = 2000
 SEED = 1
+QUEUES = 500
 QUEUE_LENGTH = 8
 STABLE_TESTS = 10
 """The tests that never flake. Their number does not affect any rule."""
@@ -132,7 +133,7 @@ class Simulation:
         return name.startswith("flaky") and self.generator.random() < rate
 
 
-def measure_holds(scenario: Scenario, trials: int = TRIALS) -> tuple[float, float]:
+def measure_holds(scenario: Scenario, trials: int = QUEUES) -> tuple[float, float]:
     """Return the share of correct changes with a doubt: of a queue's first change, and of all."""
 
     async def judge_queue(generator: random.Random) -> list[bool]:
@@ -140,7 +141,8 @@ def measure_holds(scenario: Scenario, trials: int = TRIALS) -> tuple[float, floa
         return [bool((await simulation.judge()).doubts) for _ in range(QUEUE_LENGTH)]
 
     generator = random.Random(SEED)
-    queues = [asyncio.run(judge_queue(generator)) for _ in range(trials)]
+    with asyncio.Runner() as runner:
+        queues = [runner.run(judge_queue(generator)) for _ in range(trials)]
     return sum(held[0] for held in queues) / trials, sum(map(sum, queues)) / trials / QUEUE_LENGTH
 
 
@@ -152,8 +154,9 @@ def measure_errors(scenario: Scenario, trials: int = TRIALS) -> dict[Change, flo
         verdicts = [await Simulation(scenario, change, generator).judge() for _ in range(trials)]
         if change in {"no test", "idle test", "flaky test"}:
             return sum(verdict.kind == "verified" for verdict in verdicts) / trials
-        is_correct = change == "with test"
-        return sum(verdict.is_accepted != is_correct for verdict in verdicts) / trials
+        if change == "with test":  # `measure_holds` counts those that only have a doubt
+            return sum(not (item.is_accepted or item.doubts) for item in verdicts) / trials
+        return sum(verdict.is_accepted for verdict in verdicts) / trials
 
     changes: tuple[Change, ...] = get_args(Change)
     return {change: asyncio.run(measure(change)) for change in changes}

@@ -20,5 +20,6 @@ def test_step_is_lost_unless_init_prints_it() -> None:
 
 def test_simulation_follows_the_rules() -> None:
     errors = flaky.measure_errors(flaky.INDEPENDENT[0], trials=50)
-    assert errors.pop("intermittent") > 0
+    assert errors.pop("intermittent") < 0.5
     assert max(errors.values()) < 0.1
+    assert flaky.measure_holds(flaky.INDEPENDENT[0], trials=10)[1] < 0.1
