@@ -85,8 +85,9 @@ class Simulation:
             return Outcomes(passed={*ran} - failed, failed=failed)
 
         suite = evidence.runs[run]
-        names = suite.flaky - self.known_flaky
-        suspects = await list_suspects(partial(rerun, run), names, suite.failed_again)
+        suspects = await list_suspects(
+            partial(rerun, run), suite.flaky, suite.failed_again, self.known_flaky
+        )
         doubted = await drop_flaky_suspects(partial(rerun, "base"), suspects)
         self.known_flaky |= suspects.keys() - doubted.keys()
         return sorted(doubted)

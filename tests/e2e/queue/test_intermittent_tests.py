@@ -32,6 +32,11 @@ def list_doubted(project: Project) -> list[str]:
     return [doubt["code"] for verdict in verdicts for doubt in verdict.get("doubts", ())]
 
 
+def find_candidate(project: Project) -> str:
+    (entry,) = project.entries("candidate.publish")
+    return entry["id"]
+
+
 def test_neither_a_change_nor_its_lucky_next_attempt_lands(project: Project) -> None:
     code = f"import os\ndef total(items):\n    {fail_at_times(project)}\n    return sum(items)\n"
     project.change({"app.py": code})
@@ -41,10 +46,9 @@ def test_neither_a_change_nor_its_lucky_next_attempt_lands(project: Project) -> 
         ["intermittent_tests"],
     )
     (project.marks / "tally").write_text("x")
-    (candidate,) = project.json("next")["results"] or project.json("next")["tasks"]
-    project.waggle("reject", candidate["candidate"], "--reason", "try again")
+    project.json("reject", find_candidate(project), "--reason", "try again")
     project.run_queue("--land")
-    assert project.list_kinds() == ["needs_review"] * 2
+    assert list_doubted(project).count("intermittent_tests") == 2
     assert project.git("show", "main:app.py").strip() == APP.strip()
 
 
@@ -52,7 +56,10 @@ def test_a_new_test_that_fails_only_in_the_run_of_its_own_file_is_examined(proje
     test = write_test(fail_at_times(project), "new", "os")
     project.change({"other.py": "VALUE = 1\n", "tests/test_new.py": test})
     project.run_queue()
-    assert list_doubted(project) == ["intermittent_tests"]
+    assert list_doubted(project) == ["intermittent_tests"], (
+        project.list_verdicts(),
+        project.list_test_runs(),
+    )
 
 
 def test_a_test_that_is_flaky_without_the_change_holds_nothing(project: Project) -> None:
@@ -84,13 +91,13 @@ def test_the_worker_holds_the_change_with_which_the_branch_starts_to_fail(projec
 def test_land_holds_a_change_until_it_is_approved_with_the_doubt(project, is_approved) -> None:
     commit_test_of_two_files(project)
     project.change({"a.md": "x"})
-    (result,) = project.run_queue()["results"]
+    project.run_queue()
     if is_approved:
-        project.waggle("approve", result["candidate"])
+        project.json("approve", find_candidate(project))
     project.commit({"b.md": "x"})
-    assert project.waggle("land", status=EXIT_FAILED)
+    assert project.waggle("land").status == EXIT_FAILED
     assert list_doubted(project) == ["intermittent_tests"]
     assert not project.json("next")["results"]
-    project.waggle("approve", result["candidate"])
-    project.waggle("land")
+    project.json("approve", find_candidate(project))
+    project.json("land")
     assert "a.md" in project.git("ls-tree", "--name-only", "main")

@@ -35,8 +35,8 @@ class Tree:
         )
 
 
-def is_held(changed: Tree, unchanged: Tree, failed_again: str = "") -> bool:
-    suspects = asyncio.run(intermittent.list_suspects(changed, {"a"}, {*failed_again}))
+def is_held(changed: Tree, unchanged: Tree, failed_again: str = "", known: str = "") -> bool:
+    suspects = asyncio.run(intermittent.list_suspects(changed, {"a"}, {*failed_again}, {*known}))
     return bool(asyncio.run(intermittent.drop_flaky_suspects(unchanged, suspects)))
 
 
@@ -60,6 +60,13 @@ def test_a_change_waits_unless_reruns_clear_it(with_change, without, held, runs)
 
 def test_an_earlier_second_failure_counts() -> None:
     assert is_held(Tree(a="+"), Tree(a="+"), failed_again="a")
+
+
+@pytest.mark.parametrize(("known", "runs"), [("a", 0), ("b", intermittent.FLAKY_SUITE_RERUNS)])
+def test_known_flaky_tests_speak_for_the_change(known: str, runs: int) -> None:
+    unchanged = Tree(a="+")
+    assert is_held(Tree(a="+++++++++-"), unchanged, known=known) == bool(runs)
+    assert unchanged.runs == runs
 
 
 def test_reruns_that_run_out_of_time_clear_nothing() -> None:

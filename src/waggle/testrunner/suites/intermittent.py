@@ -17,6 +17,8 @@ FREQUENT_FAILURES = 3
 """A test that fails this many of its reruns would hardly pass as many on the other side by luck."""
 RARE_FAILURE_RERUNS = 40
 """The reruns without the change of a test that fails less often. Ten would pass by luck."""
+FLAKY_SUITE_RERUNS = 100
+"""The same in a suite with known flaky tests, where it is likely to be one more of those."""
 MISSING_OUTCOMES_MAX = 3
 """A test that this many reruns have not reported is missing from the tree, or cannot run."""
 RERUNS_MS_MAX = 30 * 60_000
@@ -69,20 +71,25 @@ async def _repeat(
 
 
 async def list_suspects(
-    with_change: Rerun, names: AbstractSet[str], failed_again: AbstractSet[str] = frozenset()
+    with_change: Rerun,
+    names: AbstractSet[str],
+    failed_again: AbstractSet[str],
+    known_flaky: AbstractSet[str],
 ) -> Suspects:
-    """Return the tests `names`, except those that failed only once and pass all their reruns.
+    """Return the tests `names`, except those that are `known_flaky` or pass all their reruns.
 
-    `failed_again` have already failed more than once.
+    Passes do not clear the tests in `failed_again`, which have already failed more than once.
     """
 
     def fails_often(tally: _Tally, name: str) -> bool:
         return tally.failures[name] >= FREQUENT_FAILURES
 
-    tally = await _repeat(with_change, dict.fromkeys(names, RERUNS), fails_often)
+    counts = dict.fromkeys(names - known_flaky, RERUNS)
+    tally = await _repeat(with_change, counts, fails_often)
+    rare_count = FLAKY_SUITE_RERUNS if known_flaky else RARE_FAILURE_RERUNS
     return {
-        name: RERUNS if fails_often(tally, name) else RARE_FAILURE_RERUNS
-        for name in names
+        name: RERUNS if fails_often(tally, name) else rare_count
+        for name in counts
         if name in failed_again or tally.passes[name] < RERUNS
     }
 

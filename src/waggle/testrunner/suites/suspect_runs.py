@@ -34,9 +34,9 @@ class SuspectRuns:
         present = {
             name for command in self._run.commands for name in self._select_tests(command, names)
         }
-        present -= set(known_flaky.load_flaky_tests(space))
+        known = set(known_flaky.load_flaky_tests(space))
         suspects = await intermittent.list_suspects(
-            self.on_commit(self._commit), present, self._run.failed_again
+            self.on_commit(self._commit), present, self._run.failed_again, known
         )
         remaining = await intermittent.drop_flaky_suspects(self.on_commit(target), suspects)
         known_flaky.remember_flaky_tests(space, suspects.keys() - remaining.keys())
