@@ -33,8 +33,8 @@ def list_doubted(project: Project) -> list[str]:
 
 
 def find_candidate(project: Project) -> str:
-    (entry,) = project.entries("candidate.publish")
-    return entry["id"]
+    entries = project.json("log", "--limit", "0")["entries"]
+    return next(entry["id"] for entry in entries if entry["kind"] == "candidate.publish")
 
 
 def test_neither_a_change_nor_its_lucky_next_attempt_lands(project: Project) -> None:
