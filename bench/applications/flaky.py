@@ -25,9 +25,9 @@ from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, de
 Change = Literal[
     "no test", "with test", "breaking", "order-dependent", "intermittent", "idle test", "flaky test"
 ]
-TRIALS = 2000
+TRIALS = 1000
 SEED = 1
-QUEUES = 500
+QUEUES = 250
 QUEUE_LENGTH = 8
 STABLE_TESTS = 10
 """The tests that never flake. Their number does not affect any rule."""
