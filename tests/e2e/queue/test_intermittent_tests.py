@@ -7,6 +7,7 @@ from tests.support.queue.gate_project import APP, Project, project, write_test
 
 from waggle.base.errors import EXIT_FAILED
 from waggle.testrunner.suites import intermittent
+from waggle.workqueue.scheduling import retries
 
 __all__ = ["project"]
 
@@ -17,12 +18,12 @@ def _few_reruns(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(intermittent, "FREQUENT_FAILURES", 1)
 
 
-def fail_at_times(project: Project, condition: str = "True") -> str:
-    """Return a statement that fails the first time that `condition` holds, and every third time."""
+def fail_at_times(project: Project, condition: str = "True", period: int = 3) -> str:
+    """Return a statement that fails the first time that `condition` holds, and then periodically."""
     tally = str(project.marks / "tally")
     return (
         f"assert not ({condition}) or "
-        f"(open({tally!r}, 'ab', 0).write(b'x') and os.path.getsize({tally!r}) % 3 != 1)"
+        f"(open({tally!r}, 'ab', 0).write(b'x') and os.path.getsize({tally!r}) % {period} != 1)"
     )
 
 
@@ -37,7 +38,8 @@ def find_candidate(project: Project) -> str:
     return next(entry["id"] for entry in entries if entry["kind"] == "candidate.publish")
 
 
-def test_neither_a_change_nor_its_lucky_next_attempt_lands(project: Project) -> None:
+def test_neither_a_change_nor_its_lucky_next_attempt_lands(project, monkeypatch) -> None:
+    monkeypatch.setattr(retries, "ATTEMPTS_MAX", 2)
     code = f"import os\ndef total(items):\n    {fail_at_times(project)}\n    return sum(items)\n"
     project.change({"app.py": code})
     project.run_queue("--land")
@@ -53,13 +55,10 @@ def test_neither_a_change_nor_its_lucky_next_attempt_lands(project: Project) -> 
 
 
 def test_a_new_test_that_fails_only_in_the_run_of_its_own_file_is_examined(project) -> None:
-    test = write_test(fail_at_times(project), "new", "os")
+    test = write_test(fail_at_times(project, period=4), "new", "os")
     project.change({"other.py": "VALUE = 1\n", "tests/test_new.py": test})
     project.run_queue()
-    assert list_doubted(project) == ["intermittent_tests"], (
-        project.list_verdicts(),
-        project.list_test_runs(),
-    )
+    assert list_doubted(project) == ["intermittent_tests"]
 
 
 def test_a_test_that_is_flaky_without_the_change_holds_nothing(project: Project) -> None:
