@@ -17,7 +17,7 @@ from waggle.testrunner.changes.summary import ChangeSummary
 from waggle.testrunner.runs.results import build_results
 from waggle.testrunner.suites.flaky import confirm_failures
 from waggle.testrunner.suites.intended_failures import IntendedFailures
-from waggle.testrunner.suites.intermittent import Outcomes, drop_flaky_suspects, list_suspects
+from waggle.testrunner.suites.intermittent import RerunOutcomes, drop_flaky_suspects, list_suspects
 from waggle.testrunner.suites.suite_run import CommandResult, SuiteRun, build_suite_run
 from waggle.testrunner.verdicts.tree_runs import plan_reruns
 from waggle.testrunner.verdicts.verdict import Evidence, RunName, RunRequest, decide_verdict
@@ -78,11 +78,11 @@ class Simulation:
     async def _list_doubted(self, run: RunName, evidence: Evidence) -> list[str]:
         """Return the flaky tests of `run` that the change may have made intermittent."""
 
-        async def rerun(side: str, names: AbstractSet[str]) -> Outcomes:
+        async def rerun(side: str, names: AbstractSet[str]) -> RerunOutcomes:
             ran = [name for name in sorted(names) if side != "base" or name in self.tests]
             # These reruns are too many for a burst, and independent failures hold more changes.
             failed = {name for name in ran if self._fails(name, side, alone=True, in_burst=False)}
-            return Outcomes(passed={*ran} - failed, failed=failed)
+            return RerunOutcomes(passed={*ran} - failed, failed=failed)
 
         suite = evidence.runs[run]
         suspects = await list_suspects(

@@ -19,7 +19,7 @@ def _few_reruns(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def fail_at_times(project: Project, condition: str = "True", period: int = 3) -> str:
-    """Return a statement that fails the first time that `condition` holds, and then periodically."""
+    """Return a statement that fails the first time that `condition` holds, then periodically."""
     tally = str(project.marks / "tally")
     return (
         f"assert not ({condition}) or "

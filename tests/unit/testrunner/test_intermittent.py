@@ -11,7 +11,7 @@ import pytest
 from waggle.testrunner.runs.results import TestResults, build_results
 from waggle.testrunner.suites import intermittent
 from waggle.testrunner.suites.flaky import read_rerun
-from waggle.testrunner.suites.intermittent import RARE_FAILURE_RERUNS, RERUNS, Outcomes
+from waggle.testrunner.suites.intermittent import RARE_FAILURE_RERUNS, RERUNS, RerunOutcomes
 from waggle.testrunner.suites.suite_run import CommandResult
 
 SLOW_MS = intermittent.RERUNS_MS_MAX // 2
@@ -25,10 +25,10 @@ class Tree:
         self.duration_ms = duration_ms
         self.runs = 0
 
-    async def __call__(self, names: AbstractSet[str]) -> Outcomes:
+    async def __call__(self, names: AbstractSet[str]) -> RerunOutcomes:
         self.runs += 1
         signs = {name: next(self.patterns[name]) for name in names}
-        return Outcomes(
+        return RerunOutcomes(
             passed={name for name in names if signs[name] == "+"},
             failed={name for name in names if signs[name] == "-"},
             duration_ms=self.duration_ms,

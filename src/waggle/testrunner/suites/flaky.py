@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from waggle.testrunner.ecosystems.reporter_env import TestOutcome
 from waggle.testrunner.runs.results import PASSING, build_results
 from waggle.testrunner.suites.intended_failures import IntendedFailures, lacks_name
-from waggle.testrunner.suites.intermittent import Outcomes
+from waggle.testrunner.suites.intermittent import RerunOutcomes
 from waggle.testrunner.suites.suite_run import CommandResult
 
 SELECTED_RERUNS_MAX = 5
@@ -83,13 +83,13 @@ async def confirm_failures(
 
 def read_rerun(
     result: CommandResult, earlier: CommandResult, names: AbstractSet[str], whole: str
-) -> Outcomes:
+) -> RerunOutcomes:
     """Return which of `names` pass and fail in `result`, a rerun of the command of `earlier`.
 
     `whole` is the name of the command itself, which fails if no test accounts for its failure.
     """
     if result.interruption or not _is_usable(result):
-        return Outcomes()
+        return RerunOutcomes()
     failed = set(result.results.failing)
     if earlier.results.outcomes:
         passed = _list_passing_cases(result)
@@ -99,7 +99,7 @@ def read_rerun(
         failed.add(whole)
     elif not result.was_cut_short:
         passed.add(whole)
-    return Outcomes(passed=(passed - failed) & names, failed=failed & names)
+    return RerunOutcomes(passed=(passed - failed) & names, failed=failed & names)
 
 
 def _list_passing_cases(result: CommandResult) -> set[str]:

@@ -25,7 +25,7 @@ RERUNS_MS_MAX = 30 * 60_000
 """No rerun starts after those of one tree have taken this long. Each may be a whole suite."""
 
 
-class Outcomes(Struct, frozen=True, kw_only=True):
+class RerunOutcomes(Struct, frozen=True, kw_only=True):
     """What one rerun has shown. A test without a usable result has neither passed nor failed."""
 
     passed: AbstractSet[str] = frozenset()
@@ -33,7 +33,7 @@ class Outcomes(Struct, frozen=True, kw_only=True):
     duration_ms: int = 0
 
 
-Rerun = Callable[[AbstractSet[str]], Awaitable[Outcomes]]
+Rerun = Callable[[AbstractSet[str]], Awaitable[RerunOutcomes]]
 """Runs the named tests on one tree."""
 Suspects = Mapping[str, int]
 """The tests that may be intermittent, with how many reruns show that another tree is steady."""

@@ -12,7 +12,7 @@ from waggle.core.votes.doubts import Doubt, make_doubt
 from waggle.core.votes.verdicts import Verdict
 from waggle.testrunner.suites import flaky, intermittent, known_flaky
 from waggle.testrunner.suites.command_order import add_earlier_builds
-from waggle.testrunner.suites.intermittent import Outcomes, Rerun, Suspects
+from waggle.testrunner.suites.intermittent import Rerun, RerunOutcomes, Suspects
 from waggle.testrunner.suites.suite_run import SuiteRun, format_command_as_test_name
 from waggle.testrunner.suites.suite_runner import SuiteRunner
 
@@ -55,7 +55,7 @@ class SuspectRuns:
             own |= names - self._run.outcomes.keys() - self._run.flaky
         return own & names
 
-    async def _rerun(self, commit: str, names: AbstractSet[str]) -> Outcomes:
+    async def _rerun(self, commit: str, names: AbstractSet[str]) -> RerunOutcomes:
         passed, failed, duration_ms = set[str](), set[str](), 0
         for command, earlier in self._run.commands.items():
             tests = self._select_tests(command, names)
@@ -74,7 +74,7 @@ class SuspectRuns:
                 outcomes = flaky.read_rerun(result, earlier, tests, whole)
                 passed |= outcomes.passed
                 failed |= outcomes.failed
-        return Outcomes(passed=passed, failed=failed, duration_ms=duration_ms)
+        return RerunOutcomes(passed=passed, failed=failed, duration_ms=duration_ms)
 
 
 def make_intermittent_doubt(space: LocalSpace, names: Iterable[str]) -> Doubt:
