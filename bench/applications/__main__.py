@@ -21,6 +21,7 @@ from bench.pages import get_page, write_results_section
 PARTS = ("ci-steps", "suite-runs", "flaky")
 VERIFIED_SHARE_MAX = 0.02
 NOT_ACCEPTED_SHARE_MAX = 0.10
+HELD_SHARE_MAX = 0.10
 
 
 class PartReport(NamedTuple):
@@ -64,20 +65,24 @@ def measure_suite_runs() -> PartReport:
 def measure_flaky_tests() -> PartReport:
     """Run the simulation, and return the tables."""
     errors = {item: flaky.measure_errors(item) for item in (*flaky.INDEPENDENT, *flaky.IN_BURSTS)}
+    holds = {scenario: flaky.measure_holds(scenario) for scenario in errors}
     has_regressed = any(
         errors[scenario]["no test"] >= VERIFIED_SHARE_MAX
         or errors[scenario]["with test"] >= NOT_ACCEPTED_SHARE_MAX
+        or holds[scenario][1] > HELD_SHARE_MAX
         for scenario in flaky.INDEPENDENT
     )
     header = (
         "flaky tests", "each fails in a full run", "and alone", "verified without a test",
         "correct, not accepted", "breaking, accepted", "order-dependent, accepted",
         "intermittent, accepted", "idle new test, verified", "flaky new test, verified",
+        "correct, held: first change", f"correct, held: first {flaky.QUEUE_LENGTH} changes",
     )  # fmt: skip
     rows = [
         (
             scenario.flaky_tests, f"{scenario.failure_rate:.0%}",
-            f"{scenario.failure_rate_alone:.0%}", *(f"{share:.1%}" for share in shares.values()),
+            f"{scenario.failure_rate_alone:.0%}",
+            *(f"{share:.1%}" for share in (*shares.values(), *holds[scenario])),
         )
         for scenario, shares in errors.items()
     ]  # fmt: skip

@@ -79,7 +79,10 @@ def describe_doubt(doubt: Doubt) -> str:  # noqa: PLR0911 - one return for each 
             return f"{OMISSION_START}{'; '.join(doubt.names)}."
         case "intermittent_tests":
             tests = format_test_names(doubt.names, NAMES_SHOWN)
-            return f"Some tests now fail at times, and never failed without the change: {tests}."
+            return (
+                f"The change may have made these tests fail at times: {tests}. They were not seen "
+                "to be flaky without it."
+            )
         case "unchanged_revision":
             return "The agent was asked to revise the change, but left it as it was."
         case "reviewer_rejected":
