@@ -89,7 +89,12 @@ def _rank_candidates(snapshot: Snapshot, task: str) -> list[QueuedCandidate]:
     chosen = (
         [candidates[branch.candidate_by_task[task]]] if task in branch.candidate_by_task else []
     )
-    return [*chosen, *(item for item in excluded if item.published_change or not item.breaks)]
+    usable = [
+        item
+        for item in excluded
+        if item.published_change or not (item.breaks or item.merge_objection)
+    ]
+    return [*chosen, *usable]
 
 
 def _are_prerequisites_merged(snapshot: Snapshot, candidate: QueuedCandidate) -> bool:
@@ -186,6 +191,8 @@ def _explain_exclusion(
         return "its candidate was rejected in waggle"
     if queued.breaks:
         return "the tests fail with it in the merge queue"
+    if queued.merge_objection:
+        return "a reviewer objected to how it merges with another change"
     if git.count_merged_changes(candidate) is None:
         return f"conflicts with {snapshot.target.name}"
     conflicting = sorted(

@@ -9,6 +9,7 @@ reviewer           asks an agent whether a candidate solves its task
 final_decision     asks again if a reviewer or judge has gone on after its decision
 prompt_diff        a change as a reviewer's prompt shows it
 pair_review        asks the reviewer which of two candidates is better
+merge_review       asks the reviewer whether two insertions at the same place fit together
 answer_jury        checks answers, has judges vote, and records the winner
 answer_check       runs a question's check on a conclusion
 check_errors       why such a check gave no verdict on this device

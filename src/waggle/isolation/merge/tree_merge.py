@@ -58,7 +58,6 @@ from waggle.isolation.merge.tree_diff import (
     read_tree_id,
 )
 from waggle.isolation.merge.tree_reader import TreeReader
-from waggle.isolation.worktree.commits import to_display_path
 
 __all__ = [
     "MemoryTree",
@@ -67,7 +66,6 @@ __all__ = [
     "NewCommit",
     "PathChange",
     "WrittenCommit",
-    "list_kept_both",
     "write_commits",
 ]
 
@@ -454,11 +452,6 @@ class MemoryTree:
                     data = self.cache.objects.read_bytes(file.blob, MERGED_BYTES_MAX)
                 contents[path] = data
         return contents
-
-
-def list_kept_both(changes: Iterable[PathChange]) -> tuple[str, ...]:
-    """Return the files, as people read them, in which `merge` kept two insertions at one place."""
-    return tuple(to_display_path(change.path) for change in changes if change.is_resolved)
 
 
 def _apply_change_to_tree(root: TreeBuilder, change: PathChange) -> None:

@@ -106,6 +106,8 @@ def _require_up_to_date_candidate(snapshot: Snapshot, candidate: str) -> None:
         return  # Approval is how the operator clears the blame for failing branch tests.
     scheduled = snapshot.tasks[queued.task]
     conflict = snapshot.review_branch.excluded.get(candidate)
+    if queued.merge_objection:  # an approval overrules it
+        conflict = None
     if candidate in queue.absent:
         return
     was_rebased = any(attempt.rebases == candidate for attempt in queue.attempts)

@@ -19,13 +19,13 @@ from waggle.core.votes.warning_list import list_omissions, read_flags
 from waggle.core.winners import leaderboard
 from waggle.core.winners.chosen_answers import AnswerReader
 from waggle.core.winners.publishing import Claims
+from waggle.isolation.merge.kept_insertions import find_kept_both
 from waggle.isolation.merge.tree_diff import FileEntry
 from waggle.isolation.merge.tree_merge import (
     MergeCache,
     MergeConflict,
     NewCommit,
     PathChange,
-    list_kept_both,
     write_commits,
 )
 from waggle.isolation.worktree import commits
@@ -87,7 +87,7 @@ def merge_candidates(
         email="candidate@waggle.invalid",
         at_s=0,
     )
-    return write_commits(repository, ours, [new_commit])[0].commit, list_kept_both(changes)
+    return write_commits(repository, ours, [new_commit])[0].commit, find_kept_both(changes).paths
 
 
 def publish_merge(

@@ -5,7 +5,8 @@ whatever order the entries arrived in. A task is represented by the candidate th
 the approved one, else the one that a race chose, else the earliest accepted one. Candidates are
 merged oldest first, but never before their dependencies. One that conflicts gives way to the next
 candidate of its task, unless scheduling/rivals.py has set that one aside. One that would merge but
-still lacks its review keeps its task off both branches.
+still lacks its review keeps its task off both branches. Once a reviewer has objected to how a
+candidate's insertions were kept beside another's, such insertions are a conflict for it.
 
 `waggle/review` continues `waggle/next` with the candidates in review, their dependents, and
 whatever merges only on top of them. An approved candidate keeps its place after everything that was
@@ -32,15 +33,16 @@ from waggle.base.utils.text import (
     format_test_names,
     format_truncated_list,
     join_sentences,
+    sanitize_line,
 )
 from waggle.isolation.merge.authorship import TRAILER_INDENT
+from waggle.isolation.merge.kept_insertions import KeptBoth, find_kept_both
 from waggle.isolation.merge.tree_merge import (
     MemoryTree,
     MergeCache,
     MergeConflict,
     NewCommit,
     PathChange,
-    list_kept_both,
 )
 from waggle.workqueue.integration.commit_message import (
     CANDIDATE_TRAILER,
@@ -53,6 +55,7 @@ from waggle.workqueue.integration.merge_order import MergeOrder
 from waggle.workqueue.integration.model import QueuedCandidate, QueuedTask, QueueState
 
 DEFAULT_IDENTITY = "waggle <waggle@localhost>"
+OBJECTION_CHARS_SHOWN = 300
 RevertCause = Literal["rejected", "dependency", "conflict"]
 """A landed candidate was rejected, depends on one that was, or is in the way of their revert."""
 
@@ -101,10 +104,10 @@ class Branch(Struct, frozen=True, kw_only=True):
         return tuple(item for item in self.reverted if self.revert_causes[item] == "rejected")
 
     @property
-    def kept_both(self) -> dict[str, tuple[str, ...]]:
-        """For each of `candidates`: the files in which its merge kept two insertions."""
+    def kept_both(self) -> dict[str, KeptBoth]:
+        """For each of `candidates`: where its merge kept two insertions."""
         return {
-            item.candidate: list_kept_both(item.new_commit.changes)
+            item.candidate: find_kept_both(item.new_commit.changes)
             for item in self.commits
             if item.candidate
         }
@@ -265,7 +268,12 @@ class _BranchBuilder:
         else:
             is_replay = candidate.id in self.replayed
             try:
-                changes = tree.merge(candidate.base, candidate.commit, is_replay=is_replay)
+                # A landed candidate is past objections; it is only merged again after a revert.
+                objection = None if is_replay else candidate.merge_objection
+                if objection:
+                    changes = tree.merge_strictly(candidate.base, candidate.commit)
+                else:
+                    changes = tree.merge(candidate.base, candidate.commit, is_replay=is_replay)
             except WaggleError as error:  # one damaged candidate must not stop the queue
                 clause = f"it cannot be merged: {error.message}"
                 reason = end_sentence(
@@ -284,6 +292,13 @@ class _BranchBuilder:
                     f"The change conflicts with other changes to {paths}, so it was left out of "
                     "the merge queue."
                 )
+                if objection:
+                    clause += ", where a reviewer objected to keeping the lines of both"
+                    reason = join_sentences(
+                        reason,
+                        f"The reviewer {objection.reviewer} objected to keeping the lines of both: "
+                        f"{sanitize_line(objection.objection, OBJECTION_CHARS_SHOWN)}",
+                    )
         self.exclusion_clauses[candidate.id] = clause
         self.excluded[candidate.id], self.rebase_depths[candidate.task] = reason, len(self.commits)
         return None

@@ -116,9 +116,9 @@ def rank_eligible_candidates(
 
 
 def _compute_candidate_sort_key(queued: QueuedCandidate) -> tuple[bool, bool, bool, bool, int, str]:
-    # A candidate whose blame has expired must not displace the one that was rebased from it.
+    # A candidate whose blame or clash has ended must not displace the one that was rebased from it.
     return (
-        queued.was_blamed,
+        queued.was_blamed or queued.merge_objection is not None,
         not queued.approved,
         not queued.is_eligible_for_branch,
         not queued.chosen,

@@ -24,7 +24,9 @@ from waggle.core.votes.briefings import Risk
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.verdicts import Verdict
-from waggle.workqueue.records.branch import Blame
+from waggle.isolation.merge.kept_insertions import find_kept_both
+from waggle.isolation.merge.three_way import PathChange
+from waggle.workqueue.records.branch import Blame, ReviewedMerge
 from waggle.workqueue.records.forge_entries import ForgeFeedback
 
 AttemptOutcome = Literal["running", "done", "spent", "paused", "asked"]
@@ -138,6 +140,8 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     """Whether the branch's tests fail with it and pass without it."""
     blame: Blame | None = None
     """The latest record of that, which may no longer apply; see blame.py."""
+    merge_reviews: tuple[ReviewedMerge, ...] = ()
+    """What reviewers made of its merges that kept two insertions at one place, oldest first."""
     rejection: str = ""
     """The operator's reason for rejecting it. The next agent's prompt quotes it."""
     verdict: Verdict | None = None
@@ -202,6 +206,15 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     def was_blamed(self) -> bool:
         """Whether the branch's tests have failed with it, and no approval has overruled that."""
         return self.blame is not None and not self.is_approved_after_blame
+
+    @property
+    def merge_objection(self) -> ReviewedMerge | None:
+        """The latest objection to one of its merges, unless an approval has overruled that."""
+        for review in reversed(self.merge_reviews):
+            is_overruled = self.approved and self.approved_at > timestamp_to_millis(review.at)
+            if review.objection and not is_overruled:
+                return review
+        return None
 
     @property
     def awaits_review(self) -> bool:
@@ -376,6 +389,22 @@ class BranchPrefix(Struct, frozen=True, kw_only=True):
     """Whether the tree has failed on some device, so that an earlier pass is no answer."""
     due_goals: tuple[str, ...] = ()
     """The questions of the met goals whose tests the tree has yet to pass."""
+
+
+class PendingMerge(Struct, frozen=True, kw_only=True):
+    """A candidate's merge that has kept two insertions at one place, for a reviewer to see."""
+
+    candidate: str
+    task: str
+    title: str
+    commit: str
+    """The commit that the merge has given."""
+    changes: tuple[PathChange, ...]
+
+    def is_among(self, reviews: Iterable[ReviewedMerge]) -> bool:
+        """Return whether one of `reviews` is about the lines of this merge."""
+        digest = find_kept_both(self.changes).digest
+        return any(review.lines == digest for review in reviews)
 
 
 class GoalClaims(Struct, frozen=True, kw_only=True):

@@ -1,4 +1,4 @@
-"""What devices have recorded about the integration branch: its test results and landings.
+"""What devices have recorded about the integration branch: its tests, reviews and landings.
 
 Any device can write these entries, so each reader uses only those of the devices that it trusts.
 """
@@ -13,6 +13,7 @@ from typing import Annotated, ClassVar, Literal
 import msgspec
 from msgspec import Meta, Struct
 
+from waggle.base.utils.grouping import group_pairs
 from waggle.base.utils.parsing import prepare_type
 from waggle.core.log.format.entry import (
     Agent,
@@ -23,7 +24,9 @@ from waggle.core.log.format.entry import (
     ExitStatus,
     Id,
     LeaseSeconds,
+    Name,
     Oid,
+    ShortText,
 )
 from waggle.core.log.view.snapshot import ViewSnapshot
 from waggle.core.log.view.view import (
@@ -43,6 +46,8 @@ QUEUE_RULES = 1
 """The version of the rules for what may land. Version 1 added targets and final landings."""
 RECORDING_AGENT = Agent(name="waggle-branch")
 """The author of the entries that record targets and landings."""
+MERGE_REVIEW_DIGEST = "0" * 16
+"""Stands for the test commands in a claim to have the merges of a tree reviewed."""
 TestsDigest = Annotated[str, Meta(pattern="^[0-9a-f]{16,64}\\Z")]
 TestName = Annotated[str, Meta(max_length=1024)]
 TestNames = Annotated[tuple[TestName, ...], Meta(max_length=FAILING_MAX)]
@@ -115,6 +120,22 @@ class ResultBreaks(Body, frozen=True, kw_only=True, omit_defaults=True):
     """
 
 
+class MergeReview(Body, frozen=True, kw_only=True, omit_defaults=True):
+    """A reviewer has seen the lines of a merge that kept two insertions at the same place."""
+
+    KIND: ClassVar[str] = "result.merge_review"
+    TEXTS: ClassVar[tuple[str, ...]] = ("objection",)
+    REFS: ClassVar[tuple[str, ...]] = ("candidate",)
+    candidate: Id
+    """The candidate whose lines were put after those of earlier changes."""
+    lines: Annotated[str, Meta(pattern="^[0-9a-f]{32}\\Z")]
+    """A digest of the paths and of the inserted lines of both sides."""
+    reviewer: Name
+    """The name of the reviewing agent."""
+    objection: ShortText = ""
+    """Why the lines do not fit together, or "" if the reviewer has approved them."""
+
+
 LandingStep = Literal["started", "refused", "landed", "reoffered"]
 
 
@@ -177,6 +198,9 @@ CREATE INDEX tree_check_flaky ON tree_check(at) WHERE flaky <> '[]';
 CREATE TABLE result_breaks(candidate TEXT, replica TEXT, without TEXT NOT NULL, tree TEXT NOT NULL,
   failing TEXT NOT NULL, gate INTEGER NOT NULL, onto TEXT, at INTEGER NOT NULL,
   PRIMARY KEY(candidate, replica)) WITHOUT ROWID;
+CREATE TABLE merge_review(candidate TEXT, id TEXT, replica TEXT NOT NULL, lines TEXT NOT NULL,
+  reviewer TEXT NOT NULL, objection TEXT NOT NULL, at INTEGER NOT NULL, PRIMARY KEY(candidate, id))
+  WITHOUT ROWID;
 CREATE TABLE landing(at INTEGER, replica TEXT, candidate TEXT, step TEXT, commit_id TEXT, onto TEXT,
   is_local INTEGER, PRIMARY KEY(at, replica, candidate, step, commit_id, onto, is_local))
   WITHOUT ROWID;
@@ -201,9 +225,9 @@ class BranchFold:
     """Keeps each device's latest record of a tree or a candidate. See view/folds.py."""
 
     name = "branch"
-    version = 7
+    version = 8
     kinds: tuple[type[Body], ...] = (
-        TreeClaim, TreeCheck, ResultBreaks,
+        TreeClaim, TreeCheck, ResultBreaks, MergeReview,
         LandingStarted, LandingRefused, ResultLanded, ResultReoffered,
     )  # fmt: skip
     schema = SCHEMA
@@ -211,6 +235,7 @@ class BranchFold:
         "tree_claim": "SELECT * FROM tree_claim ORDER BY tree, tests, writer",
         "tree_check": "SELECT * FROM tree_check ORDER BY tree, tests, replica",
         "result_breaks": "SELECT * FROM result_breaks ORDER BY candidate, replica",
+        "merge_review": "SELECT * FROM merge_review ORDER BY candidate, id",
         "landing": "SELECT * FROM landing ORDER BY 1, 2, 3, 4, 5, 6, 7",
         "queue_rules": "SELECT * FROM queue_rules ORDER BY replica",
     }
@@ -241,6 +266,11 @@ def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
         )
         db.execute(_UPSERT_CHECK, (body.tree, body.tests, replica, *check_columns, entry.at))
         db.execute(_UPSERT_RULES, (replica, body.rules, entry.at))
+    elif isinstance(body, MergeReview):
+        db.execute(
+            "INSERT OR IGNORE INTO merge_review VALUES(?,?,?,?,?,?,?)",
+            (body.candidate, entry.id, replica, body.lines, body.reviewer, body.objection, entry.at),
+        )
     elif isinstance(body, ResultBreaks):
         blame_columns = (
             body.without,
@@ -356,6 +386,29 @@ def read_latest_blame_by_candidate(view: ViewSnapshot, gate: int) -> dict[str, B
         candidate: Blame(at, onto, decode_json_strings(failing), output or "")
         for candidate, at, onto, failing, output in rows
     }
+
+
+class ReviewedMerge(Struct, frozen=True):
+    """A `MergeReview`, as the view stores it."""
+
+    lines: str
+    reviewer: str
+    objection: str
+    at: int
+
+
+def read_merge_reviews(
+    view: ViewSnapshot, candidates: Iterable[str] | None = None
+) -> dict[str, tuple[ReviewedMerge, ...]]:
+    """Return the trusted reviews of the merges of `candidates`, or of all, oldest first."""
+    condition, ids = build_filter_sql("candidate", candidates)
+    rows = view.db.execute(
+        "SELECT candidate, lines, reviewer, objection, at FROM merge_review"
+        f" WHERE replica IN (SELECT value FROM json_each(?)) AND {condition} ORDER BY at, id",
+        (view.trusted_json, ids),
+    )
+    reviews = group_pairs((candidate, ReviewedMerge(*fields)) for candidate, *fields in rows)
+    return {candidate: tuple(items) for candidate, items in reviews.items()}
 
 
 class LandingRecord(Struct, frozen=True, order=True, gc=False):

@@ -69,6 +69,7 @@ from waggle.workqueue.integration.model import (
 )
 from waggle.workqueue.integration.task_targets import load_targets
 from waggle.workqueue.landing.commit_hooks import HookScope, run_commit_hooks
+from waggle.workqueue.records.branch import read_merge_reviews
 from waggle.workqueue.scheduling import joining
 from waggle.workqueue.settings.ci_files import explain_ci_change
 from waggle.workqueue.settings.policy import WorkPolicy
@@ -146,7 +147,11 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
         view = self.space.read_snapshot()
         earlier = [row.id for row in list_landable(view, [task.id]) if row.at < begun_at]
         reviews = list(read_rejections(view, earlier).values())
-        return format_review_for_prompt(reviews[-1]) if reviews else ""
+        reasons = [format_review_for_prompt(review) for review in reviews[-1:]]
+        # A rebase can contain the very lines that a reviewer objected to as a merge.
+        for merges in read_merge_reviews(view, earlier).values():
+            reasons += [merge.objection for merge in merges if merge.objection]
+        return "\n\n".join(reasons)
 
     async def request_comparison(
         self, spec: str, task: Task, runner: SuiteRunner, rank: Callable[[], Outcome]

@@ -54,12 +54,16 @@ class Reviewers:
             return [self.named]
         ranked = rank_reviewers(authors, self.pool)
         free = list(filter(is_free, ranked))
-        if free and free != ranked and not self._can_pay():
+        if free and free != ranked and not self._has_remainder(None):
             return free
         return ranked
 
-    def _can_pay(self) -> bool:
-        space, request = self._space, ShareRequest(agent="", task=None, is_author=False)
+    def can_pay(self, agent: str, task: str) -> bool:
+        """Return whether the budgets let `agent` give a review at the cost of `task`."""
+        return is_free(agent) or self._has_remainder(task)
+
+    def _has_remainder(self, task: str | None) -> bool:
+        space, request = self._space, ShareRequest(agent="", task=task, is_author=False)
         return has_remainder(space.read_snapshot(), self.budget, request, space.runtime.now_ms())
 
     def find_turn(
