@@ -81,8 +81,15 @@ def has_old_evidence(space: LocalSpace, snapshot: Snapshot, body: str) -> bool:
     candidates = [item for item in snapshot.queue.candidates if item.startswith(described)]
     if state is None or len(candidates) != len(described):
         return False
-    changes = load_changes_by_risk(space, snapshot.queue, candidates)
+    changes = _load_changes(space, snapshot, candidates)
     return state["evidence"] != _hash_evidence(changes)
+
+
+def _load_changes(
+    space: LocalSpace, snapshot: Snapshot, candidates: Sequence[str]
+) -> list[DescribedChange]:
+    doubts = snapshot.for_review_branch().change_doubts
+    return load_changes_by_risk(space, snapshot.queue, candidates, doubts)
 
 
 def _hash_evidence(changes: Sequence[DescribedChange]) -> str:
@@ -107,7 +114,7 @@ def describe_offer(
     snapshot = round_.take_snapshot()
     title = build_title(snapshot, offer)
     offered = [change.candidate for change in offer.changes]
-    changes = load_changes_by_risk(round_.space, snapshot.queue, offered)
+    changes = _load_changes(round_.space, snapshot, offered)
     parts = describe_changes(round_.space, snapshot.queue, changes)
     # The issues of a batch follow its overview, but a warning always comes first.
     has_warning = offer.reverted or isinstance(offer, OutdatedOffer)

@@ -15,6 +15,7 @@ from waggle.workqueue.records.branch import (
     LandingEntry,
     LandingRefused,
     LandingStarted,
+    MergeReview,
     ResultBreaks,
     ResultLanded,
     ResultReoffered,
@@ -95,6 +96,13 @@ def _breaks(world: EntryGenerator) -> ResultBreaks:
     )
 
 
+def _merge_review(world: EntryGenerator) -> MergeReview:
+    objection = world.random.choice(("", "both set the limit"))
+    return MergeReview(
+        candidate=world.candidate(), lines="0" * 32, reviewer="agent", objection=objection
+    )
+
+
 def _landing_step(kind: type[LandingEntry], world: EntryGenerator) -> LandingEntry:
     found = (world.candidate(), world.candidate())
     return kind(candidates=found, commit=world.random.choice(TREES), onto=_branch_name(world))
@@ -144,6 +152,7 @@ GENERATORS: Mapping[type[Body], Callable[[EntryGenerator], Body]] = {
     TreeClaim: _tree_claim,
     TreeCheck: _tree_check,
     ResultBreaks: _breaks,
+    MergeReview: _merge_review,
     LandingStarted: partial(_landing_step, LandingStarted),
     LandingRefused: partial(_landing_step, LandingRefused),
     ResultLanded: partial(_landing_step, ResultLanded),

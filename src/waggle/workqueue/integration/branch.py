@@ -104,7 +104,12 @@ class Branch(Struct, frozen=True, kw_only=True):
         return tuple(item for item in self.reverted if self.revert_causes[item] == "rejected")
 
     @property
-    def kept_both(self) -> dict[str, KeptBoth]:
+    def kept_both(self) -> dict[str, tuple[str, ...]]:
+        """For each of `candidates`: the files in which its merge kept two insertions."""
+        return {candidate: merge.paths for candidate, merge in self.merges.items()}
+
+    @property
+    def merges(self) -> dict[str, KeptBoth]:
         """For each of `candidates`: where its merge kept two insertions."""
         return {
             item.candidate: find_kept_both(item.new_commit.changes)

@@ -8,7 +8,7 @@ devices with different versions rewrite the description in turn.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Mapping, Iterable, Iterator, Sequence
 from textwrap import indent
 
 from msgspec import Struct
@@ -47,6 +47,7 @@ from waggle.core.votes.verdicts import (
     Verdict,
     format_verdict_label,
 )
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.warning_list import list_warnings, read_flags
 from waggle.core.winners import leaderboard
 from waggle.workqueue.integration.commit_message import clean_message
@@ -79,6 +80,8 @@ class DescribedChange(Struct, frozen=True):
     finding: RankingFinding
     briefing: Briefing
     flags: Sequence[str] = ()
+    merge_doubts: Sequence[Doubt] = ()
+    """The doubts about it that its verdict does not have."""
 
 
 def build_pull_request_text(
@@ -87,9 +90,10 @@ def build_pull_request_text(
     candidates: Sequence[str],
     reverted: Sequence[str],
     test_summary: str,
+    doubts: Mapping[str, Sequence[Doubt]],
 ) -> str:
     """Return the text for a branch that adds `candidates` and reverts the ones in `reverted`."""
-    changes = load_changes_by_risk(space, queue, candidates)
+    changes = load_changes_by_risk(space, queue, candidates, doubts)
     paragraphs = [*describe_changes(space, queue, changes, is_printed=True)]
     # Above the list of changes, a revert's heading would seem to apply to all of them.
     for candidate in reverted:
@@ -101,7 +105,7 @@ def build_pull_request_text(
 
 
 def load_changes_by_risk(
-    space: LocalSpace, queue: QueueState, candidates: Iterable[str]
+    space: LocalSpace, queue: QueueState, candidates: Iterable[str], doubts: Mapping[str, Sequence[Doubt]]
 ) -> list[DescribedChange]:
     """Return `candidates` with their findings and briefings, the riskiest first."""
     return sort_riskiest_first(
@@ -110,6 +114,7 @@ def load_changes_by_risk(
             queue.findings.get(item.task) or load_finding(space, item.task, item.id),
             leaderboard.load_briefing(space, item.id),
             read_flags(space.read_snapshot(), item.id),
+            [doubt for doubt in doubts.get(item.id, ()) if not (item.verdict and doubt in item.verdict.doubts)],
         )
         for item in map(queue.candidates.__getitem__, candidates)
     )
@@ -201,7 +206,7 @@ def describe_briefing(change: DescribedChange, chars_max: int = REPORT_CHARS_MAX
     yield f"{grade} · {size}" if size else grade
     yield escape_markdown(" ".join(_list_approvals(change)))
     # The verdict's own warnings are part of the evidence.
-    for warning in list_warnings(None, change.flags):
+    for warning in list_warnings(None, change.flags, change.merge_doubts):
         yield f"**Warning:** {escape_markdown(warning)}"
     follow_ups = "\n".join(f"- {text} ({who})" for text, who in list_follow_ups(briefing))
     for label, text in (

@@ -33,6 +33,7 @@ from waggle.workqueue.workers import progress_text
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
 from waggle.workqueue.workers.companion import CompanionRunner
 from waggle.workqueue.workers.effect_rounds import EffectRounds
+from waggle.workqueue.workers.merge_reviewer import DueReview, MergeReviewer
 from waggle.workqueue.workers.plans import PlanPublisher
 from waggle.workqueue.workers.running_attempts import RunningAttempts, explain_obsolete_attempt
 from waggle.workqueue.workers.snapshot_source import SnapshotSource
@@ -74,6 +75,7 @@ class Worker:
         self.branch_tester = BranchTester(
             attempts.space, attempts.by, config.tests, context, self.transfers, self.wakeup
         )
+        self._merge_reviewer = MergeReviewer(self.transfers.logs, self.wakeup)
         planner = AttemptPlanner(
             attempts.space,
             config.tests.test_env,
@@ -143,6 +145,11 @@ class Worker:
         if needs_tests and self.options.has_policy:
             push_environ = self.context.environ if self.options.land else None
             urgency = self._assess_branch_test_urgency(snapshot)
+            due_review = self._find_due_merge_review(snapshot)
+            self._merge_reviewer.start(due_review)
+            self.branch_tester.awaits_merge_review = (
+                due_review is not None or not self._merge_reviewer.is_idle
+            )
             self.branch_tester.test_or_land(snapshot, push_environ, urgency)
         self._stop_obsolete_attempts(snapshot)
         self._companion.start_round_if_due(snapshot, self.options)
@@ -155,6 +162,18 @@ class Worker:
         self._report_delays(snapshot)
         await self._cleaner.remove_task_dirs(snapshot, self.running.list_tasks())
         self._checkpoints.start_push_if_due(snapshot, self.attempts.space.replica)
+
+    def _find_due_merge_review(self, snapshot: Snapshot) -> DueReview | None:
+        """Return the review of merged lines that this worker has to give or to wait for."""
+        due = self._merge_reviewer.find_due_review(
+            self.attempts.delivery,
+            snapshot,
+            allows_forge_tasks=self.attempts.forge_guard.is_engaged,
+        )
+        # A reviewer is an agent too, so it does not start during a pause.
+        if due is None or not self.options.has_policy or self.conditions.explain_halt(snapshot):
+            return None
+        return due
 
     def _compute_pause_s(self, snapshot: Snapshot) -> float:
         """Return how long the loop may sleep if nothing wakes it."""
@@ -302,6 +321,7 @@ class Worker:
         if (
             self.options.has_policy
             and self.branch_tester.is_idle
+            and self._merge_reviewer.is_idle
             and not self._sources.is_testing
             and not attempts.delivery.publishing
             and all(attempt.base_checked.is_set() for attempt in self.running)
@@ -332,6 +352,7 @@ class Worker:
         """Cancel all attempts and branch tests. The agents' progress is saved."""
         await self.running.cancel_all()
         await self.branch_tester.stop()
+        await self._merge_reviewer.stop()
         await self._sources.stop()
         await self._effects.stop()
 
@@ -451,10 +472,13 @@ class Worker:
         is_idle = self.branch_tester.is_idle and self._companion.is_up_to_date(snapshot)
         is_idle = is_idle and self._effects.is_idle(snapshot) and self._sources.is_idle
         is_idle = is_idle and not self.conditions.is_awaiting_answers(snapshot)
+        is_idle = is_idle and self._merge_reviewer.is_idle
         if self.running or self.wakeup.is_set() or not is_idle:
             return False  # after a wake-up, an agent may have ended since the snapshot
         if has_finished and not self.options.land:
             return True  # the next worker or `land` tests the branch
+        if self._find_due_merge_review(snapshot):
+            return False
         may_start = not (
             has_finished or self._policy_error or self.conditions.find_target_failure(snapshot)
         )

@@ -280,7 +280,7 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | Ta
     has_nothing_to_land = is_text and not task.body.wants_answer and _is_done(context, task)
     if not request.land or has_nothing_to_land:
         return result
-    return _land_winner(context, running_race, result, config.options)
+    return _land_winner(context, running_race, request, result, config.options)
 
 
 def _refuse_table_options(request: RaceRequest) -> None:
@@ -325,7 +325,7 @@ def _prepare_next_race(context: Context, task: str, request: RaceRequest) -> Rac
 
 
 def _land_winner(
-    context: Context, race: Race, result: RaceResult, options: TestOptions
+    context: Context, race: Race, request: RaceRequest, result: RaceResult, options: TestOptions
 ) -> RaceResult:
     """Land the winner on the user's branch, if the tests single it out."""
     from waggle.interfaces.commands.landing.land import land_race_candidate
@@ -368,6 +368,7 @@ def _land_winner(
             results=settings.report_globs,
         )
         try:
+            review_winner_merge(context, race, request, outcome, result.winner.id)
             landed = land_race_candidate(
                 context, task, result.winner.id, work_settings, settings.excuses
             )

@@ -13,7 +13,9 @@ from waggle.agents.races.orchestration import get_race_dir
 from waggle.agents.races.race import Race
 from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
 from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
+from waggle.agents.runs.query import Payer
 from waggle.base.errors import WaggleError
+from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
@@ -88,6 +90,45 @@ def _ask_reviewer(context: Context, race: Race, request: RaceRequest, spec: str)
     outcome = rank_race(space, task, request)
     if leader := _find_ungraded_leader(space, outcome):
         context.run_async(grade_leader(space, task, reviewer, leader))
+
+
+def review_winner_merge(
+    context: Context, race: Race, request: RaceRequest, outcome: Outcome, winner: str
+) -> None:
+    """Have the race's reviewer see the merge of `winner` into HEAD, if that keeps two insertions.
+
+    A failure is only a warning here, because the unreviewed merge then holds the landing.
+    """
+    # Imported lazily, because only a landing needs the merge queue.
+    from waggle.workqueue.integration.merge_reviews import review_and_record_merges
+    from waggle.workqueue.landing.landing_plan import list_unreviewed_merges
+
+    space, task = context.space, race.task
+    head = resolve_head_commit(context.repository)
+    merges = list_unreviewed_merges(space, head, winner) if head != task.body.base else ()
+    for spec in _list_reviewers(context, race, request, outcome) if merges else ():
+        name = command_lines.resolve_agent_spec(spec).name
+        context.emit("reviewing", f"Asking {name} to check the merged lines.", task.id)
+        reviewer = build_pair_reviewer(context, task, spec)
+        payer = Payer(space, reviewer.by, "reviewer", task.id)
+        try:
+            (decision,) = context.run_async(
+                review_and_record_merges(
+                    reviewer.environments, head, merges, spec, reviewer.directory, payer
+                )
+            )
+        except WaggleError as error:
+            message = (
+                f"The review of the merged lines did not succeed: {error.message}. "
+                f"{error.next_step}"
+            )
+            context.emit("warning", message, task.id)
+            continue
+        finally:
+            race.remove_run_dirs()
+        if decision.review.objection:
+            context.emit("warning", decision.describe(), task.id)
+        return
 
 
 def explain_owed_judgment(space: LocalSpace, outcome: Outcome) -> str:
