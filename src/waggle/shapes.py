@@ -263,6 +263,7 @@ from waggle.workqueue.landing.host_notices import HostNotice
 from waggle.workqueue.records.branch import (
     LandingRefused,
     LandingStarted,
+    MergeReview,
     ResultBreaks,
     ResultLanded,
     ResultReoffered,
@@ -465,6 +466,7 @@ __all__ = [
     "MadeRemark",
     "MemberList",
     "MemberShape",
+    "MergeReview",
     "MessageReceipt",
     "Morning",
     "Needed",

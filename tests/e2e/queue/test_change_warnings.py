@@ -38,12 +38,6 @@ def test_a_file_with_both_insertions_is_named(team):
         assert KEPT_BOTH in text, interface
 
 
-def test_a_worker_names_the_files_that_it_has_landed_with_both_insertions(team):
-    add_two_insertions(team, "one", "two")
-    warned = team.work("--jobs=2", "--land")["warned"]
-    assert [path for change in warned for path in change["kept_both"]] == ["NEWS"]
-
-
 def test_a_squash_of_what_an_earlier_version_merged_is_recognized(team, monkeypatch):
     add_two_insertions(team, "ttl = 1", "ttl = 2")
     with monkeypatch.context() as earlier_version:

@@ -2,10 +2,21 @@
 
 import pytest
 
+from waggle.base.errors import EXIT_FAILED
 from waggle.workqueue.scheduling import review_turns
 
 pytestmark = pytest.mark.usefixtures("without_sandbox")
 
+AGENT = """\
+import os, time
+name = os.environ["WAGGLE_PROMPT"].split()[0]
+open(name + ".txt", "w").write(name)
+if name in {names!r}:
+    open(os.path.join({marks!r}, name), "w")
+    while not set({names!r}) <= set(os.listdir({marks!r})):
+        time.sleep(0.01)
+    print(name, file=open("NEWS", "a"))
+"""
 REVIEWER = """\
 import sys
 prompt = sys.stdin.read()
@@ -17,7 +28,10 @@ print({reply!r} if is_merge else "APPROVE")
 
 
 def add_insertions(team, *names):
-    return [team.add_task(f"{name}: print({name!r}, file=open('NEWS', 'a'))") for name in names]
+    """Add tasks whose agents wait for each other, so that all start from the same commit."""
+    team.agent = team.write_agent("agent", AGENT.format(marks=str(team.marks), names=names))
+    for name in names:
+        team.add_task(name)
 
 
 def name_reviewer(team, reply):
@@ -39,7 +53,7 @@ def test_an_unreviewed_merge_holds_only_itself_and_a_person_lands_it(team):
     add_insertions(team, "one", "two")
     team.work("--jobs=2")
     team.add_task("unrelated")  # its base contains the merge
-    assert team.work("--land", statuses=(1,))["not_landed"]
+    assert team.work("--land", statuses=(EXIT_FAILED,))["not_landed"]
     assert team.list_changes() in ({"one", "unrelated"}, {"two", "unrelated"})
     assert list_doubts(team) == [["unreviewed_merge"]]
     assert "NEWS" in team.json("land", "--as", "proposal")["text"]
@@ -65,8 +79,7 @@ def test_a_batch_is_reviewed_once_for_all_devices(team):
 def test_a_worker_lands_a_batch_whole_after_its_review(team):
     add_insertions(team, "one", "two")
     team.work("--jobs=2")
-    result = team.work("--land", *name_reviewer(team, "APPROVE"))
-    assert [path for change in result["warned"] for path in change["kept_both"]] in ([], ["NEWS"])
+    team.work("--land", *name_reviewer(team, "APPROVE"))
     assert team.list_changes() == {"one", "two"}
     assert len(team.entries("result.landed")) == 1
 
@@ -81,7 +94,7 @@ def test_an_objection_reaches_the_rebase_of_only_that_change(team):
     assert result["started"] == 1
     assert "it is said twice" in prompt.read_text()
     assert "it is said twice" in read_prompts(team, "changes")[0]
-    assert team.list_changes() == {"one", "two", "three", "z"} - {last["title"].partition(":")[0]}
+    assert team.list_changes() == {"one", "two", "three", "z"} - {last["title"]}
     assert len(read_prompts(team)) == 1
 
 
@@ -89,8 +102,30 @@ def test_a_failed_review_holds_the_merge_until_a_later_one_succeeds(team, monkey
     monkeypatch.setattr(review_turns, "list_retry_delays_ms", lambda **_: (0,))
     add_insertions(team, "one", "two")
     team.work("--jobs=2")
-    team.work("--land", *name_reviewer(team, "I cannot tell."), statuses=(1,))
+    team.work("--land", *name_reviewer(team, "I cannot tell."), statuses=(EXIT_FAILED,))
     assert len(read_prompts(team)) == 2
     assert list_doubts(team) == [["unreviewed_merge"]]
     team.work("--land", *name_reviewer(team, "APPROVE"))
     assert team.list_changes() == {"one", "two"}
+
+
+@pytest.mark.parametrize("reply", ["APPROVE", "REJECT", "I cannot tell."])
+def test_a_race_lands_such_a_merge_only_if_its_reviewer_approves(team, reply):
+    agent = team.write_agent("racer", "print('two', file=open('NEWS', 'a'))")
+    judge = name_reviewer(team, reply)[1]
+    task = team.json("race", "Add two", "--agent", agent, "--judge", judge)["task"]
+    (team.repo_root / "NEWS").write_text("news\none\n")
+    team.git("commit", "-qam", f"Add one\n\nWaggle-Result: {'a' * 64}")
+    resumed = team.waggle("race", "--resume", "--task", task, "--land", "--json").result
+    assert bool(resumed["landed"]) == (reply == "APPROVE"), resumed["not_landed"]
+    assert len(read_prompts(team)) == 1
+
+
+def test_combined_insertions_are_a_doubt_until_a_person_approves_them(team):
+    script = "print({!r}, file=open('NEWS', 'a'))"
+    agents = [f"--agent={name}={team.write_agent(name, script.format(name))}" for name in "ab"]
+    team.waggle("race", "Add news", *agents)
+    combined = team.json("combine", "a", "b")
+    assert [doubt["code"] for doubt in combined["verdict"]["doubts"]] == ["unreviewed_merge"]
+    team.json("approve", combined["candidate"])
+    assert list_doubts(team) == [[]]

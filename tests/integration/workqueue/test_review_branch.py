@@ -15,10 +15,11 @@ from waggle.isolation.merge.tree_diff import FileEntry
 from waggle.isolation.merge.tree_merge import MergeCache, NewCommit, PathChange, write_commits
 from waggle.workqueue.integration.blame import fail_trees_with_too_few_tests, mark_blamed_candidates
 from waggle.workqueue.integration.branch import Branch, build_branches
+from waggle.workqueue.integration.change_doubts import map_branch_doubts
 from waggle.workqueue.integration.model import QueuedCandidate, QueuedTask, QueueState
 from waggle.workqueue.integration.reverts import describe_revert, list_reverted_changes
 from waggle.workqueue.integration.target import Target
-from waggle.workqueue.records.branch import Blame
+from waggle.workqueue.records.branch import Blame, ReviewedMerge
 from waggle.workqueue.scheduling.scheduler import compute_task_states
 from waggle.workqueue.scheduling.snapshot import Snapshot
 from waggle.workqueue.scheduling.start_point import StartPoint, find_start_point
@@ -206,6 +207,50 @@ def test_a_revert_keeps_the_changes_that_an_earlier_version_landed(queue: Queue)
     queue.update("a", rejected_at=queue.tick())
     branch, _ = build_branches(queue.merge_cache, queue.queue_state, landed, [*"adbc"])
     assert branch.kept_both == {"b": (), "c": ("shared",)}
+
+
+def review_merge(queue: Queue, name: str, objection: str = "") -> None:
+    lines = queue.build()[0].merges[name].digest
+    queue.update(name, merge_reviews=(ReviewedMerge(lines, "ant", objection, queue.tick() << 16),))
+
+
+def list_doubts(queue: Queue) -> dict[str, str]:
+    doubts = map_branch_doubts(queue.queue_state, queue.build()[0].merges)
+    return {name: doubt.code for name, (doubt,) in doubts.items()}
+
+
+def test_the_review_of_a_merge_covers_only_the_lines_that_it_saw(queue: Queue) -> None:
+    for name in "abc":
+        queue.add(name, {"shared": f"0\n{name}\n"})
+    queue.update("b", approved_at=queue.tick())
+    assert list_doubts(queue) == {"b": "unreviewed_merge", "c": "unreviewed_merge"}
+    review_merge(queue, "b")
+    review_merge(queue, "c")
+    assert list_doubts(queue) == {}
+    queue.update("b", rejected_at=queue.tick())
+    assert list_doubts(queue) == {"c": "unreviewed_merge"}
+
+
+def test_an_objection_to_a_merge_is_a_conflict_until_an_approval_overrules_it(queue: Queue) -> None:
+    for name in "ab":
+        queue.add(name, {"shared": f"0\n{name}\n"})
+    queue.add("c", {"shared": "0\na\nb\nc\n"}, on="b")
+    queue.add("d")
+    review_merge(queue, "b", "b repeats a")
+    branch, _ = queue.build()
+    assert (branch.candidates, {*branch.excluded}) == (("a", "d"), {"b", "c"})
+    queue.update("b", approved_at=queue.tick())
+    assert "b" in queue.build()[0].candidates
+    assert "b" not in list_doubts(queue)
+
+
+def test_a_rebase_with_the_lines_that_were_objected_to_keeps_the_doubt(queue: Queue) -> None:
+    for name in "ab":
+        queue.add(name, {"shared": f"0\n{name}\n"})
+    review_merge(queue, "b", "b repeats a")
+    queue.add("b2", {"shared": "0\na\nb\n"}, on="a")
+    queue.update("b2", repeats="b")
+    assert list_doubts(queue) == {"b2": "reviewer_rejected"}
 
 
 def test_a_revert_tells_what_was_rejected_from_what_is_taken_out_with_it(queue: Queue) -> None:

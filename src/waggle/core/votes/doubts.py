@@ -29,8 +29,8 @@ DOUBT_NAME_CHARS_MAX = 200
 NAMES_SHOWN = 3
 OMISSION_START = "The change does not include some of what the agent made, namely "
 """Starts the flags that a candidate is published with if it lacks work, before it is judged."""
-_BEYOND_THE_CHANGE = frozenset({"missing_ci_steps", "unreviewed_merge"})
-_LANDED_BY_HAND = _BEYOND_THE_CHANGE | {"reviewer_rejected"}
+_BEYOND_THE_CHANGE = frozenset({"missing_ci_steps"})
+_LANDED_BY_HAND = _BEYOND_THE_CHANGE | {"reviewer_rejected", "unreviewed_merge"}
 """The doubts that a person may pass by running `waggle land`. All others need an approval."""
 _Name = Annotated[str, Meta(max_length=DOUBT_NAME_CHARS_MAX)]
 

@@ -87,14 +87,6 @@ def list_omissions(flags: Iterable[str]) -> list[str]:
     return [flag for flag in flags if flag.startswith(OMISSION_START)]
 
 
-def describe_kept_both(paths: Sequence[str]) -> str:
-    """Return the sentences that name all `paths` in which two insertions were kept."""
-    return (
-        f"Two changes added lines at the same place in {', '.join(paths)}, and waggle kept both. "
-        "Check that they fit together."
-    )
-
-
 def quote_untrusted_flag(flag: str) -> str:
     """Return a flag from an untrusted device so that it cannot be mistaken for waggle's words."""
     return f"self-reported by an untrusted device: {quote_untrusted(flag, QUOTE_BYTES_MAX)}"

@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
 from typing import Literal, TypedDict
 
 from msgspec import Struct
@@ -68,7 +69,7 @@ class BranchCommit(Struct, frozen=True, kw_only=True):
     """None for the commit that reverts landed candidates that are no longer accepted."""
 
 
-class Branch(Struct, frozen=True, kw_only=True):
+class Branch(Struct, frozen=True, kw_only=True, dict=True):
     """An integration branch: the commits on top of the target, and the candidates left out."""
 
     onto: str
@@ -108,7 +109,7 @@ class Branch(Struct, frozen=True, kw_only=True):
         """For each of `candidates`: the files in which its merge kept two insertions."""
         return {candidate: merge.paths for candidate, merge in self.merges.items()}
 
-    @property
+    @cached_property
     def merges(self) -> dict[str, KeptBoth]:
         """For each of `candidates`: where its merge kept two insertions."""
         return {

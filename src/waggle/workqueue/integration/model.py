@@ -25,7 +25,7 @@ from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.verdicts import Verdict
-from waggle.isolation.merge.kept_insertions import find_kept_both
+from waggle.isolation.merge.kept_insertions import KeptBoth, find_kept_both
 from waggle.isolation.merge.three_way import PathChange
 from waggle.workqueue.records.branch import Blame, ReviewedMerge
 from waggle.workqueue.records.forge_entries import ForgeFeedback
@@ -216,6 +216,11 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
             if review.objection and not is_overruled:
                 return review
         return None
+
+    def lacks_merge_review(self, merge: KeptBoth) -> bool:
+        """Return whether its `merge` has kept two insertions that no reviewer has seen together."""
+        is_reviewed = any(review.lines == merge.digest for review in self.merge_reviews)
+        return bool(merge.paths) and not is_reviewed
 
     @property
     def awaits_review(self) -> bool:
@@ -540,6 +545,29 @@ class QueueState(Struct, frozen=True, kw_only=True):
         disputed = finding.candidates if finding and finding.needs_person else ()
         needed = (leader, *disputed)
         return next((item for item in needed if self.candidates[item].lacks_agent_review), None)
+
+    def list_unreviewed_merges(
+        self, merged: Iterable[tuple[str | None, str, tuple[PathChange, ...]]]
+    ) -> tuple[PendingMerge, ...]:
+        """Return the merges that a reviewer has yet to see.
+
+        Each of `merged` is a candidate (None for a revert), its commit, and what that changes.
+        """
+        pending = []
+        for candidate, commit, changes in merged:
+            queued = self.candidates.get(candidate or "")
+            if queued and queued.lacks_merge_review(find_kept_both(changes)):
+                title = self.tasks[queued.task].title
+                pending.append(
+                    PendingMerge(
+                        candidate=queued.id,
+                        task=queued.task,
+                        title=title,
+                        commit=commit,
+                        changes=changes,
+                    )
+                )
+        return tuple(pending)
 
     def awaits_only_goal_tests(self, tree: str) -> bool:
         """Return whether `tree` has passed the project's tests, and not yet those of met goals."""

@@ -23,11 +23,11 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.votes.doubts import Doubt, describe_doubt
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.stored_reasons import describe_failing_tests, explain_reason
+from waggle.isolation.merge.kept_insertions import find_kept_both
 from waggle.isolation.merge.tree_merge import (
     MergeCache,
     MergeConflict,
     NewCommit,
-    list_kept_both,
     write_commits,
 )
 from waggle.isolation.worktree import commits
@@ -36,7 +36,7 @@ from waggle.workqueue.integration.branch import build_candidate_commit
 from waggle.workqueue.integration.change_doubts import map_branch_doubts
 from waggle.workqueue.integration.landing_rules import LandingRules
 from waggle.workqueue.integration.loader import load_queue_state
-from waggle.workqueue.integration.model import BranchPrefix, QueueState
+from waggle.workqueue.integration.model import BranchPrefix, PendingMerge, QueueState
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing.landing_holds import UNBLOCK_STEP
 from waggle.workqueue.records.branch import TreeCheck
@@ -64,6 +64,7 @@ class LandingPlan(Struct, frozen=True, kw_only=True):
     """As in `Branch`."""
     doubts: Mapping[str, tuple[Doubt, ...]]
     """The doubts about each of `candidates` that has any."""
+    unreviewed_merges: tuple[PendingMerge, ...] = ()
     already_failing: tuple[str, ...] = ()
     """Tests that fail on `tip` and are excused because the target failed them too."""
     skipped_tests: SkippedTests | None = None
@@ -196,6 +197,12 @@ def plan_and_test_candidate_landing(
     )
 
 
+def list_unreviewed_merges(space: LocalSpace, head: str, candidate: str) -> Sequence[PendingMerge]:
+    """Return the merge of `candidate` onto `head`, if a reviewer has to see it before it lands."""
+    queue = load_queue_state(space, ())
+    return _merge_candidates_onto(queue, space.repository, head, [candidate]).unreviewed_merges
+
+
 def merge_race_candidate(
     space: LocalSpace,
     repository: Repository,
@@ -316,8 +323,8 @@ def _merge_candidates_onto(
 ) -> LandingPlan:
     """Merge `candidates` onto a commit, without testing the result."""
     tree = MergeCache(repository).create_memory_tree(onto)
-    new_commits: list[NewCommit] = []
-    kept_both = {}
+    new_commits: dict[str, NewCommit] = {}
+    merges = {}
     for candidate_id in candidates:
         candidate = queue.candidates.get(candidate_id)
         if candidate is None:
@@ -348,12 +355,19 @@ def _merge_candidates_onto(
                 f"{format_truncated_list(changes.paths, 5)}",
                 "To have an agent rebase the change, run `waggle work`.",
             )
-        kept_both[candidate_id] = list_kept_both(changes)
+        merges[candidate_id] = find_kept_both(changes)
         if changes:
-            new_commits.append(
-                build_candidate_commit(queue.tasks[candidate.task], candidate, changes)
-            )
-    written = write_commits(repository, onto, new_commits)
+            task = queue.tasks[candidate.task]
+            new_commits[candidate_id] = build_candidate_commit(task, candidate, changes)
+    written = write_commits(repository, onto, list(new_commits.values()))
     tip = written[-1].commit if written else onto
-    doubts = map_branch_doubts(queue, kept_both)
-    return LandingPlan(tip=tip, candidates=list(candidates), kept_both=kept_both, doubts=doubts)
+    merged = zip(new_commits.items(), written, strict=True)
+    return LandingPlan(
+        tip=tip,
+        candidates=list(candidates),
+        kept_both={candidate: merge.paths for candidate, merge in merges.items()},
+        doubts=map_branch_doubts(queue, merges),
+        unreviewed_merges=queue.list_unreviewed_merges(
+            (candidate, item.commit, new.changes) for (candidate, new), item in merged
+        ),
+    )

@@ -8,7 +8,7 @@ devices with different versions rewrite the description in turn.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from textwrap import indent
 
 from msgspec import Struct
@@ -32,6 +32,7 @@ from waggle.core.votes import finding_text
 from waggle.core.votes.briefing_text import format_line_counts, list_follow_ups, sort_riskiest_first
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.candidate_entries import REPORT_CHARS_MAX
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.findings import RankingFinding, RivalFailure
 from waggle.core.votes.skipped_tests import (
     SkippedFile,
@@ -47,7 +48,6 @@ from waggle.core.votes.verdicts import (
     Verdict,
     format_verdict_label,
 )
-from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.warning_list import list_warnings, read_flags
 from waggle.core.winners import leaderboard
 from waggle.workqueue.integration.commit_message import clean_message
@@ -105,7 +105,10 @@ def build_pull_request_text(
 
 
 def load_changes_by_risk(
-    space: LocalSpace, queue: QueueState, candidates: Iterable[str], doubts: Mapping[str, Sequence[Doubt]]
+    space: LocalSpace,
+    queue: QueueState,
+    candidates: Iterable[str],
+    doubts: Mapping[str, Sequence[Doubt]],
 ) -> list[DescribedChange]:
     """Return `candidates` with their findings and briefings, the riskiest first."""
     return sort_riskiest_first(
@@ -114,7 +117,11 @@ def load_changes_by_risk(
             queue.findings.get(item.task) or load_finding(space, item.task, item.id),
             leaderboard.load_briefing(space, item.id),
             read_flags(space.read_snapshot(), item.id),
-            [doubt for doubt in doubts.get(item.id, ()) if not (item.verdict and doubt in item.verdict.doubts)],
+            [
+                doubt
+                for doubt in doubts.get(item.id, ())
+                if not (item.verdict and doubt in item.verdict.doubts)
+            ],
         )
         for item in map(queue.candidates.__getitem__, candidates)
     )

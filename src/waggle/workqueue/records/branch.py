@@ -269,7 +269,15 @@ def _apply_entry(db: sqlite3.Connection, entry: Entry, body: Body) -> None:
     elif isinstance(body, MergeReview):
         db.execute(
             "INSERT OR IGNORE INTO merge_review VALUES(?,?,?,?,?,?,?)",
-            (body.candidate, entry.id, replica, body.lines, body.reviewer, body.objection, entry.at),
+            (
+                body.candidate,
+                entry.id,
+                replica,
+                body.lines,
+                body.reviewer,
+                body.objection,
+                entry.at,
+            ),
         )
     elif isinstance(body, ResultBreaks):
         blame_columns = (

@@ -31,7 +31,7 @@ from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.change_doubts import list_change_doubts, map_branch_doubts
 from waggle.workqueue.integration.landing_rules import build_checked_branches
 from waggle.workqueue.integration.loader import add_test_results
-from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, QueueState
+from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, PendingMerge, QueueState
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.task_targets import map_tasks_to_landings
 from waggle.workqueue.scheduling import status_cache
@@ -81,6 +81,8 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     """That branch without the candidates that only a person lands, if there are any."""
     left_to_person: Mapping[str, tuple[Doubt, ...]] = {}
     """The candidates that `unattended` lacks because of doubts about them, with those doubts."""
+    held_merges: tuple[PendingMerge, ...] = ()
+    """The first unreviewed merges that were met while leaving those candidates out."""
     settled: Mapping[str, str] = {}
     """The state of each finished task that was not loaded, and that all other fields lack."""
     waiting_questions: Mapping[str, AnswerDecision] = {}
@@ -105,7 +107,7 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     @property
     def change_doubts(self) -> dict[str, tuple[Doubt, ...]]:
         """The doubts about each candidate on the branch that has any."""
-        return map_branch_doubts(self.queue, self.branch.kept_both)
+        return map_branch_doubts(self.queue, self.branch.merges)
 
     def list_change_doubts(self, candidate: str | None) -> tuple[Doubt, ...]:
         """Return the doubts about `candidate`, wherever it is; none if it has landed."""
@@ -114,8 +116,25 @@ class Snapshot(Struct, frozen=True, kw_only=True):
             return ()
         if queued.id in self.left_to_person:
             return self.left_to_person[queued.id]
-        kept_both = self.review_branch.kept_both.get(queued.id, ())
-        return list_change_doubts(self.queue, queued, kept_both)
+        return list_change_doubts(self.queue, queued, self.review_branch.merges.get(queued.id))
+
+    def list_unreviewed_merges(self) -> tuple[PendingMerge, ...]:
+        """Return the merges on the branch that kept two insertions, and that lack a review."""
+        return self.queue.list_unreviewed_merges(
+            (item.candidate, tip, item.new_commit.changes)
+            for item, tip in zip(self.branch.commits, self.tips[1:], strict=True)
+        )
+
+    def list_merges_to_review(self, *, needs_pass: bool) -> tuple[PendingMerge, ...]:
+        """Return the next batch of merges for a reviewer. All of them are on one branch.
+
+        If a batch `needs_pass`, it waits for the tests, which may still take changes out of it.
+        """
+        for view in (self.for_review_branch(), self):
+            if needs_pass and not view.has_passing_tip:
+                continue
+            return view.list_unreviewed_merges() or self.held_merges
+        return ()
 
     def list_landing_doubts(self) -> dict[str, LandingDoubt]:
         """Return the tasks on the branch whose change may have landed before, with the reason."""
@@ -344,14 +363,16 @@ def _add_unattended_branch(
     left_out = set(snapshot.list_landing_doubts())
     landable = build_without(left_out) if left_out else snapshot.for_landing()
     held: dict[str, tuple[Doubt, ...]] = {}
+    merges: tuple[PendingMerge, ...] = ()
     # Without one change, the others merge differently, so their doubts are worked out again.
     while doubts := landable.change_doubts:
         held |= doubts
+        merges = merges or landable.list_unreviewed_merges()
         left_out |= {landable.queue.candidates[candidate].task for candidate in doubts}
         landable = build_without(left_out)
     if not left_out:
         return snapshot
-    return replace(snapshot, unattended=landable, left_to_person=held)
+    return replace(snapshot, unattended=landable, left_to_person=held, held_merges=merges)
 
 
 def _build_snapshot(

@@ -153,6 +153,8 @@ class BranchTester:
         self._due_baselines: dict[QueueTests, Snapshot] = {}
         """The target to test with each configuration. Running attempts may have an older one."""
         self.has_first_baseline = False
+        self.awaits_merge_review = False
+        """Whether a reviewer is about to see merges on the branch, so their doubt may soon end."""
         self._reported_doubts = frozenset[str]()
 
     def _notify(self, event: EventName, message: str, task: str = "") -> None:
@@ -343,7 +345,7 @@ class BranchTester:
         if not snapshot.has_passing_tip:
             self._advance_bisection(snapshot, may_wait=urgency.next_may_wait)
             return
-        if environ is not None:
+        if environ is not None and not self.awaits_merge_review:
             self._report_doubts(snapshot)
         if environ is None or not self._advance_landing(snapshot, environ):
             self._advance_bisection(snapshot.for_review_branch(), may_wait=urgency.review_may_wait)
@@ -358,6 +360,10 @@ class BranchTester:
         """Start to land the branch or to test it for that, and return whether that has priority."""
         snapshot = whole.for_unattended_landing()
         if self._landing is not None or not self._is_landing_due(snapshot):
+            return False
+        # A batch lands whole after its review. Merges that have had theirs do not wait for the
+        # next one, because new changes may arrive during every review.
+        if self.awaits_merge_review and not any(snapshot.branch.kept_both.values()):
             return False
         if snapshot.trees[-1] in snapshot.queue.failing:
             are_in_doubt = whole.unattended is not None

@@ -11,9 +11,9 @@ from waggle.agents.runs.edit_offers import combine_edits, publish_edits
 from waggle.base.actions import UserAction
 from waggle.base.errors import EXIT_FAILED, WaggleError
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_test_names, shorten_id
+from waggle.base.utils.text import format_test_names, sanitize_line, shorten_id
+from waggle.core.votes.doubts import describe_doubt, make_doubt
 from waggle.core.votes.verdicts import Verdict
-from waggle.core.votes.warning_list import describe_kept_both
 from waggle.interfaces.commands.context import Context, Durable
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.output.verdict_text import (
@@ -54,6 +54,9 @@ def _format_combined(result: Combined) -> Iterator[str | UserAction]:
     if result.verdict is not None:
         yield format_verdict_sentences(result.verdict)
         yield from format_idle_files(result.verdict)
+        for sentence in map(describe_doubt, result.verdict.doubts):
+            if sentence != result.verdict.reason:
+                yield sanitize_line(sentence, len(sentence))
     yield UserAction(
         label="See the change",
         command="diff",
@@ -112,11 +115,12 @@ def combine(
     commit, kept_both = merge_candidates(
         context.repository, candidate_a, candidate_b, _parse_take_options(take, first, second)
     )
-    if kept_both:
-        context.emit("warning", describe_kept_both(kept_both))
     base = candidate_a.base or ""
     doubts = [doubt for part in pair if part.verdict for doubt in part.verdict.doubts]
-    evidence = Evidence(doubts=tuple(doubt for doubt in doubts if doubt.is_settled_by_approval))
+    doubts = [doubt for doubt in doubts if doubt.is_settled_by_approval]
+    if kept_both:
+        doubts.append(make_doubt("unreviewed_merge", kept_both))
+    evidence = Evidence(doubts=tuple(doubts))
     origin = Origin(base=base, name=f"combined-{commit[:12]}", outcome=evidence)
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(context.checkout, context.space, task, directory)

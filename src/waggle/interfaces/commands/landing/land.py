@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Annotated
@@ -16,6 +16,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.state.task_lists import has_forge_tasks
 from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import get_task_id
+from waggle.core.votes.doubts import Doubt
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.landing.landed import Landed, format_landed
@@ -427,7 +428,7 @@ def _push_branch(
     if candidate is None:
         in_pull_requests = _count_forge_candidates(context, onto)
         snapshot = _take_tested_snapshot(context, onto, partial(_sync_logs, context))
-        planned = _build_branch_report(context, snapshot)
+        planned, doubts = _build_branch_report(context, snapshot), snapshot.change_doubts
     else:
         candidate = context.resolve_candidate(candidate)
         refuse_text(load_candidate(context, candidate), "nothing was pushed")
@@ -441,7 +442,7 @@ def _push_branch(
                 f"branch {queued.onto}, not for {snapshot.target.name}",
                 f"Run the command again with{format_onto_option(queued.onto)}.",
             )
-        planned = _test_and_plan_single_landing(context, snapshot, candidate)
+        planned, doubts = _test_and_plan_single_landing(context, snapshot, candidate)
     if planned.commit == snapshot.target.commit:
         return replace(
             _build_empty_report(snapshot), pushed=False, in_pull_requests=in_pull_requests
@@ -468,7 +469,7 @@ def _push_branch(
     )
     summary = summarize_tests(planned.already_failing, planned.skipped_tests, tested=planned.tested)
     text = build_pull_request_text(
-        context.space, snapshot.queue, planned.results, planned.taken_back, summary
+        context.space, snapshot.queue, planned.results, planned.taken_back, summary, doubts
     )
     if run_hooks:
         announce_startup_files(repository, context.environ, partial(context.emit, "warning"))
@@ -486,10 +487,12 @@ def _push_branch(
     )
 
 
-def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidate: str) -> Landed:
-    """Describe landing only `candidate` and its dependencies, once that tree is tested."""
+def _test_and_plan_single_landing(
+    context: Context, snapshot: Snapshot, candidate: str
+) -> tuple[Landed, Mapping[str, Sequence[Doubt]]]:
+    """Test landing only `candidate` and its dependencies, and return its report and its doubts."""
     if candidate in snapshot.branch.landed:
-        return _build_empty_report(snapshot)
+        return _build_empty_report(snapshot), {}
     plan = landing_plan.plan_and_test_candidate_landing(
         context.space,
         context.repository,
@@ -498,7 +501,7 @@ def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidat
         load_or_create_work_settings(context.checkout, context.space, snapshot.target.selector),
         partial(run_and_record_tests, context),
     )
-    return replace(
+    report = replace(
         _build_branch_report(context, snapshot),
         commit=plan.tip,
         results=plan.candidates,
@@ -509,3 +512,4 @@ def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidat
         skipped_tests=plan.skipped_tests,
         awaiting_review=landing_plan.count_awaiting_review(snapshot, plan.candidates),
     )
+    return report, plan.doubts

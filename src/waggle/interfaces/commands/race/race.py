@@ -53,7 +53,12 @@ from waggle.interfaces.commands.race.request import (
     merge_saved_request,
     save_request,
 )
-from waggle.interfaces.commands.race.review import explain_owed_judgment, rank_race, review_race
+from waggle.interfaces.commands.race.review import (
+    explain_owed_judgment,
+    rank_race,
+    review_race,
+    review_winner_merge,
+)
 from waggle.interfaces.commands.race.table_output import format_table_summary
 from waggle.interfaces.commands.results import choose
 from waggle.interfaces.commands.results.output import CandidateShape
