@@ -193,6 +193,12 @@ def _explain_exclusion(
         return "the tests fail with it in the merge queue"
     if queued.merge_objection:
         return "a reviewer objected to how it merges with another change"
+    return _explain_conflict(candidate, pull_by_candidate, snapshot, git)
+
+
+def _explain_conflict(
+    candidate: str, pull_by_candidate: Mapping[str, int], snapshot: Snapshot, git: PullCommits
+) -> str:
     if git.count_merged_changes(candidate) is None:
         return f"conflicts with {snapshot.target.name}"
     conflicting = sorted(

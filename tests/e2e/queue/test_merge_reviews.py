@@ -113,7 +113,9 @@ def test_a_failed_review_holds_the_merge_until_a_later_one_succeeds(team, monkey
 def test_a_race_lands_such_a_merge_only_if_its_reviewer_approves(team, reply):
     agent = team.write_agent("racer", "print('two', file=open('NEWS', 'a'))")
     judge = name_reviewer(team, reply)[1]
-    task = team.waggle("race", "Add two", "--agent", agent, "--judge", judge, "--json").result["task"]
+    task = team.waggle("race", "Add two", "--agent", agent, "--judge", judge, "--json").result[
+        "task"
+    ]
     (team.repo_root / "NEWS").write_text("news\none\n")
     team.git("commit", "-qam", f"Add one\n\nWaggle-Result: {'a' * 64}")
     resumed = team.waggle("race", "--resume", "--task", task, "--land", "--json").result

@@ -82,7 +82,7 @@ def test_agents_words_lead_riskiest_first_within_the_limit(
     )
     snapshot = device.open_round().take_snapshot()
     assert has_old_evidence(device.space, snapshot, ungraded)
-    first, second = load_changes_by_risk(device.space, snapshot.queue, [plain, risky])
+    first, second = load_changes_by_risk(device.space, snapshot.queue, [plain, risky], {})
     first = replace(first, finding=RankingFinding(question="Up?"))
 
     def describe(others: int) -> str:

@@ -141,15 +141,14 @@ class Worker:
         self.running.raise_fatal_error()
         self._plans.publish(snapshot, self.conditions, self._waits.block_reason)
         await self._remove_old_environments(snapshot)
+        due_review = self._find_due_merge_review(snapshot)
+        self._merge_reviewer.start(due_review)
+        is_reviewing = not self._merge_reviewer.is_idle
+        self.branch_tester.awaits_merge_review = is_reviewing or due_review is not None
         needs_tests = self.options.land or not self._has_finished_its_tasks(snapshot)
         if needs_tests and self.options.has_policy:
             push_environ = self.context.environ if self.options.land else None
             urgency = self._assess_branch_test_urgency(snapshot)
-            due_review = self._find_due_merge_review(snapshot)
-            self._merge_reviewer.start(due_review)
-            self.branch_tester.awaits_merge_review = (
-                due_review is not None or not self._merge_reviewer.is_idle
-            )
             self.branch_tester.test_or_land(snapshot, push_environ, urgency)
         self._stop_obsolete_attempts(snapshot)
         self._companion.start_round_if_due(snapshot, self.options)
@@ -473,12 +472,11 @@ class Worker:
         is_idle = is_idle and self._effects.is_idle(snapshot) and self._sources.is_idle
         is_idle = is_idle and not self.conditions.is_awaiting_answers(snapshot)
         is_idle = is_idle and self._merge_reviewer.is_idle
+        is_idle = is_idle and self._find_due_merge_review(snapshot) is None
         if self.running or self.wakeup.is_set() or not is_idle:
             return False  # after a wake-up, an agent may have ended since the snapshot
         if has_finished and not self.options.land:
             return True  # the next worker or `land` tests the branch
-        if self._find_due_merge_review(snapshot):
-            return False
         may_start = not (
             has_finished or self._policy_error or self.conditions.find_target_failure(snapshot)
         )
