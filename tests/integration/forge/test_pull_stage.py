@@ -37,8 +37,10 @@ from waggle.interfaces.commands.states.forge_links import (
     list_active_linked_tasks,
     list_state_labels,
 )
+from waggle.isolation.merge.kept_insertions import find_kept_both
 from waggle.workqueue.integration.forge_state import REVISION_FAILURES_MAX
 from waggle.workqueue.landing.landing import HookRejectedError
+from waggle.workqueue.records.branch import MergeReview
 
 __all__ = ["device", "forge"]
 
@@ -111,6 +113,23 @@ def test_status_counts_tested_pull_requests_and_names_a_conflict(
     forge.merge_pull_request(pulls[2].number)
     settle(device)
     assert read_status(forge, pulls[0]) == "conflicts with main"
+
+
+def test_merged_lines_are_a_warning_and_an_objection_fails_the_status(
+    device: Device, forge: MemoryForge
+) -> None:
+    forge.push_commit("main", "list", "one\n")
+    publish_for_new_issues(device, {"list": "one\nfirst\n"}, {"list": "one\nsecond\n"})
+    device.reconcile_cleanly()
+    pulls = list_open_pulls(forge)
+    assert ["**Warning:**" in pull.body for pull in pulls] == [False, True]
+    (merge,) = device.open_round().take_snapshot().list_unreviewed_merges()
+    lines = find_kept_both(merge.changes).digest
+    device.append(MergeReview(candidate=merge.candidate, lines=lines, reviewer="a", objection="No"))
+    forge.merge_pull_request(pulls[0].number)
+    settle(device)
+    assert "objected" in read_status(forge, pulls[1])
+    assert "first" not in read_branch_file(device, pulls[1].branch, "list")
 
 
 def test_branch_is_rebuilt_only_if_it_conflicts(device: Device, forge: MemoryForge) -> None:
