@@ -19,6 +19,7 @@ branch           the merge queue: which candidates are on the branch
 reverts          why the branch reverts each change, and what becomes of it
 landing_rules    which candidates need a review before they land
 change_doubts    the one list of doubts about a change
+merge_reviews    asks the reviewer about merged lines, and records its decisions
 merge_order      which candidate is merged next
 blame            test failures that keep a candidate off the branch
 forge_state      what pull requests and their feedback mean for the queue
@@ -38,6 +39,7 @@ target_discovery renamed targets, and the targets of older candidates
 target_files     where the store keeps each target's files
 work_settings    the last worker's settings for each target
 required_settings adds what the target has come to require to those settings
+unpublished_edits stops workers and landings while the target lacks the user's settings
 worker_notes     what running workers tell the daemon and `status`
 worker_records   whether each worker of this clone runs, has ended or was killed
 remote_branches  notices that the remote has renamed or deleted it

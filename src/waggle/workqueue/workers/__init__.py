@@ -32,6 +32,7 @@ start_files         the earlier work that an attempt starts with
 task_dirs           removes the directories of tasks that have ended
 delivery            judges and publishes what an agent submitted
 reviewers           whose turn it is to review, and the record of their failures
+merge_reviewer      has the merges reviewed that kept two insertions
 owed_reviews        gives the reviews and comparisons that are still owed
 plans               what a worker will do by itself, for `status` and notifications
 question_retries    when a failed judge or check is tried again

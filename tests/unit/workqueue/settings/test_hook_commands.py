@@ -55,7 +55,9 @@ def test_commands_of_a_hook_manager(config: str, unchecked: list[str] | None) ->
     assert list_unchecked_commands(TrackedHook("yml", is_script=False), config, CHECKS) == unchecked
 
 
-@pytest.mark.parametrize("value", ["true", '"pre-commit"', '["precommit"]', '["pre-push"]', "[{}]"])
+@pytest.mark.parametrize(
+    "value", ["true", '"pre-commit"', '["precommit"]', '["post-commit"]', "[{}]"]
+)
 def test_an_invalid_value_is_refused_with_a_valid_name(value: str) -> None:
     with pytest.raises(WaggleError, match=r"line 2: skip_hooks.*pre-commit"):
         parse_policy(f"signoff = true\nskip_hooks = {value}\n".encode())
@@ -63,5 +65,5 @@ def test_an_invalid_value_is_refused_with_a_valid_name(value: str) -> None:
 
 @pytest.mark.parametrize("path", [".husky/pre-commit", "lefthook.yml", ".pre-commit-config.yaml"])
 def test_a_change_to_a_skipped_hook_needs_approval(path: str) -> None:
-    assert parse_policy(b'skip_hooks = ["pre-commit"]').policy.explain_required_review([path])
-    assert not parse_policy(b"").policy.explain_required_review([path])
+    assert parse_policy(b'skip_hooks = ["pre-commit"]').explain_required_review([path])
+    assert not parse_policy(b"").explain_required_review([path])
