@@ -53,7 +53,12 @@ from waggle.interfaces.commands.race.request import (
     merge_saved_request,
     save_request,
 )
-from waggle.interfaces.commands.race.review import explain_owed_judgment, rank_race, review_race
+from waggle.interfaces.commands.race.review import (
+    explain_owed_judgment,
+    rank_race,
+    review_race,
+    review_winner_merge,
+)
 from waggle.interfaces.commands.race.table_output import format_table_summary
 from waggle.interfaces.commands.results import choose
 from waggle.interfaces.commands.results.output import CandidateShape
@@ -284,7 +289,7 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | Ta
     has_nothing_to_land = is_text and not task.body.wants_answer and _is_done(context, task)
     if not request.land or has_nothing_to_land:
         return result
-    return _land_winner(context, running_race, result, config.options)
+    return _land_winner(context, running_race, request, result, config.options)
 
 
 def _refuse_table_options(request: RaceRequest) -> None:
@@ -329,7 +334,7 @@ def _prepare_next_race(context: Context, task: str, request: RaceRequest) -> Rac
 
 
 def _land_winner(
-    context: Context, race: Race, result: RaceResult, options: TestOptions
+    context: Context, race: Race, request: RaceRequest, result: RaceResult, options: TestOptions
 ) -> RaceResult:
     """Land the winner on the user's branch, if the tests single it out."""
     from waggle.interfaces.commands.landing.land import land_race_candidate
@@ -371,6 +376,7 @@ def _land_winner(
             results=settings.report_globs,
         )
         try:
+            review_winner_merge(context, race, request, outcome, result.winner.id)
             landed = land_race_candidate(
                 context, task, result.winner.id, work_settings, settings.excuses
             )
