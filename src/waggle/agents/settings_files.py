@@ -5,4 +5,5 @@ They are stored beside the race's transcripts, but `waggle clean` keeps them.
 
 RACE_REQUEST_FILE = "asked.json"
 HIDDEN_TESTS_FILE = "hidden-tests.json"
-SETTINGS_FILES = frozenset({RACE_REQUEST_FILE, HIDDEN_TESTS_FILE})
+CI_STEPS_FILE = "ci-steps.json"
+SETTINGS_FILES = frozenset({RACE_REQUEST_FILE, HIDDEN_TESTS_FILE, CI_STEPS_FILE})

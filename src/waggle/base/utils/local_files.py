@@ -217,6 +217,9 @@ ACCEPTED_EDITS = LocalFile(
 RUNS = LocalFile(
     "runs/", "Agents' transcripts, races' options, and tests of the unchanged code", Loss.WORK
 )
+CI_TRIALS = LocalFile(
+    "ci-trials.json", "Which commands of the project's CI can run on this device", Loss.PACING
+)
 UNDO_LOG = LocalFile("applied/", "What waggle needs to undo a `waggle apply`", Loss.WORK)
 SHOWN_LEADERS = LocalFile(
     "shown.json", "The winner that you last saw, so `apply` can warn of a new one", Loss.SAFEGUARDS

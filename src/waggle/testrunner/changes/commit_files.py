@@ -52,6 +52,10 @@ class CommitFiles:
         self._contents |= {path: contents[blob] for path, blob in blobs.items() if blob in contents}
         return list(map(self.read_text, paths))
 
+    def list_read_paths(self) -> list[str]:
+        """Return the files whose content has been asked for."""
+        return list(self._contents)
+
     def read_text(self, path: str) -> str:
         """Return a file's text, or "" if `read_bytes` has none."""
         return (self.read_bytes(path) or b"").decode(errors="replace")

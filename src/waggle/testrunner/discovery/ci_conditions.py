@@ -14,7 +14,7 @@ from waggle.base.utils.parsing import get_nested, get_table
 VALUES_MAX = 256
 """Maximum number of labels, and of values of a matrix, that are read. GitHub allows no more."""
 LABEL_CHARS_MAX = 300
-_OPTIONAL = "CI may not require it of every change, or on this system"
+OPTIONAL = "CI may not require it of every change, or on this system"
 _OTHER_SYSTEM = "CI runs it only on Windows or macOS"
 _UNCONDITIONAL = re.compile(r"(?:[${} |]|always\(\)|! ?cancelled\(\)|success\(\))*")
 _FALSE = re.compile(r"(?i)false|no|off|\$\{\{ *false *\}\}")
@@ -32,14 +32,14 @@ def _explain_settings(table: Mapping[str, Any]) -> str:
         if not _matches(_FALSE, table.get(key, "false")):
             return "CI may ignore its failure"
     if when not in ("on_success", "always") or table.keys() & {"environment", "only"}:
-        return _OPTIONAL
+        return OPTIONAL
     return ""
 
 
 def explain_workflow_step(step: Mapping[str, Any]) -> str:
     """Check a step of GitHub Actions, or the settings that a job shares with one."""
     if not _matches(_UNCONDITIONAL, step.get("if", "")):
-        return _OPTIONAL
+        return OPTIONAL
     return _explain_settings(step)
 
 
@@ -62,7 +62,7 @@ def explain_gitlab_job(job: Mapping[str, Any], rules: Sequence[Mapping[str, Any]
     # A rule that applies overrides the job's settings, and any of them may be the one for a change.
     variants = [{**job, **rule} for rule in rules if rule.get("when") != "never"]
     if rules and not variants:
-        return _OPTIONAL
+        return OPTIONAL
     return next(filter(None, map(_explain_settings, variants or [dict(job)])), "")
 
 

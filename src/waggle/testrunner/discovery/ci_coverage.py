@@ -72,6 +72,11 @@ class ProjectCheck(Struct, frozen=True, kw_only=True):
     """Whether it looks like a deployment or a bot. That affects only summaries, not its state."""
 
     @property
+    def is_package(self) -> bool:
+        """Whether it stands for the tests of a package in a subdirectory."""
+        return self.keys[0].endswith("/")
+
+    @property
     def pinned_key(self) -> str:
         """The entry of `replaces` that stands for the step as it is now."""
         return f"{self.keys[-1]}@{self.fingerprint}"
@@ -79,7 +84,7 @@ class ProjectCheck(Struct, frozen=True, kw_only=True):
     @property
     def pinned_keys(self) -> tuple[str, ...]:
         """Every such entry. A directory's key and a fingerprint also name one of its suites."""
-        if self.keys[0].endswith("/"):
+        if self.is_package:
             return self.pinned_key, f"{self.keys[0]}@{self.fingerprint}"
         return (self.pinned_key,)
 

@@ -151,17 +151,7 @@ def _require_at_most(size: int, limit: int) -> None:
 
 def find_files(project: Project, patterns: Iterable[str]) -> list[str]:
     """Return the paths in `project` that match the glob `patterns`."""
-    root = Path(project.root)
-    found: set[str] = set()
-    for pattern in patterns:
-        if ".." in pattern:
-            continue
-        if "**" in pattern:  # unlike `glob`, this does not follow a loop of symbolic links
-            found.update(str(path.relative_to(root)) for path in root.glob(pattern))
-        else:  # and this tolerates a directory that a running build removes
-            paths = glob.glob(pattern, root_dir=root, include_hidden=True)
-            found.update(str(Path(path)) for path in paths)
-    return sorted(found)
+    return sorted({path for item in patterns if ".." not in item for path in project.glob(item)})
 
 
 def as_list(value: object) -> list[Any]:

@@ -6,7 +6,6 @@ deploy, so every command behind a proposal must be a known test runner, linter o
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Iterator, Sequence
 
@@ -78,9 +77,9 @@ def propose_tests(
         ):
             results.append(check)
             continue
-        local = _localize_step(project, step)
+        local = localize_step(project, step)
         command = step_matching.format_step(local)
-        reason = _find_obstacle(project, step, settings) or _find_missing_program(project, local)
+        reason = find_obstacle(project, step, settings) or find_missing_program(project, local)
         # CI's own command takes the place of a guess. With other variables it may be another
         # suite, so a guess that CI runs too has to stay.
         superseded = [
@@ -160,7 +159,7 @@ def _list_package_keys(package: PackageTests, packages: Sequence[PackageTests]) 
     return key, f"{key}{package.ecosystem}"
 
 
-def _localize_step(project: Project, step: CiStep) -> CiStep:
+def localize_step(project: Project, step: CiStep) -> CiStep:
     """Return `step` with this machine's spelling of its program, if that still covers it."""
     script = checks.localize_command(project.enter(step.directory[:COMMAND_CHARS_MAX]), step.script)
     local = structs.replace(step, script=script)
@@ -168,8 +167,11 @@ def _localize_step(project: Project, step: CiStep) -> CiStep:
     return local if step_matching.is_run(step, running) else step
 
 
-def _find_obstacle(project: Project, step: CiStep, settings: CheckSettings) -> str:
-    """Return why `step` would not be safe, or not the same, as a test command; or else ""."""
+def find_obstacle(project: Project, step: CiStep, settings: CheckSettings, *, may_guess: bool = False) -> str:
+    """Return why `step` would not be safe, or not the same, as a test command; or else "".
+
+    With `may_guess`, the caller decides about the commands that waggle does not know.
+    """
     command = step_matching.format_step(step)
     if (
         len(command) > COMMAND_CHARS_MAX
@@ -178,7 +180,7 @@ def _find_obstacle(project: Project, step: CiStep, settings: CheckSettings) -> s
         return "this step's command is too long for a test command, or has unprintable characters"
     if step.condition:
         return step.condition
-    if reason := _find_unknown_command(project, step):
+    if not may_guess and (reason := find_unknown_command(project, step)):
         return reason
     if not step_matching.is_run(step, set(step_matching.list_executions(command, settings.env))):
         own = step.variables.keys() | step_matching.list_assigned_names(step.script)
@@ -195,7 +197,7 @@ def _find_obstacle(project: Project, step: CiStep, settings: CheckSettings) -> s
     return ""
 
 
-def _find_unknown_command(project: Project, step: CiStep) -> str:
+def find_unknown_command(project: Project, step: CiStep) -> str:
     """Return why `step` is not known to only check, or "" if it is."""
     pending = [parse_script(step.script, join_path("", step.directory))]
     has_check = False
@@ -208,9 +210,7 @@ def _find_unknown_command(project: Project, step: CiStep) -> str:
         for command in script.commands:
             directory = command.directory
             text = step_matching.normalize_command(command)
-            if directory.startswith(("/", "..")) or not os.path.isdir(
-                project.resolve_path(directory)
-            ):
+            if directory.startswith(("/", "..")) or not project.has_directory(directory):
                 return "this step's directory is not in the repository"
             if _UTILITY.match(text):
                 continue
@@ -244,7 +244,8 @@ def _is_known_check(text: str) -> bool:
     return checks.identify_tool(text)[0] not in ("", checks.identify_tool(arguments)[0])
 
 
-def _find_missing_program(project: Project, step: CiStep) -> str:
+def find_missing_program(project: Project, step: CiStep) -> str:
+    """Return which program of `step` is not installed, as a reason; or else ""."""
     for command in parse_script(step.script).commands:
         if not _UTILITY.match(step_matching.normalize_command(command)):
             program = command.argv[0]

@@ -119,6 +119,14 @@ def is_run(step: CiStep, running: Collection[Execution]) -> bool:
     )
 
 
+def split_step(step: CiStep) -> list[CiStep]:
+    """Return a step for each command of `step` but its installs, if they mean the same apart."""
+    commands = _split_independent(step.script, join_path("", step.directory))
+    if not commands or re.search(r"\b(?:export|mkdir|set) ", step.script):
+        return [step]
+    return [structs.replace(step, script=item.text, directory=item.directory) for item in commands]
+
+
 def list_missing_commands(
     step: CiStep, scripts: Sequence[str], env: Mapping[str, str]
 ) -> list[str]:

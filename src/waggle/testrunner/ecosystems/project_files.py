@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import glob
 import os
 import re
 import shutil
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from itertools import islice
+from pathlib import Path
 
 from waggle.base.utils.files import read_first_bytes
 from waggle.base.utils.parsing import (
@@ -47,9 +49,23 @@ class Project:
         """Return the project in a subdirectory."""
         project = self
         for name in filter(None, directory.split("/")):
-            parent, project = project, Project(project.resolve_path(name), self.environ)
+            parent, project = project, project._enter_directory(name)  # noqa: SLF001 - its class
             project.ancestors = (parent, *parent.ancestors)
         return project
+
+    def _enter_directory(self, name: str) -> Project:
+        return Project(self.resolve_path(name), self.environ)
+
+    def has_directory(self, name: str) -> bool:
+        return os.path.isdir(self.resolve_path(name))
+
+    def glob(self, pattern: str) -> list[str]:
+        """Return the paths that match `pattern`, including hidden ones."""
+        root = Path(self.root)
+        if "**" in pattern:  # unlike `glob`, this does not follow a loop of symbolic links
+            return [str(path.relative_to(root)) for path in root.glob(pattern)]
+        # And this tolerates a directory that a running build removes.
+        return [str(Path(path)) for path in glob.glob(pattern, root_dir=root, include_hidden=True)]
 
     def resolve_path(self, name: str) -> str:
         return os.path.join(self.root, name)

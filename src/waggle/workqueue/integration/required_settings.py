@@ -18,6 +18,8 @@ def add_requirements(
 
     `make_portable` rewrites a test command so that any device can run it.
     """
+    if work_policy.tests and settings.ci_steps is not None:  # they take the place of every guess
+        settings = replace(settings, tests=(), ci_steps=None)
     tests, required = settings.tests, tuple(map(make_portable, work_policy.tests))
     if not {*required} <= {*tests}:  # otherwise keep their order, on which recorded results depend
         tests = tuple(dict.fromkeys([*required, *tests]))

@@ -12,6 +12,7 @@ from waggle.base.utils import local_files
 from waggle.base.utils.files import read_saved_file
 from waggle.base.utils.sqlite import hold_lock
 from waggle.workqueue.integration.target_files import get_target_dir
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome, list_ci_commands
 from waggle.workqueue.settings.suite_config import TestOptions
 
 
@@ -25,6 +26,14 @@ class WorkSettings(TestOptions, frozen=True, kw_only=True):
     slow_tests: tuple[str, ...] = ()
     added_setup: str | None = None
     """The value of `--setup` or "". None if an earlier version saved the settings."""
+    ci_steps: tuple[CiStepOutcome, ...] | None = None
+    """The steps of CI, whose commands `tests` includes. None if the user has chosen the tests."""
+
+    @property
+    def tests_without_ci(self) -> tuple[str, ...]:
+        """The commands that the user has chosen or waggle has detected."""
+        added = list_ci_commands(self.ci_steps)
+        return tuple(command for command in self.tests if command not in added)
 
     @property
     def branch_tests(self) -> tuple[str, ...]:

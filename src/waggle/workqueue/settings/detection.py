@@ -220,8 +220,13 @@ def announce_unrun_checks(
     commands: Sequence[str],
     setup: str | None,
     settings: policy.WorkPolicy | None = None,
+    *,
+    has_tried_ci: bool,
 ) -> None:
-    """Print one line if a check is neither skipped nor run by the test `commands` or `setup`."""
+    """Print one line if a check is neither skipped nor run by the test `commands` or `setup`.
+
+    If waggle `has_tried_ci`, that has named the steps, and only the tests of packages are left.
+    """
     settings = structs.replace(
         settings or read_committed_policy(checkout),
         tests=tuple(commands) or ("",),  # a run without tests does not run the detected ones
@@ -229,6 +234,8 @@ def announce_unrun_checks(
         setup=setup,
     )
     checks = build_proposal(checkout, settings).checks
+    if has_tried_ci:
+        checks = [check for check in checks if check.is_package]
     if unrun := [check for check in checks if check.state == "not run"]:
         checkout.warn(
             f"{summarize_unrun_checks(unrun)} To see the steps and how to add them, run `waggle "

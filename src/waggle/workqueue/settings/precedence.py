@@ -32,6 +32,7 @@ from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.budgets import read_budget
 from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.ci_trial import add_ci_commands, list_untried_steps
 from waggle.workqueue.settings.detection import announce_test_command, detect_test_commands
 from waggle.workqueue.settings.policy import POLICY_FILE, LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_test_settings_change
@@ -84,6 +85,8 @@ def resolve_test_config(
         allows_placeholder_tests=project.placeholder_tests,
         non_source_commands=tuple(map(checkout.make_command_portable, project.non_source_commands)),
     )
+    if isinstance(options, WorkSettings):
+        settings = add_ci_commands(settings, options.ci_steps)
     return TestConfig(
         settings=settings,
         agent_timeout_s=options.timeout or project.agent_timeout or AGENT_TIMEOUT_S,
@@ -163,8 +166,12 @@ def load_or_create_work_settings(
         return settings
     options = load_settings(store_dir) or WorkSettings(added_setup="")
     required = policy.read_policy(repository, branch.commit).policy
-    options = replace(options, onto=branch.selector, tests=() if required.tests else options.tests)
+    has_chosen_tests = options.ci_steps is None and not required.tests
+    tests = options.tests if has_chosen_tests else ()
+    options = replace(options, onto=branch.selector, tests=tests, ci_steps=None)
     resolved = resolve_test_config(checkout, space, options, branch.commit, detect_in="").settings
+    if not (tests or required.tests):
+        options = replace(options, ci_steps=list_untried_steps(checkout, required, resolved, branch.commit))
     return saved_settings.save_resolved_settings(repository, options, resolved)
 
 

@@ -31,6 +31,9 @@ from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.budgets import read_budget
 from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome
+from waggle.workqueue.settings.ci_trial import CiTrial, add_ci_commands, announce_ci_steps
+from waggle.testrunner.runs.settings import TestSettings
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_policy_changes
 from waggle.workqueue.settings.policy_sources import list_policy_copies, read_local_stamp
@@ -110,6 +113,8 @@ class WorkerFactory:
         self._effective_policy = WorkPolicy()
         self._own_readable = test_env.sandbox.policy.readable
         self._goal_needs = GoalNeeds()
+        self._ci_trial: CiTrial | None = None
+        self._ci_steps: tuple[CiStepOutcome, ...] = ()
 
     def get_policy(self) -> WorkPolicy:
         """Return the policy of the latest configuration, with the user's options."""
@@ -134,13 +139,15 @@ class WorkerFactory:
         has_same_copies = self._read_local_copies(target_commit) == self._local_copies
         is_same = has_same_files and has_same_goals and has_same_copies
         if loaded_policy == self._loaded_policy and is_same:
-            return None
+            trial = self._ci_trial
+            if trial is None or await trial.try_steps(target_commit) == self._ci_steps:
+                return None
         effective_policy = self._resolve_policy(loaded_policy, target_commit)
         if self._loaded_policy is None:  # there is no earlier one to compare it with
-            return self.build_config(loaded_policy, effective_policy, target_commit)
+            return await self.build_config(loaded_policy, effective_policy, target_commit)
         changes = describe_policy_changes(self._effective_policy, effective_policy)
         announced = _list_network_warnings(self.test_env.sandbox)
-        config = self.build_config(loaded_policy, effective_policy, target_commit)
+        config = await self.build_config(loaded_policy, effective_policy, target_commit)
         if changes:  # only now, because a policy that cannot be applied is tried repeatedly
             message = (
                 f"{policy.POLICY_FILE} has changed, and the worker now uses the new settings: "
@@ -156,7 +163,7 @@ class WorkerFactory:
         """Return the user's own versions of the policy, which can narrow its budgets and agents."""
         return [copy.data for copy in list_policy_copies(self._checkout, target_commit)[1:]]
 
-    def build_config(
+    async def build_config(
         self, loaded_policy: LoadedPolicy, effective_policy: WorkPolicy, target_commit: str
     ) -> WorkerConfig:
         """Build the configuration that the worker uses from now on, and save its test settings."""
@@ -184,6 +191,12 @@ class WorkerFactory:
         )
         require_usable_proxy(test_env.sandbox)
         require_usable_services(test_env.sandbox)
+        if effective_policy.tests:
+            self._ci_trial, self._ci_steps = None, ()
+        else:
+            await self._try_ci_steps(test_env, config.settings, effective_policy, target_commit)
+            requested = replace(requested, ci_steps=self._ci_steps)
+            config = replace(config, settings=add_ci_commands(config.settings, self._ci_steps))
         saved_settings.save_resolved_settings(self._repository, requested, config.settings)
         worker_config = self._assemble_config(test_env, config, effective_policy, target_commit)
         if self._loaded_policy is None:
@@ -195,7 +208,23 @@ class WorkerFactory:
         self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
         return worker_config
 
-    def build_idle_config(
+    async def _try_ci_steps(
+        self, test_env: TestEnvironment, detected: TestSettings, project: WorkPolicy, commit: str
+    ) -> None:
+        self._ci_trial = CiTrial(
+            checkout=self._checkout,
+            space=self._space,
+            test_env=test_env,
+            settings=detected,
+            project=project,
+            directory=self._arguments.directory,
+        )
+        steps = await self._ci_trial.try_steps(commit)
+        if steps != self._ci_steps:
+            announce_ci_steps(self._checkout, steps)
+        self._ci_steps = steps
+
+    async def build_idle_config(
         self, config: TestConfig, requested: WorkPolicy, target_commit: str
     ) -> WorkerConfig:
         """Return the configuration with which the worker waits for its first valid policy.
@@ -230,6 +259,7 @@ class WorkerFactory:
             ),
             onto=arguments.settings.onto,
             tests=tests.branch_commands,
+            ci_steps=self._ci_steps,
             jobs=arguments.jobs or len(effective_policy.agents) or 1,
             budget=test_env.budget,
             has_policy=config.has_policy,

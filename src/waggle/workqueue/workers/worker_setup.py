@@ -19,6 +19,7 @@ from waggle.isolation.clients.pricing import SpendingLimits
 from waggle.workqueue.effects.service import EffectContext
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.scheduling.snapshot import Snapshot
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome
 from waggle.workqueue.workers.background_sync import SyncOutcome
 from waggle.workqueue.workers.task_runner import AttemptContext
 
@@ -33,6 +34,8 @@ class WorkerOptions(Struct, frozen=True, kw_only=True):
     agents: tuple[str, ...]
     onto: str = ""
     tests: tuple[str, ...] = ()
+    ci_steps: tuple[CiStepOutcome, ...] = ()
+    """The steps of CI, if the user has not chosen the tests."""
     jobs: int = 1
     """The number of agents that run concurrently."""
     race: int = 1

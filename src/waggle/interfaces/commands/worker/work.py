@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, suppress
 from datetime import datetime
 from functools import partial
@@ -455,7 +455,7 @@ def _parse_until(text: str, now_ms: int) -> int | None:
 async def _run_worker(
     context: Context,
     worker_factory: WorkerFactory,
-    build_config: Callable[[str], WorkerConfig],
+    build_config: Callable[[str], Awaitable[WorkerConfig]],
     onto: target.Target,
     companion: ForgePoller | None,
     monitor: WorkerMonitor,
@@ -468,7 +468,7 @@ async def _run_worker(
         enrollment.raise_if_revoked(space)
         background_sync.remove_duplicate_tasks(space)
 
-    config = build_config(onto.commit)
+    config = await build_config(onto.commit)
     worker_context = WorkerContext(
         repository=context.repository,
         environ=context.environ,

@@ -1,0 +1,38 @@
+"""What became of each step of CI in a project that names no tests, and the doubt that follows."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+
+from msgspec import Struct
+
+from waggle.core.votes.doubts import Doubt, make_doubt
+
+
+class CiStepOutcome(Struct, frozen=True, kw_only=True):
+    """One step of CI on this device."""
+
+    keys: tuple[str, ...]
+    """The `[skipped]` keys that match it: its file's, its job's and lastly its own."""
+    commands: tuple[str, ...] = ()
+    """The commands that were added to the detected tests for it, even if they are only a part."""
+    problem: str = ""
+    """Why it does not run, or "" if all of it does."""
+    is_tried: bool = True
+    """False until this device has had a reason to run tests."""
+
+
+def list_ci_commands(steps: Iterable[CiStepOutcome] | None) -> tuple[str, ...]:
+    """Return the commands that `steps` add to the detected tests."""
+    return tuple(dict.fromkeys(command for step in steps or () for command in step.commands))
+
+
+def find_missing_steps(steps: Sequence[CiStepOutcome], skipped: Collection[str]) -> Doubt | None:
+    """Return the doubt about the `steps` that do not run, unless the keys `skipped` name them."""
+    ran = [step for step in steps if not step.problem]
+    missing = [
+        step.keys[-1]
+        for step in steps
+        if step.problem and not any(key in skipped for key in step.keys)
+    ]
+    return make_doubt("missing_ci_steps", missing, len(ran) + len(missing)) if missing else None
