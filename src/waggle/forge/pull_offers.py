@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.votes.doubts import count_ci_steps
 from waggle.core.votes.skipped_tests import append_skipped_count
 from waggle.forge import pull_notices
 from waggle.forge.model import STATUS_DESCRIPTION_CHARS_MAX, CheckState, CommitStatus
@@ -171,6 +172,8 @@ def build_status(
         claim = f"tested together with {format_count(unoffered, 'queued change')}"
     else:
         claim = f"tested on top of {snapshot.target.name}"
+    if snapshot.queue.missing_ci_steps:
+        claim += f"; {count_ci_steps(snapshot.queue.missing_ci_steps)}"
     review = snapshot.for_review_branch()
     skipped = snapshot.queue.skipped_tests.get(review.trees[_count_passing_commits(review)])
     return _make_status("success", append_skipped_count(claim, skipped))

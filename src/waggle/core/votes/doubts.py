@@ -6,13 +6,14 @@ from landing by itself, and most also make it wait for a person's approval.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import Meta
 
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_test_names, format_truncated_list
+from waggle.base.utils.text import format_count, format_test_names, format_truncated_list
 from waggle.core.log.format.entry import Count
 
 DoubtCode = Literal[
@@ -43,6 +44,8 @@ class Doubt(Model, frozen=True, kw_only=True):
     """The files, tests, steps or agents that the doubt is about."""
     total: Count = 0
     """How many steps the project's CI has, for `missing_ci_steps`."""
+    omitted: Count = 0
+    """How many more there are than `names` can hold."""
 
     @property
     def needs_approval(self) -> bool:
@@ -53,7 +56,29 @@ class Doubt(Model, frozen=True, kw_only=True):
 def make_doubt(code: DoubtCode, names: Iterable[str] = (), total: int = 0) -> Doubt:
     """Return the doubt `code` about `names`, cut to what the log can store."""
     stored = [name[:DOUBT_NAME_CHARS_MAX] for name in names]
-    return Doubt(code=code, names=tuple(stored[:DOUBT_NAMES_MAX]), total=total)
+    omitted = len(stored[DOUBT_NAMES_MAX:])
+    return Doubt(code=code, names=tuple(stored[:DOUBT_NAMES_MAX]), total=total, omitted=omitted)
+
+
+def count_ci_steps(doubt: Doubt) -> str:
+    """Return the clause that takes the place of "All tests pass", for `missing_ci_steps`."""
+    ran = doubt.total - len(doubt.names) - doubt.omitted
+    return f"{ran} of {format_count(doubt.total, 'step')} of CI ran"
+
+
+def advise_skipping_steps(doubt: Doubt) -> str:
+    """Return the lines of `.waggle.toml` that settle the doubt `missing_ci_steps`."""
+    entries = (f'{json.dumps(key, ensure_ascii=False)} = "runs only in CI"' for key in doubt.names)
+    return "\n".join(
+        (
+            "To let changes land "
+            "automatically without those steps, commit these lines at the end of .waggle.toml on the "
+            "branch that the changes land on, and push it if there is a remote. If the file has a "
+            "[skipped] table already, add the entries to that one.",
+            "[skipped]",
+            *entries,
+        )
+    )
 
 
 def describe_doubt(doubt: Doubt) -> str:
@@ -70,8 +95,7 @@ def describe_doubt(doubt: Doubt) -> str:
         case "reviewer_rejected":
             return f"The reviewer {names} rejected the change."
         case "missing_ci_steps":
-            ran = doubt.total - len(doubt.names)
-            return f"{ran} of {doubt.total} steps of CI ran. These did not: {names}."
+            return f"{count_ci_steps(doubt)}. waggle did not run {names}."
         case "unreviewed_merge":
             return (
                 f"Two changes added lines at the same place in {names}. waggle kept both, and no "

@@ -1,11 +1,12 @@
-"""List every step of the project's CI with its state. This runs none of them."""
+"""List every step of the project's CI with its state. This module runs none of them."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import groupby
 
-from waggle.base.utils.text import sanitize_line
+from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.votes.doubts import advise_skipping_steps
 from waggle.interfaces.diagnostics.findings import (
     Diagnoses,
     Diagnosis,
@@ -15,6 +16,7 @@ from waggle.interfaces.diagnostics.findings import (
 )
 from waggle.testrunner.discovery.ci_coverage import ProjectCheck, strip_fingerprint
 from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome, find_missing_steps
 from waggle.workqueue.settings.detection import (
     build_proposal,
     describe_check,
@@ -35,9 +37,18 @@ A key is FILE/JOB/STEP; FILE/JOB skips the rest of a job, and FILE the rest of a
 _STATE_LABELS = {"no check": "no check", "run": "run", "skipped": "left out"}
 
 
-def check_ci_steps(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
-    """Yield the steps that `settings` settle, those that are not run, and unused keys."""
-    checks = build_proposal(checkout, settings).checks
+def check_ci_steps(
+    checkout: Checkout, settings: WorkPolicy, outcomes: Sequence[CiStepOutcome] | None = None
+) -> Diagnoses:
+    """Yield the steps that `settings` settle, those that are not run, and unused keys.
+
+    `outcomes` say what becomes of the steps if the project names no tests.
+    """
+    all_checks = checks = build_proposal(checkout, settings).checks
+    if outcomes:
+        yield from _report_outcomes(outcomes)
+        reported = {outcome.keys for outcome in outcomes}
+        checks = [check for check in checks if check.keys not in reported]
     for state in ("no check", "run", "replaced", "skipped"):
         yield from _report_settled([check for check in checks if check.state == state])
     yield from _report_missing_commands(checks)
@@ -45,12 +56,41 @@ def check_ci_steps(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
         lines = [*_list_unrun(unrun), _HOW_TO_SETTLE]
         yield make_warning("unrun-checks", summarize_unrun_checks(unrun), "\n".join(lines))
     yield from _check_replacements(checks, settings)
-    keys = {key for check in checks for key in check.keys}
+    keys = {key for check in all_checks for key in check.keys}
     for key in sorted(settings.skipped.keys() - keys):
         yield make_warning(
             "unused-skip",
             f'"{sanitize_line(key)}" in [skipped] matches no step that CI runs for a change',
             f"Remove it from {POLICY_FILE}, or use a key that `waggle doctor` prints.",
+        )
+
+
+def _report_outcomes(outcomes: Sequence[CiStepOutcome]) -> Diagnoses:
+    """Yield the steps that a race or worker runs by itself, may run, and cannot run."""
+    for step in outcomes:
+        key, commands = (
+            step.keys[-1],
+            ", ".join(f"`{sanitize_line(item)}`" for item in step.commands),
+        )
+        if not step.problem:
+            yield make_ok(_SETTLED_CODE, f"CI, run: {key}: {commands or 'the detected tests'}")
+        elif commands:
+            yield make_ok(_SETTLED_CODE, f"CI, run in part: {key}: {commands}")
+    if untried := [step.keys[-1] for step in outcomes if not step.is_tried]:
+        yield make_note(
+            "untried-steps",
+            "a race or worker tries these steps of your CI on the unchanged code, and adds those "
+            f"that pass to the detected tests: {', '.join(untried)}",
+            "To try them now, run `waggle doctor` without --quick.",
+        )
+    missing = [step for step in outcomes if step.problem and step.is_tried]
+    if doubt := find_missing_steps(missing, ()):
+        lines = [f'"{step.keys[-1]}": {step.problem}' for step in missing]
+        yield make_warning(
+            "missing-steps",
+            f"waggle cannot run {len(missing)} of {format_count(len(outcomes), 'step')} of your CI "
+            "here, so `--land` lands nothing",
+            "\n".join((*lines, advise_skipping_steps(doubt))),
         )
 
 

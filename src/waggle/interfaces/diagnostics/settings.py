@@ -10,7 +10,7 @@ import tempfile
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -40,6 +40,7 @@ from waggle.isolation.worktree.hooks import find_commit_hooks
 from waggle.isolation.worktree.tracked_hooks import find_tracked_hook
 from waggle.testrunner.changes.checkout import write_tree
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.setup.environments import SetupError
 from waggle.testrunner.suites.baseline_check import BaselineProblemError
 from waggle.workqueue.integration import target
@@ -49,6 +50,8 @@ from waggle.workqueue.landing.commit_hooks import describe_startup_files
 from waggle.workqueue.routines.schedules import parse_schedules
 from waggle.workqueue.settings import allow_list, policy
 from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome, list_ci_commands
+from waggle.workqueue.settings.ci_trial import CiTrial, add_ci_commands, list_untried_steps
 from waggle.workqueue.settings.detection import find_packages
 from waggle.workqueue.settings.hook_commands import PRE_COMMIT, compare_pre_commit_hook
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
@@ -84,7 +87,11 @@ def verify_settings(
         ]
         findings += _check_schedules(loaded.policy)
         settings = _apply_options(checkout, loaded.policy, options)
-        findings += check_ci_steps(checkout, settings)
+        steps = None
+        if not (options.tests or loaded.policy.tests or (trial and trial.history)):
+            steps = _find_ci_steps(checkout, content, replace(options, tests=settings.tests), trial)
+        findings += check_ci_steps(checkout, settings, steps)
+        settings = replace(settings, tests=(*settings.tests, *list_ci_commands(steps)))
         findings += _check_skip_hooks(checkout, settings)
         findings += _check_startup_files(checkout)
         if not (settings.tests or settings.slow_tests):
@@ -100,6 +107,7 @@ def verify_settings(
             config = resolve_test_config(
                 checkout, trial.get_space(), replace(options, tests=settings.tests), commit
             )
+            config = replace(config, settings=add_ci_commands(config.settings, steps))
             findings += _check_tests(checkout, trial, config, commit)
     except WaggleError as error:
         if error.code == "interrupted":
@@ -113,6 +121,38 @@ def verify_settings(
     if trial is not None and any(finding.severity == "error" for finding in findings):
         return mark_steps_unverified(findings)
     return findings
+
+
+def _find_ci_steps(
+    checkout: Checkout, content: bytes, options: TestOptions, trial: BaselineTrial | None
+) -> tuple[CiStepOutcome, ...]:
+    """Return the steps of CI beside the detected tests. A `trial` tries all of them anew."""
+    head = find_head_commit(checkout)
+    if not head:
+        return ()
+    project = policy.parse_policy(content).policy
+    detected = TestSettings(
+        commands=options.tests,
+        slow_commands=project.slow_tests,
+        setup=options.setup or project.setup,
+    )
+    steps = list_untried_steps(checkout, project, detected, head)
+    if trial is None or all(step.is_tried for step in steps):
+        return steps
+    space, commit = trial.get_space(), _commit_settings(checkout, head, content)
+    config = resolve_test_config(checkout, space, options, commit)
+    committed_hosts = allow_list.resolve_allowed_hosts(checkout, options.network, None)
+    with _open_directory(checkout, None) as directory:
+        ci_trial = CiTrial(
+            checkout=checkout,
+            space=space,
+            test_env=build_environment(checkout, space, config).with_allowed_hosts(committed_hosts),
+            settings=config.settings,
+            project=project,
+            directory=directory,
+            is_forced=True,
+        )
+        return cast("tuple[CiStepOutcome, ...]", trial.run_async(ci_trial.try_steps(commit)))
 
 
 def _check_schedules(settings: WorkPolicy) -> Diagnoses:

@@ -36,6 +36,7 @@ from waggle.core.state.prompts import remove_notes_separator
 from waggle.core.state.task_stage import get_stage_tone
 from waggle.core.votes import briefing_text, finding_text
 from waggle.core.votes.ballot import read_ballot
+from waggle.core.votes.doubts import count_ci_steps
 from waggle.core.votes.evidence import format_test_summary
 from waggle.core.votes.skipped_tests import describe_skipped_tests
 from waggle.core.votes.warning_list import list_page_warnings
@@ -192,6 +193,7 @@ class Site:
             get_lead=briefing_text.get_lead,
             list_choices=finding_text.list_choices,
             format_count=format_count,
+            count_ci_steps=count_ci_steps,
             describe_skipped_tests=describe_skipped_tests,
             format_test_summary=format_test_summary,
             fails_other_tests=self._fails_other_tests,

@@ -6,6 +6,7 @@ script_deps          finds the scripts that the test commands depend on
 checkout             builds the commit that a test run checks out
 file_tree            the files of a commit, read on demand
 commit_files         reads the files of a commit without checking it out
+commit_project       a project as one commit has it, for the code that detects its checks
 file_edits           the files that a commit changes, with their contents
 stray_files          finds the backups, scratch scripts and logs in a change
 generated_files      finds the files in a change that a program wrote

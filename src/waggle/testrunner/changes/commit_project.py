@@ -16,7 +16,7 @@ from waggle.testrunner.ecosystems.project_files import (
 )
 from waggle.testrunner.ecosystems.readers.shell import join_path
 
-_INSTALL_DIRS = frozenset({"node_modules", ".venv", "venv", "env", ".env", "vendor"})
+_INSTALL_DIRS = frozenset({"node_modules", ".venv", "venv", "env"})
 _SETTINGS = compile_globs(
     [
         f"**/{name.lower()}"
@@ -86,4 +86,6 @@ class CommitProject(Project):
 
     def _list_paths(self) -> list[str]:
         prefix = f"{self._directory}/" if self._directory else ""
-        return [path.removeprefix(prefix) for path in self._files.entries if path.startswith(prefix)]
+        return [
+            path.removeprefix(prefix) for path in self._files.entries if path.startswith(prefix)
+        ]

@@ -24,7 +24,9 @@ from waggle.testrunner.ecosystems.inspection import checks, tasks
 from waggle.testrunner.ecosystems.project_files import Project
 
 _SHIPS = re.compile(r"(?i)deploy|publish|(?<!--)release|upload|(?<![\w-])push\b")
-_CANNOT_BE_TRIED = re.compile(r"(?<![\w./-])(?:docker(?:-compose)?|podman|sudo|--watch)(?![\w./=-])")
+_CANNOT_BE_TRIED = re.compile(
+    r"(?<![\w./-])(?:docker(?:-compose)?|podman|sudo|--watch)(?![\w./=-])"
+)
 """Programs that act outside the sandbox if they are given a way, and an option that never ends."""
 _STRICTER_OPTION = re.compile(r" -race\b|fail-under")
 """With one of these, the same tests can find a fault that they otherwise miss."""

@@ -167,7 +167,9 @@ def localize_step(project: Project, step: CiStep) -> CiStep:
     return local if step_matching.is_run(step, running) else step
 
 
-def find_obstacle(project: Project, step: CiStep, settings: CheckSettings, *, may_guess: bool = False) -> str:
+def find_obstacle(
+    project: Project, step: CiStep, settings: CheckSettings, *, may_guess: bool = False
+) -> str:
     """Return why `step` would not be safe, or not the same, as a test command; or else "".
 
     With `may_guess`, the caller decides about the commands that waggle does not know.

@@ -8,6 +8,7 @@ from waggle.agents.runs.paused_agents import ClientBackoff
 from waggle.base.shared_types import OfferedAnswer
 from waggle.base.utils.model import Model
 from waggle.core.votes.briefings import Briefing
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.verdicts import Verdict
@@ -121,6 +122,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """The queue's tasks without those of races, counted by the state that every view shows."""
     skipped_tests: SkippedTests | None = None
     """The tests that were skipped when the branch passed."""
+    missing_ci_steps: Doubt | None = None
+    """The steps of the project's CI that the tests leave out, and `[skipped]` does not name."""
     revert_failure: str = ""
     """Why nothing can land, if the tests fail after the revert of a rejected change."""
     denied: DeniedAccess | None = None

@@ -14,6 +14,8 @@ def list_change_doubts(
     `kept_both` are the files in which merging it kept two insertions at the same place.
     """
     doubts = list(candidate.verdict.doubts if candidate.verdict else ())
+    if queue.missing_ci_steps:
+        doubts.append(queue.missing_ci_steps)
     if candidate.approved:
         doubts = [doubt for doubt in doubts if not doubt.needs_approval]
     return tuple(doubts)

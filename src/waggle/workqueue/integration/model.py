@@ -21,6 +21,7 @@ from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.task_actions import TaskNotice
 from waggle.core.votes.answer_choice import AnswerDecision
 from waggle.core.votes.briefings import Risk
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.verdicts import Verdict
@@ -460,6 +461,8 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The tests that failed in the last failing run on each tree."""
     skipped_tests: Mapping[str, SkippedTests] = {}
     """The tests that were skipped on each passing tree that has any."""
+    missing_ci_steps: Doubt | None = None
+    """The steps of CI that this device's test commands leave out."""
     shortfalls: Mapping[str, str] = {}
     """Trees of the branch that fail although the project's tests pass, with the reason."""
     goals: tuple[GoalClaims, ...] = ()

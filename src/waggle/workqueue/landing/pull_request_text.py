@@ -32,6 +32,7 @@ from waggle.core.votes import finding_text
 from waggle.core.votes.briefing_text import format_line_counts, list_follow_ups, sort_riskiest_first
 from waggle.core.votes.briefings import Briefing
 from waggle.core.votes.candidate_entries import REPORT_CHARS_MAX
+from waggle.core.votes.doubts import Doubt, describe_doubt
 from waggle.core.votes.findings import RankingFinding, RivalFailure
 from waggle.core.votes.skipped_tests import (
     SkippedFile,
@@ -280,7 +281,11 @@ def _format_failure(failure: RivalFailure) -> str:
 
 
 def summarize_tests(
-    already_failing: Sequence[str], skipped: SkippedTests | None, *, tested: bool
+    already_failing: Sequence[str],
+    skipped: SkippedTests | None,
+    missing_ci_steps: Doubt | None = None,
+    *,
+    tested: bool,
 ) -> str:
     """Say how the tests did on a tree that was accepted for landing, and which were `skipped`."""
     if not tested:
@@ -291,12 +296,14 @@ def summarize_tests(
             "The changes break no test. These tests fail, but also failed without the changes: "
             f"{names}."
         )
-    elif skipped:
+    elif skipped or missing_ci_steps:
         summary = "The tests that ran pass."
     else:
         summary = "All tests pass."
     if skipped:
         summary = join_sentences(summary, describe_skipped_tests(skipped))
+    if missing_ci_steps:
+        summary = join_sentences(summary, describe_doubt(missing_ci_steps))
     return summary
 
 

@@ -10,12 +10,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.actions import Reason, UserAction, format_reason
+from waggle.base.errors import InvalidError
+from waggle.base.git.locate import Repository
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import join_sentences, shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.task_lists import add_all_dependents
 from waggle.core.task_actions import TaskNotice
 from waggle.core.votes.answer_choice import AnswerDecision
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.stored_reasons import describe_failing_tests
 from waggle.isolation.merge.tree_merge import MergeCache
@@ -32,6 +35,7 @@ from waggle.workqueue.integration.loader import add_test_results
 from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, QueueState
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.task_targets import map_tasks_to_landings
+from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.question_cache import DerivedQueue, QuestionCache
 from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
@@ -50,6 +54,8 @@ from waggle.workqueue.scheduling.working_set import (
     find_settled_tasks,
     iter_recently_attempted_tasks,
 )
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome, find_missing_steps
+from waggle.workqueue.settings.policy import read_policy
 
 STATUS_LIFE_MS_MAX = 24 * 3600 * 1000
 """A status is rebuilt after this long, because reports of flaky tests expire."""
@@ -225,6 +231,7 @@ def take_snapshot(  # noqa: PLR0913 - the options are keywords
     including: Collection[str] = (),
     fetched: FetchedTarget | None = None,
     questions: QuestionCache | None = None,
+    ci_steps: Sequence[CiStepOutcome] | None = None,
 ) -> Snapshot:
     """Read the log, fetch the target, and rebuild `waggle/next` from the accepted candidates.
 
@@ -237,7 +244,7 @@ def take_snapshot(  # noqa: PLR0913 - the options are keywords
     working_set = WorkingSet(space, onto, is_complete=is_complete, questions=questions)
     working_set.include_tasks(including)
     loader = TargetQueueLoader(
-        space, merge_cache, environ, is_read_only, working_set.previous, fetched
+        space, merge_cache, environ, is_read_only, working_set.previous, fetched, ci_steps=ci_steps
     )
     snapshot, loaded = derive_snapshot(loader, working_set, onto, tests)
     if basis is not None:
@@ -300,7 +307,15 @@ def _derive_from_loaded(
     with space.hold_snapshot():
         queue_state = hold_disputed_candidates(space, queue_state, on_target)
     kept_states = working_set.questions.get_kept_states()
+    ci_steps = _load_ci_steps(loader, target_branch)
+    queue_state = replace(
+        queue_state, missing_ci_steps=_find_ci_doubt(repository, target_branch, ci_steps)
+    )
     snapshot = _build_snapshot(space, merge_cache, queue_state, loaded, unread_tests, kept_states)
+    if not (snapshot.has_passing_tip or all(step.is_tried for step in ci_steps)):
+        # Other devices may have run every step, and this one tries them before it tests.
+        queue_state = replace(queue_state, missing_ci_steps=None)
+        snapshot = replace(snapshot, queue=replace(snapshot.queue, missing_ci_steps=None))
 
     def build_without(left_out: Collection[str]) -> Snapshot:
         tasks = {task: replace(queue_state.tasks[task], dropped=True) for task in left_out}
@@ -317,6 +332,27 @@ def _derive_from_loaded(
     # A worker holds several snapshots at a time, which share these strings.
     settled = {intern(task): intern(item.state) for task, item in working_set.settled.items()}
     return replace(snapshot, settled=settled, remote_checks=loaded.remote_checks)
+
+
+def _load_ci_steps(loader: TargetQueueLoader, target: Target) -> Sequence[CiStepOutcome]:
+    if loader.ci_steps is not None:
+        return loader.ci_steps
+    store_dir = loader.space.store_dir
+    saved = load_settings(store_dir, target.name) or load_settings(store_dir) or WorkSettings()
+    return saved.ci_steps or ()
+
+
+def _find_ci_doubt(
+    repository: Repository, target: Target, steps: Sequence[CiStepOutcome]
+) -> Doubt | None:
+    """Return the doubt about `steps` under the target's settings as they are now."""
+    if not any(step.problem for step in steps):
+        return None
+    try:
+        required = read_policy(repository, target.commit).policy
+    except InvalidError:  # the queue then holds every change
+        return None
+    return None if required.tests else find_missing_steps(steps, required.skipped)
 
 
 def _build_snapshot(
@@ -388,6 +424,7 @@ def build_status(
         revert_failure=snapshot.for_landing().revert_failure,
         already_failing=snapshot.already_failing,
         skipped_tests=snapshot.skipped_tests,
+        missing_ci_steps=snapshot.queue.missing_ci_steps,
         tested_on=snapshot.queue.passed_on.get(snapshot.trees[-1], ()),
         needs_local_test=snapshot.trees[-1] in snapshot.queue.unconfirmed,
         flaky_tests=snapshot.queue.flaky_tests,

@@ -19,6 +19,7 @@ from waggle.base.utils.text import sanitize_line, shorten_id
 from waggle.core.log.journal.wakeup import is_lock_held
 from waggle.core.state.fields import WORKER_NAME_PREFIX
 from waggle.core.task_actions import TaskNotice
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.workqueue.integration.target_files import get_target_dir, list_further_targets
 from waggle.workqueue.scheduling.snapshot_basis import SnapshotBasis
@@ -77,6 +78,8 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     """Tests that fail on the branch and are excused because the target fails them too."""
     skipped_tests: SkippedTests | None = None
     """The tests that were skipped when the tip passed."""
+    missing_ci_steps: Doubt | None = None
+    """The steps of the project's CI that the tests leave out, and `[skipped]` does not name."""
     tested_on: tuple[str, ...] = ()
     """The devices on which the tip passed."""
     needs_local_test: bool = False

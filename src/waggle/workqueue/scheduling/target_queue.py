@@ -43,6 +43,7 @@ from waggle.workqueue.scheduling import landings, lost_landings, status_cache
 from waggle.workqueue.scheduling.landings import TargetLandings
 from waggle.workqueue.scheduling.race_bases import find_races_outside_target
 from waggle.workqueue.scheduling.reverted_races import explain_reverted_races
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome
 
 _NO_OUTCOME_REASON = (
     "An earlier attempt to land it has no recorded result, and the branch does not have the "
@@ -96,6 +97,8 @@ class TargetQueueLoader(Struct, frozen=True):
     """If given, no remote is contacted, and the result says what should be asked of it."""
     is_final: bool = False
     """Whether no fetch will follow `fetched`, so that what this clone has must answer instead."""
+    ci_steps: Sequence[CiStepOutcome] | None = None
+    """A worker's steps of CI. Other readers go by those that the last worker has saved."""
 
     def load_queue(
         self, onto: str, tests: Sequence[str], only: Collection[str] | None

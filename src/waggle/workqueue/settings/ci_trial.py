@@ -90,11 +90,6 @@ class CiTrial(Struct, frozen=True, kw_only=True):
                 self._remember({keys[command]: attempts[command.text] for command in due})
         return _build_outcomes(steps, known, self.settings)
 
-    def recall_steps(self, commit: str) -> tuple[CiStepOutcome, ...]:
-        """Return what `try_steps` would, as far as that is known without running anything."""
-        steps, _, known = self._load(commit)
-        return _build_outcomes(steps, known, self.settings)
-
     def _load(
         self, commit: str
     ) -> tuple[list[PlannedStep], dict[CiCommand, str], dict[str, _Attempt]]:

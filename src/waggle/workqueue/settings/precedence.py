@@ -171,7 +171,9 @@ def load_or_create_work_settings(
     options = replace(options, onto=branch.selector, tests=tests, ci_steps=None)
     resolved = resolve_test_config(checkout, space, options, branch.commit, detect_in="").settings
     if not (tests or required.tests):
-        options = replace(options, ci_steps=list_untried_steps(checkout, required, resolved, branch.commit))
+        options = replace(
+            options, ci_steps=list_untried_steps(checkout, required, resolved, branch.commit)
+        )
     return saved_settings.save_resolved_settings(repository, options, resolved)
 
 

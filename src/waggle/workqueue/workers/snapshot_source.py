@@ -47,6 +47,7 @@ class SnapshotSource:
             environ = self._context.environ
             take = partial(take_snapshot, self._space, merges, options.onto, options.tests, environ)
             take = partial(take, is_complete=False, fetched=fetched, questions=self._questions)
+            take = partial(take, ci_steps=options.ci_steps)
             snapshot = self._refresher.refresh(take)
             # This comes second, so that it sees every window that the snapshot has seen.
             self._window_end_ms = read_budget_day(self._space.read_snapshot(), now_ms).window.end_ms

@@ -24,6 +24,7 @@ from waggle.isolation.sandbox.network.gateway import (
 from waggle.isolation.sandbox.services.checks import list_service_warnings, require_usable_services
 from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES, RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import TestSettings
 from waggle.workqueue.goals.needs import GoalNeeds, read_goal_needs
 from waggle.workqueue.integration.branch_tests import build_queue_tests
 from waggle.workqueue.integration.work_settings import WorkSettings
@@ -33,7 +34,6 @@ from waggle.workqueue.settings.budgets import read_budget
 from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.ci_outcome import CiStepOutcome
 from waggle.workqueue.settings.ci_trial import CiTrial, add_ci_commands, announce_ci_steps
-from waggle.testrunner.runs.settings import TestSettings
 from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_policy_changes
 from waggle.workqueue.settings.policy_sources import list_policy_copies, read_local_stamp

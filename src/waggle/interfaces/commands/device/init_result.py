@@ -98,14 +98,19 @@ def _format_proposal(
 ) -> Iterator[str]:
     from waggle.isolation.onboarding.draft_prompt import REFERENCE_PATH
 
-    label = "added" if written else "not in your settings yet"
+    label = "added" if written else "proposed"
     yield from (f"{label}: {check}" for check in tests.added)
     toml = tests.toml + services.toml
     if toml:
         yield "proposed for .waggle.toml, but not verified:"
         yield from (f"    {line}".rstrip() for line in toml.splitlines())
-    yield from (f"not run by waggle: {check}" for check in tests.untranslated)
+    yield from (f"not proposed: {check}" for check in tests.untranslated)
     yield from (f"note: {note}" for note in services.notes)
+    if (tests.added or tests.untranslated) and not written:
+        yield (
+            "As long as .waggle.toml has no `tests`, every race and worker tries the steps of your "
+            "CI in the sandbox, and runs those that pass. With `tests`, it runs only those."
+        )
     if toml and written is None:
         yield (
             "To use the proposal, run `waggle init --write`, and then verify it with `waggle "

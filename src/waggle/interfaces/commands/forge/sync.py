@@ -17,6 +17,7 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store, has_store
 from waggle.interfaces.commands.forge import rounds
 from waggle.interfaces.commands.forge.rounds import ForgeSynced
+from waggle.interfaces.commands.landing.ci_steps import update_ci_steps
 from waggle.interfaces.commands.landing.suites import build_hook_sandbox
 from waggle.interfaces.commands.operation import operation, opt
 from waggle.workqueue.settings.precedence import load_or_create_work_settings
@@ -85,9 +86,11 @@ def forge_sync(
             "of origin. Then run the command again.",
         )
     ensure_store(context)
-    work = replace(
-        load_or_create_work_settings(context.checkout, context.space), onto=config.target.name
-    )
+    work = load_or_create_work_settings(context.checkout, context.space)
+    # A round looks up the results of the workers' commands, which include the steps of CI.
+    if not dry_run and work.onto in {"", config.target.name}:
+        work = update_ci_steps(context, work, config.target.commit)
+    work = replace(work, onto=config.target.name)
     options = RoundOptions(
         forge=settings,
         work=work,

@@ -15,6 +15,7 @@ from waggle.base.utils.text import format_test_names, shorten_id
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.votes.warning_list import describe_kept_both
 from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.landing.ci_steps import update_task_ci_steps
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.output.verdict_text import (
     format_idle_files,
@@ -115,6 +116,7 @@ def combine(
         context.emit("warning", describe_kept_both(kept_both))
     base = candidate_a.base or ""
     origin = Origin(base=base, name=f"combined-{commit[:12]}")
+    update_task_ci_steps(context, task)
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(context.checkout, context.space, task, directory)
         judgement = context.run_async(judge_candidate(suite, task, commit, origin))

@@ -19,6 +19,7 @@ from waggle.core.votes.candidates import get_task_id
 from waggle.core.votes.warning_list import describe_kept_both
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
+from waggle.interfaces.commands.landing.ci_steps import update_ci_steps
 from waggle.interfaces.commands.landing.landed import Landed, format_landed
 from waggle.interfaces.commands.landing.output import (
     BranchShape,
@@ -106,6 +107,17 @@ def refresh_queue_snapshot(
     if snapshot.target.renamed_from:
         context.emit("warning", describe_rename(snapshot.target))
     return snapshot
+
+
+def _refresh_with_ci_steps(context: Context, onto: str) -> Snapshot:
+    """Return the snapshot for a landing, whose tests include the steps of CI that can run now."""
+    snapshot = refresh_queue_snapshot(context, onto)
+    if not snapshot.review_branch.commits:
+        return snapshot
+    saved = load_or_create_work_settings(context.checkout, context.space, onto)
+    if update_ci_steps(context, saved, snapshot.target.commit) == saved:
+        return snapshot
+    return refresh_queue_snapshot(context, onto)
 
 
 @operation("next", example="waggle next", show=format_branch_status)
@@ -321,6 +333,7 @@ def _build_empty_report(snapshot: Snapshot) -> Landed:
         remote=snapshot.target.remote,
         already_failing=snapshot.already_failing,
         skipped_tests=snapshot.skipped_tests,
+        missing_ci_steps=snapshot.queue.missing_ci_steps,
         awaiting_review=landing_plan.count_awaiting_review(snapshot),
         awaiting_rebase=len(left_out - failed),
         failed_tasks=len(failed),
@@ -339,7 +352,7 @@ def _take_tested_snapshot(
     context: Context, onto: str, sync: Callable[[], None], *, moves_target: bool = False
 ) -> Snapshot:
     def refresh() -> Snapshot:
-        snapshot = refresh_queue_snapshot(context, onto).for_landing()
+        snapshot = _refresh_with_ci_steps(context, onto).for_landing()
         branch = snapshot.branch
         context.require_shown(describe_landing(branch.candidates, branch.reverted))
         return snapshot
@@ -433,7 +446,7 @@ def _push_branch(
         candidate = context.resolve_candidate(candidate)
         refuse_text(load_candidate(context, candidate), "nothing was pushed")
         task = get_task_id(context.space.refresh_view(), candidate)
-        snapshot = refresh_queue_snapshot(context, onto or find_task_target(context.space, task))
+        snapshot = _refresh_with_ci_steps(context, onto or find_task_target(context.space, task))
         queued = snapshot.queue.tasks[task]
         if queued.is_for_other_target:
             raise WaggleError(
@@ -467,7 +480,12 @@ def _push_branch(
             previous_tip=branch.commit,
         )
     )
-    summary = summarize_tests(planned.already_failing, planned.skipped_tests, tested=planned.tested)
+    summary = summarize_tests(
+        planned.already_failing,
+        planned.skipped_tests,
+        planned.missing_ci_steps,
+        tested=planned.tested,
+    )
     text = build_pull_request_text(
         context.space, snapshot.queue, planned.results, planned.taken_back, summary
     )

@@ -9,6 +9,7 @@ import msgspec
 from waggle.base.actions import UserAction
 from waggle.base.utils.model import Model
 from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.interfaces.commands.landing.risky_changes import (
     RiskyChange,
@@ -74,6 +75,8 @@ class Landed(Model, frozen=True, kw_only=True):
     """Why the log could not be synced first, and what was therefore not seen."""
     skipped_tests: SkippedTests | None = None
     """The tests that were skipped when `commit` passed."""
+    missing_ci_steps: Doubt | None = None
+    """The steps of the project's CI that the tests leave out, and `[skipped]` does not name."""
     failed_tasks: int = 0
     """The number of failed tasks whose changes conflict or break the tests."""
     warned: tuple[WarnedChange, ...] = ()
@@ -138,7 +141,9 @@ def _format_moved_branch(result: Landed) -> Iterator[str | UserAction]:
     yield f"{landed}."
     yield f"{branch} moved from {(result.before or '')[:12]} to {result.commit[:12]}."
     yield from _format_reverts_and_signing(result)
-    yield summarize_tests(result.already_failing, result.skipped_tests, tested=result.tested)
+    yield summarize_tests(
+        result.already_failing, result.skipped_tests, result.missing_ci_steps, tested=result.tested
+    )
     for command in result.test_commands:
         yield f"  tested with: {sanitize_line(command)}"
     yield from format_risky_changes(result.high_risk)

@@ -28,6 +28,7 @@ from waggle.core.state.task_stage import TaskStage, count_stages
 from waggle.core.task_actions import list_failure_actions
 from waggle.core.votes.briefing_text import sort_riskiest_first
 from waggle.core.votes.briefings import Briefing
+from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.finding_text import format_choices, list_choices
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests, describe_skipped_tests
@@ -214,6 +215,8 @@ class BranchShape(Model, frozen=True, kw_only=True):
     """The queue's tasks without those of races, counted by the state that every view shows."""
     skipped_tests: SkippedTests | None = None
     """The tests that were skipped when it passed."""
+    missing_ci_steps: Doubt | None = None
+    """The steps of the project's CI that the tests leave out, and `[skipped]` does not name."""
     reverted: tuple[RevertedChange, ...] = ()
     """Why each of `taken_back` is reverted, and which candidate its task has afterwards."""
 
@@ -258,6 +261,7 @@ def build_branch_model(space: LocalSpace, snapshot: Snapshot) -> BranchShape:
         tests_fail=snapshot.trees[-1] in queue.failing,
         already_failing=snapshot.already_failing,
         skipped_tests=snapshot.skipped_tests,
+        missing_ci_steps=snapshot.queue.missing_ci_steps,
         verdicts=verdict_text.count_labels(task.verdict for task in results),
         in_review=[task for task in finished if task.state == "review"],
         held=[task for task in finished if task.state == "waiting"],

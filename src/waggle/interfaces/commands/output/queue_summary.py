@@ -131,6 +131,7 @@ def summarize_queue(context: Context, cached: CachedStatus) -> QueueSummary | No
         verdicts=verdict_text.count_labels(task.verdict for task in results),
         already_failing=cached.already_failing,
         skipped_tests=cached.skipped_tests,
+        missing_ci_steps=cached.missing_ci_steps,
         tested_here=context.space.replica in tested_on,
         tested_by=tuple(device for device in tested_on if device != context.space.replica),
         needs_local_test=bool(tested_on) and cached.needs_local_test,

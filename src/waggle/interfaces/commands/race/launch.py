@@ -30,6 +30,7 @@ from waggle.core.votes.briefings import Risk
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.race.broker_launcher import BrokerLauncher
+from waggle.interfaces.commands.race.ci_steps import load_race_steps
 from waggle.interfaces.commands.race.options import RaceRequest, anchor_agent_specs
 from waggle.interfaces.commands.race.request import merge_saved_request
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
@@ -37,6 +38,7 @@ from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.goal_runs import list_expected_failures
 from waggle.workqueue.settings import allow_list
 from waggle.workqueue.settings.allowed_agents import require_allowed_agents
+from waggle.workqueue.settings.ci_trial import add_ci_commands
 from waggle.workqueue.settings.policy_sources import read_checkout_policy
 from waggle.workqueue.settings.precedence import (
     build_environment,
@@ -149,6 +151,7 @@ def run_race(
         report_globs=task.body.results,
         excuses=replace(config.settings.excuses, expected=list_expected_failures(space)),
     )
+    settings = add_ci_commands(settings, load_race_steps(context, task))
     participants = _list_participants(context, request, task)
     # A model that answers a question gets only its prompt. One that judges a change gets the diff.
     readers = [spec for spec in participants if not (task.body.wants_answer and is_endpoint(spec))]

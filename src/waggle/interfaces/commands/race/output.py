@@ -25,6 +25,7 @@ from waggle.base.utils.text import (
     shorten_id,
 )
 from waggle.core.events import RunStatus, format_run_status
+from waggle.core.votes.doubts import Doubt, describe_doubt
 from waggle.core.votes.finding_text import format_choices, list_choices
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.outcome import Status
@@ -135,6 +136,8 @@ class RaceResult(Model, frozen=True, kw_only=True):
     """A description of the size of each candidate's change."""
     pending_slow_tests: tuple[str, ...] = ()
     """The project's slow test commands, unless the winner has passed them in order to land."""
+    missing_ci_steps: Doubt | None = None
+    """The steps of the project's CI that the tests leave out, and `[skipped]` does not name."""
     finding: RankingFinding = RankingFinding()
     """Whether the candidates agree, one is better, or they disagree, with the evidence."""
     answers: TaskAnswers | None = None
@@ -155,6 +158,8 @@ def format_race(result: RaceResult) -> Iterator[str]:
     yield from _format_incomplete_runs(result)
     if result.questions:
         yield from format_lines(format_questions(result.task, result.questions))
+    if result.missing_ci_steps and result.choice.places:
+        yield describe_doubt(result.missing_ci_steps)
     for part in result.untested:
         yield f"No test covers {sanitize_line(part)}, so review any changes there yourself."
     if result.touched:

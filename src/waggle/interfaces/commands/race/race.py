@@ -23,6 +23,7 @@ from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskRemove
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import is_answer
+from waggle.core.votes.doubts import advise_skipping_steps, describe_doubt
 from waggle.core.votes.outcome import Outcome
 from waggle.core.winners import last_shown, leaderboard
 from waggle.interfaces.commands.context import Context
@@ -30,6 +31,7 @@ from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.operation import operation
 from waggle.interfaces.commands.price_checks import check_prices
+from waggle.interfaces.commands.race.ci_steps import RaceCiSteps, find_race_doubt, load_race_steps
 from waggle.interfaces.commands.race.launch import (
     build_race_environment,
     resolve_race_config,
@@ -138,6 +140,7 @@ def _conclude_race(
         changes=_describe_change_sizes(context, outcome),
         questions=questions,
         pending_slow_tests=() if task.body.wants_answer else race.settings.slow_commands,
+        missing_ci_steps=find_race_doubt(context, task),
         choice=choice,
         answers=choice.answers,
         finding=outcome.finding,
@@ -260,11 +263,15 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | Ta
     environment = build_race_environment(context, config, request, known_task)
     warn_about_unused_settings(context.checkout)
     check_prices(context, (*request.agent, request.judge), environment.test_env.budget)
-    task = resumed_task or create_race(context, request)
+    ci_steps = RaceCiSteps(context, environment.test_env)
+    task = resumed_task or create_race(context, request, ci_steps)
     save_request(context, task, request)
+    ci_steps.save(task)
     commands = (*task.body.tests, *config.settings.slow_commands)
     if not task.body.wants_answer:
-        announce_unrun_checks(context.checkout, commands, task.body.setup or config.settings.setup)
+        setup = task.body.setup or config.settings.setup
+        has_tried_ci = bool(load_race_steps(context, task))
+        announce_unrun_checks(context.checkout, commands, setup, has_tried_ci=has_tried_ci)
     try:
         running_race, touched = run_race(context, task, request, environment)
     except WaggleError as error:
@@ -354,6 +361,11 @@ def _land_winner(
         )
     elif race.judge and (owed := explain_owed_judgment(context.space, outcome)):
         reason = owed
+    elif doubt := result.missing_ci_steps:
+        reason = (
+            f"Only {describe_doubt(doubt)} Run `{resume}` once you have settled that. To see why a step cannot run, run `waggle doctor`. "
+            f"{advise_skipping_steps(doubt)}"
+        )
     else:
         pending = settings.slow_commands
         if result.winner.verdict and len(result.winner.verdict.commands) < len(

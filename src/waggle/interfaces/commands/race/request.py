@@ -32,6 +32,7 @@ from waggle.core.state.voters import get_task_rule
 from waggle.core.votes.answer_ranking import format_lead_rule
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.race.ci_steps import RaceCiSteps
 from waggle.interfaces.commands.race.options import (
     RaceRequest,
     anchor_agent_specs,
@@ -50,7 +51,7 @@ _IMMUTABLE_FIELDS = ("base", "tests", "setup", "results", "rule")
 """Task fields that cannot change once they are set."""
 
 
-def create_race(context: Context, request: RaceRequest) -> Task:
+def create_race(context: Context, request: RaceRequest, ci_steps: RaceCiSteps) -> Task:
     """Add a race's task, or use the specified one, and plan its runs."""
     if not request.agent or not (request.prompt or request.task):
         raise WaggleError(
@@ -70,7 +71,7 @@ def create_race(context: Context, request: RaceRequest) -> Task:
         is_issue = is_forge_task(context.space.refresh_view(), task.id)
         task = run_planning.require_raceable_task(context.space, task, allow_trusted=not is_issue)
         leaderboard.require_base_commit(context.space, task)
-        return _plan_runs_on_existing_task(context, task, request)
+        return _plan_runs_on_existing_task(context, task, request, ci_steps)
     if request.answer:
         _refuse_change_options(request)
     prompt = context.expand_file_argument(request.prompt or "")
@@ -97,7 +98,6 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     )
     body = add.build_task_body(context, task_request)
     _require_lead_for_attempts(body, request)
-    body = _fill_in_project_commands(context, body)
     if request.timeout is not None:
         body = msgspec.structs.replace(body, timeout_s=math.ceil(request.timeout))
     if body.base is None and body.wants_answer:
@@ -105,6 +105,7 @@ def create_race(context: Context, request: RaceRequest) -> Task:
     if body.base is None:
         resolve_head_commit(context.cwd_repository)  # Raises a helpful error.
     agents = _plan_agent_commands(context, body, request)
+    body = _fill_in_project_commands(context, body, ci_steps)
     if body.lead:
         if request.attempts is None:  # every agent that the user has named can get its turns
             attempts = min(max(body.attempts, len(agents)), SAMPLES_MAX)
@@ -144,7 +145,9 @@ def _refuse_change_options(request: RaceRequest) -> None:
     )
 
 
-def _fill_in_project_commands(context: Context, body: TaskAdd) -> TaskAdd:
+def _fill_in_project_commands(
+    context: Context, body: TaskAdd, ci_steps: RaceCiSteps | None
+) -> TaskAdd:
     """Return `body` with the project's tests and setup where it has none of its own."""
     if body.wants_answer:
         return body
@@ -152,10 +155,14 @@ def _fill_in_project_commands(context: Context, body: TaskAdd) -> TaskAdd:
     settings = resolve_test_config(
         context.checkout, context.space, options, detect_in=context.subdirectory
     ).settings
+    if ci_steps and body.base and not (body.tests or settings.project_commands):
+        settings = ci_steps.add_commands(settings, body.base)
     return msgspec.structs.replace(body, tests=settings.commands, setup=settings.setup)
 
 
-def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceRequest) -> Task:
+def _plan_runs_on_existing_task(
+    context: Context, task: Task, request: RaceRequest, ci_steps: RaceCiSteps | None = None
+) -> Task:
     """Plan runs on an existing task, applying any new options from `request`.
 
     If the request is rejected, nothing is appended.
@@ -172,7 +179,7 @@ def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceReque
         )
     terms.require_same_terms(context, task, request)
     _require_lead_for_attempts(task.body, request)
-    merged_body = _merge_task_options(context, task, request)
+    merged_body = _merge_task_options(context, task, request, ci_steps)
     if merged_body.base is None and merged_body.wants_answer:
         base = commits.create_empty_commit(context.repository)
         merged_body = msgspec.structs.replace(merged_body, base=base)
@@ -194,7 +201,9 @@ def _plan_runs_on_existing_task(context: Context, task: Task, request: RaceReque
     return task
 
 
-def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> TaskAdd:
+def _merge_task_options(
+    context: Context, task: Task, request: RaceRequest, ci_steps: RaceCiSteps | None
+) -> TaskAdd:
     """Return the task's body, with its unset fields filled in from `request`.
 
     Raises `usage` if the request contradicts the task, because all of its candidates, including
@@ -229,9 +238,10 @@ def _merge_task_options(context: Context, task: Task, request: RaceRequest) -> T
                 f"PROMPT --{option} ...`.",
             )
     if not (body.tests or values["tests"] or request.resume):
-        filled = _fill_in_project_commands(
-            context, msgspec.structs.replace(body, setup=body.setup or requested.setup)
+        merged = msgspec.structs.replace(
+            body, setup=body.setup or requested.setup, base=values["base"]
         )
+        filled = _fill_in_project_commands(context, merged, ci_steps)
         values |= {"tests": filled.tests, "setup": filled.setup}
     if values["tests"] and not body.tests:
         baselines.discard_baseline(context.space, task.id)

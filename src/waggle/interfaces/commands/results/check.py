@@ -19,6 +19,7 @@ from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
 from waggle.core.winners.operator_decisions import require_well_formed
 from waggle.interfaces.commands.context import Context, Durable
+from waggle.interfaces.commands.landing.ci_steps import update_task_ci_steps
 from waggle.interfaces.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
 from waggle.interfaces.commands.output.verdict_text import (
     format_idle_files,
@@ -159,6 +160,8 @@ def check(
         refuse_text(selected, "nothing was checked")
     tests = tuple(map(context.make_cwd_command_portable, test))
     _require_allowed_commands(context, task, tests)
+    if not tests:
+        update_task_ci_steps(context, task)
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(
             context.checkout,

@@ -296,7 +296,13 @@ def _announce_start(
     check_prices(context, (*config.options.agents, request.reviewer), config.options.budget)
     checkout, tests = context.checkout, config.tests
     allow_list.announce_allow_list(checkout, tests.test_env.sandbox)
-    announce_unrun_checks(checkout, tests.branch_commands, effective_policy.setup, effective_policy, has_tried_ci=not effective_policy.tests)
+    announce_unrun_checks(
+        checkout,
+        tests.branch_commands,
+        effective_policy.setup,
+        effective_policy,
+        has_tried_ci=not effective_policy.tests,
+    )
 
 
 def create_worker_factory(

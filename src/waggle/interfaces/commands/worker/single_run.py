@@ -22,6 +22,7 @@ from waggle.core.events import Event
 from waggle.core.state.tasks import Task
 from waggle.core.winners.leaderboard import load_briefing
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.landing.ci_steps import update_ci_steps
 from waggle.interfaces.commands.landing.suites import build_tests
 from waggle.interfaces.commands.race.broker_launcher import BrokerLauncher
 from waggle.interfaces.commands.race.launch import announce_runs
@@ -67,6 +68,7 @@ def run_single_attempt(context: Context, task: Task, previous_candidate: str, sl
 def _prepare_and_execute(context: Context, task: Task, run: Run, previous_candidate: str) -> None:
     space = context.space
     settings, onto = load_queue_settings(context.checkout, context.space, task.id)
+    settings = update_ci_steps(context, settings, onto)
     # The worker's target can have stricter settings than the branch that is checked out.
     target_policy = policy.read_policy(context.repository, onto).policy
     policy.require_allowed_agent(target_policy, expand_home(run.command))
