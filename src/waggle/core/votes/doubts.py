@@ -28,9 +28,10 @@ DOUBTS_MAX = 20
 DOUBT_NAMES_MAX = 50
 DOUBT_NAME_CHARS_MAX = 200
 NAMES_SHOWN = 3
-_LANDED_BY_HAND: frozenset[DoubtCode] = frozenset(
-    {"reviewer_rejected", "missing_ci_steps", "unreviewed_merge"}
-)
+OMISSION_START = "The change does not include some of what the agent made, namely "
+"""Starts the flags that a candidate is published with if it lacks work, before it is judged."""
+_BEYOND_THE_CHANGE = frozenset({"missing_ci_steps", "unreviewed_merge"})
+_LANDED_BY_HAND = _BEYOND_THE_CHANGE | {"reviewer_rejected"}
 """The doubts that a person may pass by running `waggle land`. All others need an approval."""
 _Name = Annotated[str, Meta(max_length=DOUBT_NAME_CHARS_MAX)]
 
@@ -46,6 +47,11 @@ class Doubt(Model, frozen=True, kw_only=True):
     """How many steps the project's CI has, for `missing_ci_steps`."""
     omitted: Count = 0
     """How many more there are than `names` can hold."""
+
+    @property
+    def is_settled_by_approval(self) -> bool:
+        """Whether it is about the change itself, which a person who approves it has seen."""
+        return self.code not in _BEYOND_THE_CHANGE
 
     @property
     def needs_approval(self) -> bool:
@@ -69,29 +75,34 @@ def count_ci_steps(doubt: Doubt) -> str:
 def advise_skipping_steps(doubt: Doubt) -> str:
     """Return the lines of `.waggle.toml` that settle the doubt `missing_ci_steps`."""
     entries = (f'{json.dumps(key, ensure_ascii=False)} = "runs only in CI"' for key in doubt.names)
-    return "\n".join(
-        (
-            "To let changes land "
-            "automatically without those steps, commit these lines at the end of .waggle.toml on the "
-            "branch that the changes land on, and push it if there is a remote. If the file has a "
-            "[skipped] table already, add the entries to that one.",
-            "[skipped]",
-            *entries,
-        )
+    advice = (
+        "To let changes land automatically without those steps of CI, add these lines to the end "
+        "of .waggle.toml, commit it to the branch that the changes land on, and push that if there "
+        "is a remote. If the file has a [skipped] table already, add the entries to that one."
+    )
+    return "\n".join((advice, "[skipped]", *entries))
+
+
+def list_omission_doubts(flags: Iterable[str]) -> tuple[Doubt, ...]:
+    """Return a doubt for each of a candidate's `flags` that names missing work."""
+    omissions = [flag for flag in flags if flag.startswith(OMISSION_START)]
+    return tuple(
+        make_doubt("left_out", [flag.removeprefix(OMISSION_START).removesuffix(".")])
+        for flag in omissions
     )
 
 
-def describe_doubt(doubt: Doubt) -> str:
+def describe_doubt(doubt: Doubt) -> str:  # noqa: PLR0911 - one return for each code
     """Return the sentences that say what waggle has seen."""
     names = format_truncated_list(doubt.names, NAMES_SHOWN)
     match doubt.code:
         case "left_out":
-            return f"The change lacks some of what its agent wrote, namely {names}."
+            return f"{OMISSION_START}{'; '.join(doubt.names)}."
         case "intermittent_tests":
             tests = format_test_names(doubt.names, NAMES_SHOWN)
             return f"Some tests now fail at times, and never failed without the change: {tests}."
         case "unchanged_revision":
-            return "The agent was asked for changes, but left the change exactly as it was."
+            return "The agent was asked to revise the change, but left it as it was."
         case "reviewer_rejected":
             return f"The reviewer {names} rejected the change."
         case "missing_ci_steps":

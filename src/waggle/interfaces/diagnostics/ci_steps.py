@@ -16,7 +16,11 @@ from waggle.interfaces.diagnostics.findings import (
 )
 from waggle.testrunner.discovery.ci_coverage import ProjectCheck, strip_fingerprint
 from waggle.workqueue.settings.checkout import Checkout
-from waggle.workqueue.settings.ci_outcome import CiStepOutcome, find_missing_steps
+from waggle.workqueue.settings.ci_outcome import (
+    CiStepOutcome,
+    find_missing_steps,
+    list_missing_steps,
+)
 from waggle.workqueue.settings.detection import (
     build_proposal,
     describe_check,
@@ -45,10 +49,16 @@ def check_ci_steps(
     `outcomes` say what becomes of the steps if the project names no tests.
     """
     all_checks = checks = build_proposal(checkout, settings).checks
-    if outcomes:
-        yield from _report_outcomes(outcomes)
+    if outcomes is not None:
+        yield from _report_outcomes(outcomes, settings)
         reported = {outcome.keys for outcome in outcomes}
-        checks = [check for check in checks if check.keys not in reported]
+        checks = [
+            check for check in checks if check.state == "skipped" or check.keys not in reported
+        ]
+        shipping = [check for check in checks if check.state == "not run" and not check.is_package]
+        for check in shipping:
+            yield make_ok(_SETTLED_CODE, f"CI, never run (a deployment or a bot): {check.keys[-1]}")
+        checks = [check for check in checks if check not in shipping]
     for state in ("no check", "run", "replaced", "skipped"):
         yield from _report_settled([check for check in checks if check.state == state])
     yield from _report_missing_commands(checks)
@@ -65,7 +75,7 @@ def check_ci_steps(
         )
 
 
-def _report_outcomes(outcomes: Sequence[CiStepOutcome]) -> Diagnoses:
+def _report_outcomes(outcomes: Sequence[CiStepOutcome], settings: WorkPolicy) -> Diagnoses:
     """Yield the steps that a race or worker runs by itself, may run, and cannot run."""
     for step in outcomes:
         key, commands = (
@@ -83,13 +93,13 @@ def _report_outcomes(outcomes: Sequence[CiStepOutcome]) -> Diagnoses:
             f"that pass to the detected tests: {', '.join(untried)}",
             "To try them now, run `waggle doctor` without --quick.",
         )
-    missing = [step for step in outcomes if step.problem and step.is_tried]
+    missing = [step for step in list_missing_steps(outcomes, settings.skipped) if step.is_tried]
     if doubt := find_missing_steps(missing, ()):
         lines = [f'"{step.keys[-1]}": {step.problem}' for step in missing]
         yield make_warning(
             "missing-steps",
-            f"waggle cannot run {len(missing)} of {format_count(len(outcomes), 'step')} of your CI "
-            "here, so `--land` lands nothing",
+            f"waggle cannot run {format_count(len(missing), 'step')} of your CI here, so `--land` "
+            "lands nothing",
             "\n".join((*lines, advise_skipping_steps(doubt))),
         )
 

@@ -125,11 +125,11 @@ def verify_settings(
 
 def _find_ci_steps(
     checkout: Checkout, content: bytes, options: TestOptions, trial: BaselineTrial | None
-) -> tuple[CiStepOutcome, ...]:
+) -> tuple[CiStepOutcome, ...] | None:
     """Return the steps of CI beside the detected tests. A `trial` tries all of them anew."""
     head = find_head_commit(checkout)
     if not head:
-        return ()
+        return None
     project = policy.parse_policy(content).policy
     detected = TestSettings(
         commands=options.tests,

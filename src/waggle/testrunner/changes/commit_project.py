@@ -78,7 +78,7 @@ class CommitProject(Project):
         return [path for path in paths if PurePosixPath(path).full_match(pattern)]
 
     def describe_inputs(self) -> list[tuple[str, str]]:
-        """Return the blob of each file that has been read, and of each manifest and tool setting."""
+        """Return the blob of each file that was read, each manifest and each tool's settings."""
         entries = self._files.entries
         read = set(self._files.list_read_paths())
         paths = (path for path in entries if path in read or _SETTINGS.fullmatch(path.lower()))

@@ -38,7 +38,7 @@ class CiCommand(Struct, frozen=True, kw_only=True):
 
     text: str
     programs: tuple[str, ...]
-    """The programs that it starts in the end, each relative to the root if it is installed there."""
+    """The programs that it starts, by name and at each path where a project may install them."""
     is_linter: bool
     """Whether all of them are known linters, whose outcome depends only on the code."""
 
@@ -58,7 +58,7 @@ class PlannedStep(Struct, frozen=True, kw_only=True):
 def plan_ci_steps(
     project: Project, settings: CheckSettings, *, is_confined: bool
 ) -> list[PlannedStep]:
-    """Return the steps that `settings` do not skip, except for installs, deployments and bots.
+    """Return the steps that may check a change, except those in which `settings` skip all.
 
     Unless a sandbox is enforced (`is_confined`), only known test runners and linters are tried.
     """
@@ -75,6 +75,11 @@ def plan_ci_steps(
                 earlier.append(PlannedStep(keys=check.keys))
             elif check.state == "not run" and not planner.only_ships(check):
                 earlier.append(planner.plan_step(check, earlier))
+            elif check.state == "skipped" and (linters := tuple(planner.list_linters(check.step))):
+                # To skip tox is to accept that it cannot run, and not to give up its linters.
+                earlier.append(
+                    PlannedStep(keys=check.keys, obstacle="it is skipped", linters=linters)
+                )
         planned += earlier
     return planned
 
@@ -120,7 +125,7 @@ class _Planner:
             keys=check.keys,
             commands=() if obstacle else commands,
             obstacle=obstacle,
-            linters=tuple(self._list_linters(step)),
+            linters=tuple(self.list_linters(step)),
         )
 
     def _find_obstacle(self, step: CiStep) -> str:
@@ -164,7 +169,9 @@ class _Planner:
         first_line = step.script.strip().partition("\n")[0]
         return bool(_INSPECTS_CHECKOUT.search(re.split(r"&&|;", first_line)[0]))
 
-    def _list_linters(self, step: CiStep) -> Iterator[CiCommand]:
+    def list_linters(self, step: CiStep) -> Iterator[CiCommand]:
+        """Yield the installed linters that `step` runs through tox or pre-commit."""
+        step = convert_action(step) or step
         if step.condition not in {"", ci_conditions.OPTIONAL} or "$" in step.directory:
             return
         package = self._project.enter(step.directory)

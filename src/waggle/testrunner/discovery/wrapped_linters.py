@@ -84,9 +84,12 @@ def _list_tox_linters(project: Project, selection: str) -> Iterator[str]:
     except configparser.Error:  # tox will report it
         return
     defaults = [parser.get("tox", key, fallback="") for key in ("envlist", "env_list")]
+    linters = {}
     for name in re.findall(r"[\w.-]+", selection or " ".join(defaults)):
         commands = parser.get(f"testenv:{name}", "commands", fallback="").replace("\\\n", " ")
         for line in re.sub(r" *\{posargs(?::([^{}]*))?\}", r" \1", commands).splitlines():
             is_literal = re.fullmatch(r"\w[\w ./=,-]*", line)
             if is_literal and checks.identify_tool(line)[0] in checks.LINTERS:
-                yield line.strip()
+                # One run of a type checker is enough, where tox has one for each Python.
+                linters[re.sub(r" --python-?version[= ]\S+", "", line)] = line.strip()
+    yield from linters.values()

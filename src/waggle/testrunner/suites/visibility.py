@@ -137,7 +137,7 @@ async def find_blind_command(
         command: drop_assumed_reads(merge_reads(baseline.commands[command].reads))
         for command in commands
     }
-    exempt = find_exempt_commands(suite_runner, baseline)
+    exempt = find_exempt_commands(suite_runner, baseline) | {*suite_runner.settings.ci_commands}
     suspects = [
         command
         for command, observed in reads.items()

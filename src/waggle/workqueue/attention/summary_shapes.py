@@ -46,6 +46,8 @@ class WaitingTask(Model, frozen=True, kw_only=True):
     """The warnings that `result` was published with, such as work that it lacks."""
     kept_both: tuple[str, ...] = ()
     """The files in which merging `result` kept both its lines and those of another change."""
+    doubts: tuple[Doubt, ...] = ()
+    """What keeps `result` from landing by itself."""
 
 
 class DeniedAccess(Model, frozen=True, kw_only=True):

@@ -56,6 +56,8 @@ class CachedTask(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True
     """Whether a person has approved `result`."""
     kept_both: tuple[str, ...] = ()
     """The files in which merging `result` kept two insertions at one place."""
+    doubts: tuple[Doubt, ...] = ()
+    """What keeps `result` from landing by itself."""
 
 
 class CachedStatus(Struct, frozen=True, kw_only=True):

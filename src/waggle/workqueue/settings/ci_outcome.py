@@ -27,12 +27,15 @@ def list_ci_commands(steps: Iterable[CiStepOutcome] | None) -> tuple[str, ...]:
     return tuple(dict.fromkeys(command for step in steps or () for command in step.commands))
 
 
+def list_missing_steps(
+    steps: Sequence[CiStepOutcome], skipped: Collection[str]
+) -> list[CiStepOutcome]:
+    """Return the `steps` that do not run, unless one of the keys `skipped` names them."""
+    return [step for step in steps if step.problem and not any(key in skipped for key in step.keys)]
+
+
 def find_missing_steps(steps: Sequence[CiStepOutcome], skipped: Collection[str]) -> Doubt | None:
     """Return the doubt about the `steps` that do not run, unless the keys `skipped` name them."""
     ran = [step for step in steps if not step.problem]
-    missing = [
-        step.keys[-1]
-        for step in steps
-        if step.problem and not any(key in skipped for key in step.keys)
-    ]
+    missing = [step.keys[-1] for step in list_missing_steps(steps, skipped)]
     return make_doubt("missing_ci_steps", missing, len(ran) + len(missing)) if missing else None

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import shutil
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from hashlib import blake2b
 
 from msgspec import Struct
@@ -35,7 +35,7 @@ from waggle.workqueue.integration.loader import compute_tests_digest
 from waggle.workqueue.records.branch import list_tree_test_results
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.checkout import Checkout
-from waggle.workqueue.settings.ci_outcome import CiStepOutcome, list_ci_commands
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome, list_ci_commands, list_missing_steps
 from waggle.workqueue.settings.detection import announce_test_command, list_service_keys
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 
@@ -301,26 +301,30 @@ def _build_outcomes(
 
 
 def add_ci_commands(settings: TestSettings, steps: Sequence[CiStepOutcome] | None) -> TestSettings:
-    """Return `settings` with the commands of `steps`, which need not read any source file."""
+    """Return `settings` with the commands of `steps` after its own."""
     added = list_ci_commands(steps)
     return replace(
         settings,
         commands=tuple(dict.fromkeys((*settings.commands, *added))),
-        non_source_commands=(*settings.non_source_commands, *added),
+        ci_commands=added,
     )
 
 
-def announce_ci_steps(checkout: Checkout, steps: Sequence[CiStepOutcome]) -> None:
+def announce_ci_steps(
+    checkout: Checkout, steps: Sequence[CiStepOutcome], skipped: Collection[str]
+) -> None:
     """Tell the user which commands `steps` add, and why the other steps do not run."""
     sources = {command: step.keys[-1] for step in reversed(steps) for command in step.commands}
     for command in list_ci_commands(steps):
         announce_test_command(checkout, command, f"from the CI step {sources[command]}")
-    missing = [step for step in steps if step.problem]
+    missing = list_missing_steps(steps, skipped)
     if not missing:
         return
+    ran = sum(not step.problem for step in steps)
+    count = format_count(ran + len(missing), "step")
     lines = [
-        f"waggle can run {len(steps) - len(missing)} of {format_count(len(steps), 'step')} of your "
-        "CI here, so a change can pass in waggle and still fail in CI. These do not run:",
+        f"waggle can run {ran} of {count} of your CI here, so a change can "
+        "pass in waggle and still fail in CI. These do not run:",
         *(f'  "{step.keys[-1]}": {step.problem}' for step in missing[:STEPS_SHOWN]),
         "`--land` lands nothing until those steps run, or `[skipped]` in "
         f"{POLICY_FILE} names them. To try all steps again and list them, run `waggle doctor`.",

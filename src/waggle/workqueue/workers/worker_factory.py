@@ -221,7 +221,7 @@ class WorkerFactory:
         )
         steps = await self._ci_trial.try_steps(commit)
         if steps != self._ci_steps:
-            announce_ci_steps(self._checkout, steps)
+            announce_ci_steps(self._checkout, steps, project.skipped)
         self._ci_steps = steps
 
     async def build_idle_config(

@@ -41,7 +41,7 @@ def update_ci_steps(context: Context, saved: WorkSettings, target_commit: str) -
     steps = context.run_async(trial.try_steps(target_commit))
     if steps == saved.ci_steps:
         return saved
-    announce_ci_steps(checkout, steps)
+    announce_ci_steps(checkout, steps, project.skipped)
     current = replace(saved, tests=add_ci_commands(config.settings, steps).commands, ci_steps=steps)
     save_settings(space.store_dir, current)
     return current

@@ -3,6 +3,7 @@
 race             the `race` command
 options          its options, which a table has too
 request          the task that they create
+ci_steps         the steps of CI that it adds to the detected tests
 launch           starts a race for `race`, `remark` and `answer`
 broker_launcher  lets sandboxed agents reach waggle
 review           has an agent compare the candidates and grade the leader

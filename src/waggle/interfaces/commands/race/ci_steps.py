@@ -44,7 +44,7 @@ class RaceCiSteps:
             may_install=False,
         )
         self._steps = context.run_async(trial.try_steps(base))
-        announce_ci_steps(context.checkout, self._steps)
+        announce_ci_steps(context.checkout, self._steps, trial.project.skipped)
         return add_ci_commands(detected, self._steps)
 
     def save(self, task: Task) -> None:

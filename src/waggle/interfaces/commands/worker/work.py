@@ -194,7 +194,8 @@ def _format_queue_run_result(result: QueueRunResult) -> Iterator[str | UserActio
             "clone. To push them, run `waggle sync`."
         )
     if result.not_landed:
-        yield f"not landed: {sanitize_line(result.not_landed, len(result.not_landed))}"
+        lines = f"not landed: {result.not_landed}".splitlines()  # some may be settings to paste
+        yield from (sanitize_line(line, len(line)) for line in lines)
     elif any(not task.forge for task in result.branch.results) and not result.branch.stuck:
         onto = format_onto_option(result.branch.selector)
         yield (
@@ -354,7 +355,7 @@ def _process_queue(
         branch=branch,
         not_landed=(summary.not_landed or summary.not_reviewed) if request.land else None,
         not_reviewed=summary.not_reviewed,
-        warned=list_warned_changes(context.space, summary.kept_both),
+        warned=list_warned_changes(context.space, summary.kept_both, {}),
         high_risk=list_risky_changes(context.space, summary.landed),
         forge=list_active_linked_tasks(context.space),
         forge_problems=poller.problems,
