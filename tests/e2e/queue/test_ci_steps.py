@@ -15,6 +15,10 @@ FILES = {
     # Only known tools run without a sandbox, so this linter is a second suite.
     "lint.sh": "python3 -m unittest style\n",
     "audit.sh": "python3 -m unittest absent\n",
+    "test_calc.py": (
+        "import unittest, calc\nclass Calc(unittest.TestCase):\n"
+        "    def test_add(self): self.assertEqual(calc.add(1, 2), 3)\n"
+    ),
     "style.py": (
         "import unittest\nclass Style(unittest.TestCase):\n"
         "    def test_style(self): self.assertNotIn('TODO', open('calc.py').read())\n"

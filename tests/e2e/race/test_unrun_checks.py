@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import socket
 
-from tests.support.race.workspace import Workspace
+from tests.support.race.workspace import TEST, Workspace
 
 WORKFLOW = "on: push\njobs:\n  tests:\n    steps:\n      - run: sh scripts/lint.sh\n"
 LINT = "! grep -q TODO calc.py\n"
@@ -16,7 +16,7 @@ def test_step_is_named_until_it_is_run_or_skipped(workspace: Workspace) -> None:
     workspace.commit({".github/workflows/ci.yml": workflow, "scripts/lint.sh": LINT})
     proposal = workspace.json("init")["proposal"]
     assert len(proposal["untranslated"]) == 2
-    (detected,) = proposal["tests"]
+    detected = TEST
     listing = workspace.waggle("doctor", "--quick", "--test", detected).out
     assert '"ci.yml/tests/someone/scan"' in listing
     assert "a value that only CI knows" in listing

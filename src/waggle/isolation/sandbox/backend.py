@@ -106,6 +106,11 @@ def needs_isolation_warning(sandbox: Sandbox) -> bool:
     return not (sandbox.capabilities.hides_files and sandbox.capabilities.blocks_sockets)
 
 
+def is_enforced(sandbox: Sandbox) -> bool:
+    """Return whether `sandbox` keeps programs from the user's files, sockets and network."""
+    return sandbox.capabilities.restricts_network and not needs_isolation_warning(sandbox)
+
+
 def describe_isolation(sandbox: Sandbox) -> str:
     """Return the message that tells the user before a race how agents are isolated."""
     message = _describe_file_access(sandbox)

@@ -51,6 +51,8 @@ class PlannedStep(Struct, frozen=True, kw_only=True):
     """What it runs besides the detected tests."""
     obstacle: str = ""
     """Why it cannot be tried."""
+    needs_sandbox: bool = False
+    """Whether its `commands` start a program that waggle does not know."""
     linters: tuple[CiCommand, ...] = ()
     """The linters inside it, which are worth running even if the step itself cannot."""
 
@@ -125,6 +127,7 @@ class _Planner:
             keys=check.keys,
             commands=() if obstacle else commands,
             obstacle=obstacle,
+            needs_sandbox=not obstacle and bool(proposal.find_unknown_command(self._project, step)),
             linters=tuple(self.list_linters(step)),
         )
 

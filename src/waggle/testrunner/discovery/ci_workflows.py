@@ -6,11 +6,9 @@ them is evaluated. Whatever is not understood becomes an `unread` step, so nothi
 
 from __future__ import annotations
 
-import glob
 import re
 import zlib
 from collections.abc import Iterable, Iterator
-from pathlib import Path
 from typing import Any
 
 from msgspec import Struct

@@ -49,7 +49,7 @@ class Project:
         """Return the project in a subdirectory."""
         project = self
         for name in filter(None, directory.split("/")):
-            parent, project = project, project._enter_directory(name)  # noqa: SLF001 - its class
+            parent, project = project, project._enter_directory(name)
             project.ancestors = (parent, *parent.ancestors)
         return project
 

@@ -75,3 +75,5 @@ class TestSettings(Struct, frozen=True, kw_only=True):
     """The commands that are declared to check only files other than source code."""
     ci_commands: tuple[str, ...] = ()
     """The commands that waggle has taken from CI. Nobody has claimed that they test the source."""
+    sandbox_only_commands: tuple[str, ...] = ()
+    """Those of them that waggle does not know, and that nobody has allowed outside a sandbox."""

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from waggle.base.errors import WaggleError
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import WorkPaths
+from waggle.isolation.sandbox.backend import is_enforced
 from waggle.isolation.sandbox.process import ProcessEnd
 from waggle.isolation.sandbox.service_spec import ServiceError
 from waggle.isolation.worktree import commits
@@ -75,6 +76,7 @@ class SuiteRunner:
 
         `hidden_dir` holds the commands' files if they are hidden tests.
         """
+        _require_sandbox(environments.base_env, settings)
         self.space = space
         self.environments = environments
         self.settings = settings
@@ -566,6 +568,18 @@ class SuiteRunner:
         logs = tempfile.mkdtemp(prefix=f"{purpose}-", dir=notes)
         return os.path.join(self.directory, f"test-{os.path.basename(logs)}"), os.path.join(
             logs, "run"
+        )
+
+
+def _require_sandbox(env: TestEnvironment, settings: TestSettings) -> None:
+    """Raise `environment` if a command was chosen for a sandbox that `env` no longer has."""
+    unknown = [item for item in settings.commands if item in settings.sandbox_only_commands]
+    if unknown and not is_enforced(env.sandbox):
+        raise WaggleError(
+            "environment",
+            f"no tests were run, because no sandbox is enforced. waggle took `{unknown[0]}` from "
+            "your CI without knowing what it does, and runs it only in a sandbox",
+            "Run the command again with the sandbox, or start a new race or worker without it.",
         )
 
 

@@ -18,6 +18,8 @@ class CiStepOutcome(Struct, frozen=True, kw_only=True):
     """The commands that were added to the detected tests for it, even if they are only a part."""
     problem: str = ""
     """Why it does not run, or "" if all of it does."""
+    needs_sandbox: bool = False
+    """Whether it starts a program that waggle does not know."""
     is_tried: bool = True
     """False until this device has had a reason to run tests."""
 

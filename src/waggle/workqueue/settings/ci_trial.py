@@ -18,8 +18,7 @@ from waggle.base.errors import WaggleError
 from waggle.base.utils import local_files
 from waggle.base.utils.text import format_count, sanitize_line, shorten_id
 from waggle.core.log.space import LocalSpace
-from waggle.isolation.sandbox.backend import needs_isolation_warning
-from waggle.isolation.sandbox.base import Sandbox
+from waggle.isolation.sandbox.backend import is_enforced
 from waggle.isolation.worktree import commits
 from waggle.testrunner.changes.commit_files import CommitFiles
 from waggle.testrunner.changes.commit_project import CommitProject
@@ -228,11 +227,6 @@ class CiTrial(Struct, frozen=True, kw_only=True):
         return _Attempt(tree=tree, problem=problem, depends_on_code=has_found_fault)
 
 
-def is_enforced(sandbox: Sandbox) -> bool:
-    """Return whether a program that waggle does not know can do no harm in `sandbox`."""
-    return sandbox.capabilities.restricts_network and not needs_isolation_warning(sandbox)
-
-
 def _hash(value: object) -> str:
     return blake2b(ascii(value).encode(), digest_size=16).hexdigest()
 
@@ -294,6 +288,7 @@ def _build_outcomes(
                 text for text in texts if problems.get(text) == "" and text not in settings.commands
             ),
             problem=step.obstacle or next(filter(None, own), ""),
+            needs_sandbox=step.needs_sandbox,
             is_tried=all(text in problems for text in texts),
         )
         outcomes.append(outcome)
@@ -307,6 +302,9 @@ def add_ci_commands(settings: TestSettings, steps: Sequence[CiStepOutcome] | Non
         settings,
         commands=tuple(dict.fromkeys((*settings.commands, *added))),
         ci_commands=added,
+        sandbox_only_commands=tuple(
+            command for step in steps or () if step.needs_sandbox for command in step.commands
+        ),
     )
 
 
@@ -322,11 +320,10 @@ def announce_ci_steps(
         return
     ran = sum(not step.problem for step in steps)
     count = format_count(ran + len(missing), "step")
-    lines = [
-        f"waggle can run {ran} of {count} of your CI here, so a change can "
-        "pass in waggle and still fail in CI. These do not run:",
-        *(f'  "{step.keys[-1]}": {step.problem}' for step in missing[:STEPS_SHOWN]),
-        "`--land` lands nothing until those steps run, or `[skipped]` in "
-        f"{POLICY_FILE} names them. To try all steps again and list them, run `waggle doctor`.",
-    ]
-    checkout.warn("\n".join(lines))
+    checkout.warn(
+        f"waggle can run {ran} of {count} of your CI here, so a change can pass in waggle and "
+        "still fail in CI. `--land` lands nothing until the others run, or `[skipped]` in "
+        f"{POLICY_FILE} names them. To try all steps again and list them, run `waggle doctor`."
+    )
+    for step in missing[:STEPS_SHOWN]:
+        checkout.warn(f'The step "{step.keys[-1]}" does not run: {step.problem}')

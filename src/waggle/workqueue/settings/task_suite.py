@@ -8,14 +8,17 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from waggle.agents.records.runs import list_worker_runs
-from waggle.agents.settings_files import RACE_REQUEST_FILE
+from waggle.agents.settings_files import CI_STEPS_FILE, RACE_REQUEST_FILE
 from waggle.base.utils.files import read_saved_file
 from waggle.core.events import Event
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.testrunner.suites.suite_runner import SuiteRunner
+from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome
+from waggle.workqueue.settings.ci_trial import add_ci_commands
 from waggle.workqueue.settings.precedence import (
     build_environment,
     load_queue_settings,
@@ -46,6 +49,12 @@ def load_task_options(
     return replace(race or TestOptions(), setup=setup), None
 
 
+def load_race_steps(space: LocalSpace, task: Task) -> tuple[CiStepOutcome, ...]:
+    """Return the steps of CI in the race `task`, which has none if the user chose its tests."""
+    path = space.get_run_path(task.id, CI_STEPS_FILE)
+    return read_saved_file(path, tuple[CiStepOutcome, ...], "start a new race") or ()
+
+
 def build_task_suite(
     checkout: Checkout,
     space: LocalSpace,
@@ -71,8 +80,12 @@ def build_task_suite(
         results=tuple(results) or body.results,
         timeout=timeout_s or saved.timeout or body.timeout_s,
     )
+    if tests and isinstance(options, WorkSettings):
+        options = replace(options, ci_steps=None)
     config = resolve_test_config(checkout, space, options, policy_commit)
     settings = replace(config.settings, command_paths={})  # the user asks for every command
+    if not tests and (race_steps := load_race_steps(space, task)):
+        settings = add_ci_commands(settings, race_steps)
     if body.tests and not is_local and not tests:  # Other commands are no substitute for its own.
         settings = replace(settings, commands=())
     hidden_dir = saved.exam_files if isinstance(saved, _RaceOptions) else None

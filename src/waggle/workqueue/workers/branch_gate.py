@@ -352,7 +352,8 @@ class BranchTester:
     def _report_doubts(self, snapshot: Snapshot) -> None:
         """Say which changes this worker leaves to a person, whenever there is a new one."""
         if snapshot.left_to_person.keys() - self._reported_doubts:
-            self._notify("warning", progress_text.describe_doubts(snapshot))
+            for line in progress_text.describe_doubts(snapshot).splitlines():
+                self._notify("warning", line)
         self._reported_doubts = frozenset(snapshot.left_to_person)
 
     def _advance_landing(self, whole: Snapshot, environ: Mapping[str, str]) -> bool:

@@ -7,7 +7,7 @@ import os
 import msgspec
 
 from waggle.agents.settings_files import CI_STEPS_FILE
-from waggle.base.utils.files import read_saved_file, write_private_file
+from waggle.base.utils.files import write_private_file
 from waggle.core.state.tasks import Task
 from waggle.core.votes.doubts import Doubt
 from waggle.interfaces.commands.context import Context
@@ -21,6 +21,7 @@ from waggle.workqueue.settings.ci_trial import (
     announce_ci_steps,
 )
 from waggle.workqueue.settings.policy_sources import read_committed_policy
+from waggle.workqueue.settings.task_suite import load_race_steps
 
 
 class RaceCiSteps:
@@ -54,15 +55,9 @@ class RaceCiSteps:
             write_private_file(path, msgspec.json.encode(self._steps).decode())
 
 
-def load_race_steps(context: Context, task: Task) -> tuple[CiStepOutcome, ...]:
-    """Return the steps of CI in the race `task`, which has none if the user chose its tests."""
-    path = context.space.get_run_path(task.id, CI_STEPS_FILE)
-    return read_saved_file(path, tuple[CiStepOutcome, ...], "start a new race") or ()
-
-
 def find_race_doubt(context: Context, task: Task) -> Doubt | None:
     """Return the doubt about the steps that the race does not run, and nobody has skipped since."""
-    steps = load_race_steps(context, task)
+    steps = load_race_steps(context.space, task)
     if not steps:
         return None
     return find_missing_steps(steps, read_committed_policy(context.checkout).skipped)

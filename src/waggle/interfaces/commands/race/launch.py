@@ -30,7 +30,6 @@ from waggle.core.votes.briefings import Risk
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.race.broker_launcher import BrokerLauncher
-from waggle.interfaces.commands.race.ci_steps import load_race_steps
 from waggle.interfaces.commands.race.options import RaceRequest, anchor_agent_specs
 from waggle.interfaces.commands.race.request import merge_saved_request
 from waggle.isolation.sandbox.backend import describe_isolation, needs_isolation_warning
@@ -47,6 +46,7 @@ from waggle.workqueue.settings.precedence import (
 )
 from waggle.workqueue.settings.sandbox_access import StartsPrograms
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
+from waggle.workqueue.settings.task_suite import load_race_steps
 
 
 class RaceEnvironment(Struct, frozen=True, kw_only=True):
@@ -151,7 +151,7 @@ def run_race(
         report_globs=task.body.results,
         excuses=replace(config.settings.excuses, expected=list_expected_failures(space)),
     )
-    settings = add_ci_commands(settings, load_race_steps(context, task))
+    settings = add_ci_commands(settings, load_race_steps(context.space, task))
     participants = _list_participants(context, request, task)
     # A model that answers a question gets only its prompt. One that judges a change gets the diff.
     readers = [spec for spec in participants if not (task.body.wants_answer and is_endpoint(spec))]

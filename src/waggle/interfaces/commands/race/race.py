@@ -31,7 +31,7 @@ from waggle.interfaces.commands.device.store_setup import ensure_store
 from waggle.interfaces.commands.local_time import format_time
 from waggle.interfaces.commands.operation import operation
 from waggle.interfaces.commands.price_checks import check_prices
-from waggle.interfaces.commands.race.ci_steps import RaceCiSteps, find_race_doubt, load_race_steps
+from waggle.interfaces.commands.race.ci_steps import RaceCiSteps, find_race_doubt
 from waggle.interfaces.commands.race.launch import (
     build_race_environment,
     resolve_race_config,
@@ -74,6 +74,7 @@ from waggle.workqueue.landing.landing import HookRejectedError
 from waggle.workqueue.settings.detection import announce_unrun_checks
 from waggle.workqueue.settings.precedence import collect_test_options, warn_about_unused_settings
 from waggle.workqueue.settings.suite_config import TestOptions
+from waggle.workqueue.settings.task_suite import load_race_steps
 
 
 class ClientInfo(Struct, frozen=True, kw_only=True):
@@ -271,7 +272,7 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | Ta
     commands = (*task.body.tests, *config.settings.slow_commands)
     if not task.body.wants_answer:
         setup = task.body.setup or config.settings.setup
-        has_tried_ci = bool(load_race_steps(context, task))
+        has_tried_ci = bool(load_race_steps(context.space, task))
         announce_unrun_checks(context.checkout, commands, setup, has_tried_ci=has_tried_ci)
     try:
         running_race, touched = run_race(context, task, request, environment)
@@ -332,7 +333,7 @@ def _prepare_next_race(context: Context, task: str, request: RaceRequest) -> Rac
     return msgspec.structs.replace(request, exam=hidden.tests, exam_files=hidden.directory)
 
 
-def _land_winner(
+def _land_winner(  # noqa: C901 - one branch for each reason not to land
     context: Context, race: Race, result: RaceResult, options: TestOptions
 ) -> RaceResult:
     """Land the winner on the user's branch, if the tests single it out."""
