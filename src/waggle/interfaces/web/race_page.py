@@ -6,6 +6,8 @@ import re
 from collections.abc import Mapping
 from functools import partial
 
+from msgspec.structs import replace
+
 from waggle.agents.races import race_status
 from waggle.agents.races.event_log import read_events
 from waggle.agents.races.running import list_running_agents
@@ -15,10 +17,12 @@ from waggle.agents.records.runs import Run, list_runs
 from waggle.agents.runs.checkpointer import find_unfinished_work
 from waggle.base.errors import WaggleError
 from waggle.core.state.tasks import Task
+from waggle.core.votes.doubts import count_ci_steps
 from waggle.core.votes.outcome import Outcome
 from waggle.core.winners import leaderboard
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.operation import NUMBER_MAX
+from waggle.interfaces.commands.race.ci_steps import find_race_doubt
 from waggle.interfaces.commands.race.transcript import format_run_stats, transcript
 from waggle.interfaces.web import diff_view, timeline_chart
 from waggle.interfaces.web.race_headline import Headline, build_headline
@@ -85,7 +89,10 @@ def read_headline(context: Context, outcome: Outcome) -> Headline:
         return build_headline(outcome, "running")
     if race_status.was_race_interrupted(space, task):
         return build_headline(outcome, "stopped")
-    return build_headline(outcome, "finished")
+    headline = build_headline(outcome, "finished")
+    if headline.has_winner and (doubt := find_race_doubt(context, task)):
+        return replace(headline, title=f"{headline.title} ({count_ci_steps(doubt)})", tone="plain")
+    return headline
 
 
 def collect_live_values(context: Context, task: str) -> Mapping[str, str]:

@@ -49,9 +49,9 @@ def load_task_options(
     return replace(race or TestOptions(), setup=setup), None
 
 
-def load_race_steps(space: LocalSpace, task: Task) -> tuple[CiStepOutcome, ...]:
+def load_race_steps(space: LocalSpace, task: str) -> tuple[CiStepOutcome, ...]:
     """Return the steps of CI in the race `task`, which has none if the user chose its tests."""
-    path = space.get_run_path(task.id, CI_STEPS_FILE)
+    path = space.get_run_path(task, CI_STEPS_FILE)
     return read_saved_file(path, tuple[CiStepOutcome, ...], "start a new race") or ()
 
 
@@ -84,7 +84,7 @@ def build_task_suite(
         options = replace(options, ci_steps=None)
     config = resolve_test_config(checkout, space, options, policy_commit)
     settings = replace(config.settings, command_paths={})  # the user asks for every command
-    if not tests and (race_steps := load_race_steps(space, task)):
+    if not tests and (race_steps := load_race_steps(space, task.id)):
         settings = add_ci_commands(settings, race_steps)
     if body.tests and not is_local and not tests:  # Other commands are no substitute for its own.
         settings = replace(settings, commands=())

@@ -55,7 +55,7 @@ class RaceCiSteps:
             write_private_file(path, msgspec.json.encode(self._steps).decode())
 
 
-def find_race_doubt(context: Context, task: Task) -> Doubt | None:
+def find_race_doubt(context: Context, task: str) -> Doubt | None:
     """Return the doubt about the steps that the race does not run, and nobody has skipped since."""
     steps = load_race_steps(context.space, task)
     if not steps:

@@ -151,7 +151,7 @@ def run_race(
         report_globs=task.body.results,
         excuses=replace(config.settings.excuses, expected=list_expected_failures(space)),
     )
-    settings = add_ci_commands(settings, load_race_steps(context.space, task))
+    settings = add_ci_commands(settings, load_race_steps(context.space, task.id))
     participants = _list_participants(context, request, task)
     # A model that answers a question gets only its prompt. One that judges a change gets the diff.
     readers = [spec for spec in participants if not (task.body.wants_answer and is_endpoint(spec))]

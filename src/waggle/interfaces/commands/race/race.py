@@ -142,7 +142,7 @@ def _conclude_race(
         changes=_describe_change_sizes(context, outcome),
         questions=questions,
         pending_slow_tests=() if task.body.wants_answer else race.settings.slow_commands,
-        missing_ci_steps=find_race_doubt(context, task),
+        missing_ci_steps=find_race_doubt(context, task.id),
         choice=choice,
         answers=choice.answers,
         finding=outcome.finding,
@@ -272,7 +272,7 @@ def race(context: Context, request: RaceRequest) -> RaceResult | ClientList | Ta
     commands = (*task.body.tests, *config.settings.slow_commands)
     if not task.body.wants_answer:
         setup = task.body.setup or config.settings.setup
-        has_tried_ci = bool(load_race_steps(context.space, task))
+        has_tried_ci = bool(load_race_steps(context.space, task.id))
         announce_unrun_checks(context.checkout, commands, setup, has_tried_ci=has_tried_ci)
     try:
         running_race, touched = run_race(context, task, request, environment)
