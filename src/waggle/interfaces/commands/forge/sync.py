@@ -17,9 +17,9 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.device.store_setup import ensure_store, has_store
 from waggle.interfaces.commands.forge import rounds
 from waggle.interfaces.commands.forge.rounds import ForgeSynced
-from waggle.interfaces.commands.landing.ci_steps import update_ci_steps
 from waggle.interfaces.commands.landing.suites import build_hook_sandbox
 from waggle.interfaces.commands.operation import operation, opt
+from waggle.interfaces.commands.results.ci_steps import update_ci_steps
 from waggle.workqueue.settings.precedence import load_or_create_work_settings
 
 LEASE_WAIT_S = 60.0

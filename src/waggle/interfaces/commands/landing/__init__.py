@@ -2,7 +2,6 @@
 
 land               `next` and `land`
 landed             the result of `land`, and its text
-ci_steps           brings the steps of CI up to date while no worker runs
 combine            `combine`, which merges two candidates
 output             result types and text for the integration branch
 risky_changes      names the high-risk changes that have landed

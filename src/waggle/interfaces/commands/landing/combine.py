@@ -15,13 +15,13 @@ from waggle.base.utils.text import format_test_names, shorten_id
 from waggle.core.votes.verdicts import Verdict
 from waggle.core.votes.warning_list import describe_kept_both
 from waggle.interfaces.commands.context import Context, Durable
-from waggle.interfaces.commands.landing.ci_steps import update_task_ci_steps
 from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.output.verdict_text import (
     format_idle_files,
     format_verdict_sentences,
 )
 from waggle.interfaces.commands.results import lookup
+from waggle.interfaces.commands.results.ci_steps import update_task_ci_steps
 from waggle.interfaces.commands.results.task_tests import compare_with_rivals
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
 from waggle.testrunner.verdicts.verdict import Evidence

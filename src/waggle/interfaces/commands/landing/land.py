@@ -18,7 +18,6 @@ from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import get_task_id
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
-from waggle.interfaces.commands.landing.ci_steps import update_ci_steps
 from waggle.interfaces.commands.landing.landed import Landed, format_landed
 from waggle.interfaces.commands.landing.output import (
     BranchShape,
@@ -39,6 +38,7 @@ from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.output.untrusted_candidates import (
     count_untrusted_candidates,
 )
+from waggle.interfaces.commands.results.ci_steps import update_ci_steps
 from waggle.interfaces.commands.results.lookup import load_candidate
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.testrunner.runs.settings import Excuses

@@ -1,6 +1,7 @@
 """Commands that publish, test, vote on, rank, approve and apply candidates.
 
 publish         `publish` and `checkpoint`
+ci_steps        brings the steps of CI up to date while no worker runs
 check           `check`, which tests a candidate
 try_candidates  `try`, which runs candidates' applications
 vote            `vote`

@@ -19,13 +19,13 @@ from waggle.core.votes.verdicts import Verdict
 from waggle.core.winners import leaderboard
 from waggle.core.winners.operator_decisions import require_well_formed
 from waggle.interfaces.commands.context import Context, Durable
-from waggle.interfaces.commands.landing.ci_steps import update_task_ci_steps
 from waggle.interfaces.commands.operation import CANDIDATE, Arg, CandidateArg, Tool, operation, opt
 from waggle.interfaces.commands.output.verdict_text import (
     format_idle_files,
     format_verdict_sentences,
 )
 from waggle.interfaces.commands.results import lookup
+from waggle.interfaces.commands.results.ci_steps import update_task_ci_steps
 from waggle.interfaces.commands.results.task_tests import compare_with_rivals
 from waggle.interfaces.commands.tasks import places
 from waggle.interfaces.commands.tasks.answer_checks import check_conclusions

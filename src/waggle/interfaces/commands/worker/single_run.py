@@ -22,10 +22,10 @@ from waggle.core.events import Event
 from waggle.core.state.tasks import Task
 from waggle.core.winners.leaderboard import load_briefing
 from waggle.interfaces.commands.context import Context
-from waggle.interfaces.commands.landing.ci_steps import update_ci_steps
 from waggle.interfaces.commands.landing.suites import build_tests
 from waggle.interfaces.commands.race.broker_launcher import BrokerLauncher
 from waggle.interfaces.commands.race.launch import announce_runs
+from waggle.interfaces.commands.results.ci_steps import update_ci_steps
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import AttemptPlan, QueuedCandidate
