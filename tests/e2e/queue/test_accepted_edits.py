@@ -10,7 +10,7 @@ from waggle.base.utils.sqlite import hold_lock
 from waggle.core.files import synchronizer
 from waggle.core.files.merged_text import UnreadableTextError, build_edit_draft
 from waggle.core.files.textmerge.merge import MERGE_RULES_VERSION
-from waggle.core.files.textmerge.stamp import add_stamp
+from waggle.core.files.textmerge.stamp import add_stamp, remove_stamps
 from waggle.core.files.watcher import LOCK_NAME
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft
@@ -35,7 +35,7 @@ def share_memory(team, monkeypatch):
 
 
 def read_memory(team, device=None):
-    return ((device or team.repo_root) / "MEMORY.md").read_text()
+    return remove_stamps(((device or team.repo_root) / "MEMORY.md").read_text())
 
 
 def save_edit(team, base, text, rules=MERGE_RULES_VERSION):
@@ -266,7 +266,7 @@ def test_dropping_the_stamp_is_no_edit_and_the_stamp_is_never_offered(team):
     team.work("--land")
     saves = team.json("files", "log", "MEMORY.md")["saves"]
     assert [save["lines"] for save in saves] == [["+ - b"], ["+ - one", "+ - two"]]
-    assert read_memory(team) == add_stamp(f"{START}- b\n")
+    assert (team.repo_root / "MEMORY.md").read_text() == add_stamp(f"{START}- b\n")
 
 
 def test_edits_that_are_not_kept_are_named(team, monkeypatch):
@@ -282,7 +282,8 @@ def test_edits_that_are_not_kept_are_named(team, monkeypatch):
 
 
 def test_an_agent_that_cleans_its_tree_does_not_delete_the_memory(team):
-    team.add_task("a: os.system('git clean -qfX')")
+    team.json("share", "notes")
+    team.add_task("a: os.system('git clean -qfX; mkdir notes; echo new > notes/new.md')")
     team.work("--land")
     assert (team.list_changes(), read_memory(team)) == ({"a"}, START)
 

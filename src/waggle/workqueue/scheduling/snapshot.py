@@ -366,7 +366,7 @@ def _find_ci_doubt(
     if not any(step.problem for step in steps):
         return None
     try:
-        required = read_policy(repository, target.commit).policy
+        required = read_policy(repository, target.commit)
     except InvalidError:  # the queue then holds every change
         return None
     return None if required.tests else find_missing_steps(steps, required.skipped)

@@ -24,7 +24,7 @@ def update_ci_steps(context: Context, saved: WorkSettings, target_commit: str) -
     if saved.ci_steps is None:
         return saved
     checkout, space = context.checkout, context.space
-    project = read_policy(context.repository, target_commit).policy
+    project = read_policy(context.repository, target_commit)
     if project.tests:
         return saved
     detected = replace(saved, tests=saved.tests_without_ci, ci_steps=None)
