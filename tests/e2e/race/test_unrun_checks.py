@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import socket
 
-from tests.support.race.workspace import Workspace
+from tests.support.race.workspace import TEST, Workspace
 
 WORKFLOW = "on: push\njobs:\n  tests:\n    steps:\n      - run: sh scripts/lint.sh\n"
 LINT = "! grep -q TODO calc.py\n"
@@ -16,10 +16,11 @@ def test_step_is_named_until_it_is_run_or_skipped(workspace: Workspace) -> None:
     workspace.commit({".github/workflows/ci.yml": workflow, "scripts/lint.sh": LINT})
     proposal = workspace.json("init")["proposal"]
     assert len(proposal["untranslated"]) == 2
-    listing = workspace.waggle("doctor", "--quick").out
+    detected = TEST
+    listing = workspace.waggle("doctor", "--quick", "--test", detected).out
     assert '"ci.yml/tests/someone/scan"' in listing
     assert "a value that only CI knows" in listing
-    events = workspace.race("--agent", workspace.write_fixer()).events
+    events = workspace.race("--agent", workspace.write_fixer(), "--test", detected).events
     assert json.dumps(events).count("does not run 2 steps") == 1
 
     tests = json.dumps([*proposal["tests"], "sh scripts/lint.sh"])

@@ -18,6 +18,8 @@ def list_change_doubts(
     `merge` is where merging it has kept two insertions at the same place.
     """
     doubts = list(candidate.verdict.doubts if candidate.verdict else ())
+    if queue.missing_ci_steps:
+        doubts.append(queue.missing_ci_steps)
     if candidate.approved:
         doubts = [doubt for doubt in doubts if not doubt.is_settled_by_approval]
     # An approval does not settle these, because the other change's lines are not in its diff.

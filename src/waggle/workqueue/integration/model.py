@@ -497,6 +497,8 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The tests that failed in the last failing run on each tree."""
     skipped_tests: Mapping[str, SkippedTests] = {}
     """The tests that were skipped on each passing tree that has any."""
+    missing_ci_steps: Doubt | None = None
+    """The steps of CI that this device's test commands leave out."""
     shortfalls: Mapping[str, str] = {}
     """Trees of the branch that fail although the project's tests pass, with the reason."""
     goals: tuple[GoalClaims, ...] = ()

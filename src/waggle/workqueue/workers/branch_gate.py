@@ -22,6 +22,7 @@ from waggle.base.utils.text import (
 from waggle.core.events import EventName
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.votes.doubts import Doubt, count_ci_steps
 from waggle.core.votes.skipped_tests import append_skipped_count
 from waggle.core.votes.stored_reasons import describe_failing_tests
 from waggle.core.votes.verdicts import REASON_CHARS_MAX
@@ -354,7 +355,8 @@ class BranchTester:
     def _report_doubts(self, snapshot: Snapshot) -> None:
         """Say which changes this worker leaves to a person, whenever there is a new one."""
         if snapshot.left_to_person.keys() - self._reported_doubts:
-            self._notify("warning", progress_text.describe_doubts(snapshot))
+            for line in progress_text.describe_doubts(snapshot).splitlines():
+                self._notify("warning", line)
         self._reported_doubts = frozenset(snapshot.left_to_person)
 
     def _advance_landing(self, whole: Snapshot, environ: Mapping[str, str]) -> bool:
@@ -464,7 +466,8 @@ class BranchTester:
             self.space.append(Draft(body=check), self.by)
             self._last_test_error = "", ""
             self._wakeup.set()
-            self._notify("tested", f"{description}: {self._describe_tree_test_result(check)}")
+            result = self._describe_tree_test_result(check, snapshot.queue.missing_ci_steps)
+            self._notify("tested", f"{description}: {result}")
         except ChangeHeldError as held:
             self._wakeup.set()
             self._notify("tested", f"{description}: {held.reason}. {held.next_step}")
@@ -474,12 +477,15 @@ class BranchTester:
             self._notify("warning", progress_text.describe_error(consequence, error))
             await asyncio.sleep(RETRY_DELAY_S)
 
-    def _describe_tree_test_result(self, check: TreeCheck) -> str:
+    def _describe_tree_test_result(self, check: TreeCheck, missing_steps: Doubt | None) -> str:
         if check.exit:
             new_failures = [
                 name for name in check.failing if name not in self.tests.baseline.failing
             ]
             return describe_failing_tests(new_failures or check.failing)
+        if missing_steps:
+            claim = f"no new failures, but only {count_ci_steps(missing_steps)}"
+            return append_skipped_count(claim, check.skipped_tests)
         if check.fails:
             names = format_test_names(check.failing, 3) or format_count(check.fails, "test")
             claim = f"no new failures; already failing without these changes: {names}"

@@ -25,6 +25,7 @@ from waggle.isolation.sandbox.network.gateway import (
 from waggle.isolation.sandbox.services.checks import list_service_warnings, require_usable_services
 from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES, RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import TestSettings
 from waggle.workqueue.goals.needs import GoalNeeds, read_goal_needs
 from waggle.workqueue.integration.branch_tests import build_queue_tests
 from waggle.workqueue.integration.target import Target
@@ -33,6 +34,9 @@ from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.budgets import read_worker_budget
+from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome
+from waggle.workqueue.settings.ci_trial import CiTrial, add_ci_commands, announce_ci_steps
 from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_policy_changes
 from waggle.workqueue.settings.policy_sources import read_local_stamp
@@ -80,6 +84,7 @@ class WorkerFactory:
         arguments: WorkerArguments,
         *,
         resolve_policy: Callable[[WorkPolicy, str], WorkPolicy],
+        checkout: Checkout,
         resolve_tests: Callable[[TestOptions, str], TestConfig],
         announce_start: Callable[[WorkerConfig, WorkPolicy], None],
         open_brokers: Callable[[str], ClosableBrokers],
@@ -100,6 +105,7 @@ class WorkerFactory:
         self._repository = test_env.repository
         self._arguments = arguments
         self._resolve_policy = resolve_policy
+        self._checkout = checkout
         self._resolve_tests = resolve_tests
         self._announce_start = announce_start
         self._open_brokers = open_brokers
@@ -109,6 +115,8 @@ class WorkerFactory:
         self._effective_policy = WorkPolicy()
         self._own_readable = test_env.sandbox.policy.readable
         self._goal_needs = GoalNeeds()
+        self._ci_trial: CiTrial | None = None
+        self._ci_steps: tuple[CiStepOutcome, ...] = ()
 
     def get_policy(self) -> WorkPolicy:
         """Return the policy of the latest configuration, with the user's options."""
@@ -131,13 +139,15 @@ class WorkerFactory:
         has_same_files = (services and services.files) == (running and running.files)
         has_same_goals = read_goal_needs(self._space) == self._goal_needs
         if loaded_policy == self._loaded_policy and has_same_files and has_same_goals:
-            return None
+            trial = self._ci_trial
+            if trial is None or await trial.try_steps(target_commit) == self._ci_steps:
+                return None
         effective_policy = self._resolve_policy(loaded_policy, target_commit)
         if self._loaded_policy is None:  # there is no earlier one to compare it with
-            return self.build_config(loaded_policy, effective_policy, target_commit)
+            return await self.build_config(loaded_policy, effective_policy, target_commit)
         changes = describe_policy_changes(self._effective_policy, effective_policy)
         announced = _list_network_warnings(self.test_env.sandbox)
-        config = self.build_config(loaded_policy, effective_policy, target_commit)
+        config = await self.build_config(loaded_policy, effective_policy, target_commit)
         if changes:  # only now, because a policy that cannot be applied is tried repeatedly
             message = (
                 f"{policy.POLICY_FILE} has changed, and the worker now uses the new settings: "
@@ -149,7 +159,7 @@ class WorkerFactory:
                 self._listen(Event(event="warning", task="", message=warning))
         return config
 
-    def build_config(
+    async def build_config(
         self, loaded_policy: WorkPolicy, effective_policy: WorkPolicy, target_commit: str
     ) -> WorkerConfig:
         """Build the configuration that the worker uses from now on, and save its test settings."""
@@ -177,6 +187,12 @@ class WorkerFactory:
         )
         require_usable_proxy(test_env.sandbox)
         require_usable_services(test_env.sandbox)
+        if effective_policy.tests:
+            self._ci_trial, self._ci_steps = None, ()
+        else:
+            await self._try_ci_steps(test_env, config.settings, effective_policy, target_commit)
+            requested = replace(requested, ci_steps=self._ci_steps)
+            config = replace(config, settings=add_ci_commands(config.settings, self._ci_steps))
         saved_settings.save_resolved_settings(self._repository, requested, config.settings)
         worker_config = self._assemble_config(test_env, config, effective_policy, target_commit)
         if self._loaded_policy is None:
@@ -187,7 +203,23 @@ class WorkerFactory:
         self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
         return worker_config
 
-    def build_idle_config(
+    async def _try_ci_steps(
+        self, test_env: TestEnvironment, detected: TestSettings, project: WorkPolicy, commit: str
+    ) -> None:
+        self._ci_trial = CiTrial(
+            checkout=self._checkout,
+            space=self._space,
+            test_env=test_env,
+            settings=detected,
+            project=project,
+            directory=self._arguments.directory,
+        )
+        steps = await self._ci_trial.try_steps(commit)
+        if steps != self._ci_steps:
+            announce_ci_steps(self._checkout, steps, project.skipped)
+        self._ci_steps = steps
+
+    async def build_idle_config(
         self, config: TestConfig, requested: WorkPolicy, target_commit: str
     ) -> WorkerConfig:
         """Return the configuration with which the worker waits for its first valid policy.
@@ -222,6 +254,7 @@ class WorkerFactory:
             ),
             onto=arguments.settings.onto,
             tests=tests.branch_commands,
+            ci_steps=self._ci_steps,
             jobs=arguments.jobs or len(effective_policy.agents) or 1,
             budget=test_env.budget,
             has_policy=config.has_policy,

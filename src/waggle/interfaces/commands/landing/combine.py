@@ -21,6 +21,7 @@ from waggle.interfaces.commands.output.verdict_text import (
     format_verdict_sentences,
 )
 from waggle.interfaces.commands.results import lookup
+from waggle.interfaces.commands.results.ci_steps import update_task_ci_steps
 from waggle.interfaces.commands.results.task_tests import compare_with_rivals
 from waggle.isolation.sandbox.scratch_dir import ScratchDir
 from waggle.testrunner.verdicts.verdict import Evidence
@@ -122,6 +123,7 @@ def combine(
         doubts.append(make_doubt("unreviewed_merge", kept_both))
     evidence = Evidence(doubts=tuple(doubts))
     origin = Origin(base=base, name=f"combined-{commit[:12]}", outcome=evidence)
+    update_task_ci_steps(context, task)
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(context.checkout, context.space, task, directory)
         judgement = context.run_async(judge_candidate(suite, task, commit, origin))

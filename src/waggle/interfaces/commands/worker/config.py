@@ -290,7 +290,13 @@ def _announce_start(
     check_prices(context, (*config.options.agents, request.reviewer), config.options.budget)
     checkout, tests = context.checkout, config.tests
     allow_list.announce_allow_list(checkout, tests.test_env.sandbox)
-    announce_unrun_checks(checkout, tests.branch_commands, effective_policy.setup, effective_policy)
+    announce_unrun_checks(
+        checkout,
+        tests.branch_commands,
+        effective_policy.setup,
+        effective_policy,
+        has_tried_ci=not effective_policy.tests,
+    )
 
 
 def create_worker_factory(
@@ -333,6 +339,7 @@ def create_worker_factory(
         test_env,
         arguments,
         resolve_policy=partial(resolve_policy, context, request),
+        checkout=context.checkout,
         resolve_tests=partial(resolve_test_config, context.checkout, context.space, detect_in=""),
         announce_start=partial(_announce_start, context, request),
         open_brokers=partial(BrokerLauncher, context),

@@ -25,6 +25,7 @@ from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.suites import build_tests
 from waggle.interfaces.commands.race.broker_launcher import BrokerLauncher
 from waggle.interfaces.commands.race.launch import announce_runs
+from waggle.interfaces.commands.results.ci_steps import update_ci_steps
 from waggle.workqueue.integration.branch_tests import QueueTests
 from waggle.workqueue.integration.loader import load_queue_state
 from waggle.workqueue.integration.model import AttemptPlan, QueuedCandidate
@@ -67,6 +68,7 @@ def run_single_attempt(context: Context, task: Task, previous_candidate: str, sl
 def _prepare_and_execute(context: Context, task: Task, run: Run, previous_candidate: str) -> None:
     space = context.space
     settings, onto = load_queue_settings(context.checkout, context.space, task.id)
+    settings = update_ci_steps(context, settings, onto)
     # The worker's target can have stricter settings than the branch that is checked out.
     target_policy = policy.read_policy(context.repository, onto)
     policy.require_allowed_agent(target_policy, expand_home(run.command))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, suppress
 from datetime import datetime
 from functools import partial
@@ -193,7 +193,8 @@ def _format_queue_run_result(result: QueueRunResult) -> Iterator[str | UserActio
             "clone. To push them, run `waggle sync`."
         )
     if result.not_landed:
-        yield f"not landed: {sanitize_line(result.not_landed, len(result.not_landed))}"
+        lines = f"not landed: {result.not_landed}".splitlines()  # some may be settings to paste
+        yield from (sanitize_line(line, len(line)) for line in lines)
     elif any(not task.forge for task in result.branch.results) and not result.branch.stuck:
         onto = format_onto_option(result.branch.selector)
         yield (
@@ -453,7 +454,7 @@ def _parse_until(text: str, now_ms: int) -> int | None:
 async def _run_worker(
     context: Context,
     worker_factory: WorkerFactory,
-    build_config: Callable[[str], WorkerConfig],
+    build_config: Callable[[str], Awaitable[WorkerConfig]],
     onto: target.Target,
     companion: ForgePoller | None,
     monitor: WorkerMonitor,
@@ -466,7 +467,7 @@ async def _run_worker(
         enrollment.raise_if_revoked(space)
         background_sync.remove_duplicate_tasks(space)
 
-    config = build_config(onto.commit)
+    config = await build_config(onto.commit)
     worker_context = WorkerContext(
         repository=context.repository,
         environ=context.environ,
