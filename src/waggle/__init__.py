@@ -25,7 +25,7 @@ from waggle import old_names
 
 old_names.install_finder()
 
-__version__ = "0.39.0"
+__version__ = "0.40.0"
 _EXPORT_MODULES = {
     "Agent": "core.log.format.entry",
     "AmbiguousError": "base.errors",
