@@ -71,8 +71,8 @@ class Simulation:
         if not answer.is_accepted:
             return answer
         for name in ("own", "old"):
-            if name in evidence.runs and (tests := await self._list_doubted(name, evidence)):
-                return add_doubts(answer, [make_doubt("intermittent_tests", tests)])
+            if name in evidence.runs and (doubted := await self._list_doubted(name, evidence)):
+                return add_doubts(answer, [make_doubt("intermittent_tests", doubted)])
         return answer
 
     async def _list_doubted(self, run: RunName, evidence: Evidence) -> list[str]:

@@ -67,9 +67,9 @@ async def hold_intermittent_changes(
     """
     space = runner.space
     unapproved = {
-        item.id: names
+        item.id: tests
         for item in prefix.candidates
-        if item.was_blamed and item.approved and (names := list_intermittent_tests(item.verdict))
+        if item.was_blamed and item.approved and (tests := list_intermittent_tests(item.verdict))
     }
     tree = commits.get_tree_id(space.repository, prefix.tip)
     names = {name for name in _list_open_tests(space, prefix, run) if (tree, name) not in cleared}
@@ -85,9 +85,9 @@ async def hold_intermittent_changes(
     culprits = await intermittent.find_culprits(reruns, suspects)
     held: dict[str, AbstractSet[str]] = {}
     for index, item in enumerate(merged):
-        if tests := culprits.get(index) or unapproved.get(item.candidate.id):
-            _record_hold(space, item, tests)
-            held[item.candidate.id] = tests
+        if found := culprits.get(index) or unapproved.get(item.candidate.id):
+            _record_hold(space, item, found)
+            held[item.candidate.id] = found
     if held:
         raise ChangeHeldError(space, held)
 
