@@ -78,7 +78,12 @@ _TEST_DRIVER_CODE = re.compile(
     r"|\b(?:check|expect|fail|test|verify)\w*\s*\(\)"
 )
 """Matches a shell script that starts test runners or supports tests."""
-_SCRIPT_NAME = re.compile(r"(?:^|[/_.-])(?:ci|checks?|tests?|spec|verify)\b", re.IGNORECASE)
+_SCRIPT_NAME = re.compile(
+    r"(?:^|[/_.-])(?:ci|checks?|tests?|spec|verify)\b|^lint\."
+    # Elsewhere, a program with one of these names may be the product.
+    r"|(?:^|/)(?:scripts?|tools|hack)/.*(?:lint|check|validate|verify|format|fmt|style|audit)",
+    re.IGNORECASE,
+)
 
 
 def find_script_dependencies(
