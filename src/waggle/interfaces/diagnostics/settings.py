@@ -44,13 +44,13 @@ from waggle.testrunner.setup.environments import SetupError
 from waggle.testrunner.suites.baseline_check import BaselineProblemError
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
+from waggle.workqueue.integration.ci_trial import CiTrial, list_untried_steps
 from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.landing.commit_hooks import describe_startup_files
 from waggle.workqueue.routines.schedules import parse_schedules
 from waggle.workqueue.settings import allow_list, policy
 from waggle.workqueue.settings.checkout import Checkout
-from waggle.workqueue.settings.ci_outcome import CiStepOutcome, list_ci_commands
-from waggle.workqueue.settings.ci_trial import CiTrial, add_ci_commands, list_untried_steps
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome, add_ci_commands, list_ci_commands
 from waggle.workqueue.settings.detection import find_packages
 from waggle.workqueue.settings.hook_commands import PRE_COMMIT, compare_pre_commit_hook
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy

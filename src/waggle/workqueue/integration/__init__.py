@@ -26,6 +26,7 @@ forge_state      what pull requests and their feedback mean for the queue
 commit_message   the agent's message with waggle's trailers
 refs             the local branches waggle/next and waggle/review
 branch_tests     runs the branch's tests
+ci_trial         tries the steps of CI, if the project names no tests
 failure_holds    releases candidates once the failing tests of the target can check them
 intermittent_holds  holds the change with which a test of the branch starts to fail at times
 failure_output   what failing tests printed, for the next agent

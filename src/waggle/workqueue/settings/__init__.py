@@ -27,7 +27,6 @@ untrusted_tasks    its restrictions for tasks from a forge
 local_servers      warns about the user's own servers that agents can reach
 task_suite         the test suite of one task
 detection          the test commands that the project's files suggest
-ci_trial           tries the steps of CI, if the project names no tests
 ci_outcome         which of those steps run, and the doubt about the others
 service_detection  the services that they suggest
 settings_file      edits .waggle.toml in the working tree

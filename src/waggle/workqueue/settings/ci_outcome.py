@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from waggle.core.votes.doubts import Doubt, make_doubt
+from waggle.testrunner.runs.settings import TestSettings
 
 
 class CiStepOutcome(Struct, frozen=True, kw_only=True):
@@ -27,6 +29,19 @@ class CiStepOutcome(Struct, frozen=True, kw_only=True):
 def list_ci_commands(steps: Iterable[CiStepOutcome] | None) -> tuple[str, ...]:
     """Return the commands that `steps` add to the detected tests."""
     return tuple(dict.fromkeys(command for step in steps or () for command in step.commands))
+
+
+def add_ci_commands(settings: TestSettings, steps: Sequence[CiStepOutcome] | None) -> TestSettings:
+    """Return `settings` with the commands of `steps` after its own."""
+    added = list_ci_commands(steps)
+    return replace(
+        settings,
+        commands=tuple(dict.fromkeys((*settings.commands, *added))),
+        ci_commands=added,
+        sandbox_only_commands=tuple(
+            command for step in steps or () if step.needs_sandbox for command in step.commands
+        ),
+    )
 
 
 def list_missing_steps(

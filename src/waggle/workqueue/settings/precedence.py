@@ -24,6 +24,7 @@ from waggle.isolation.worktree.run_refs import RunTarget
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.runs.settings import DEFAULT_TEST_TIMEOUT_S, Excuses, TestSettings
 from waggle.workqueue.integration import target
+from waggle.workqueue.integration.ci_trial import list_untried_steps
 from waggle.workqueue.integration.required_settings import add_requirements
 from waggle.workqueue.integration.task_targets import find_task_target
 from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
@@ -31,7 +32,7 @@ from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.budgets import read_budget
 from waggle.workqueue.settings.checkout import Checkout
-from waggle.workqueue.settings.ci_trial import add_ci_commands, list_untried_steps
+from waggle.workqueue.settings.ci_outcome import add_ci_commands
 from waggle.workqueue.settings.detection import announce_test_command, detect_test_commands
 from waggle.workqueue.settings.known_keys import UnknownSettingError
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
@@ -48,6 +49,13 @@ from waggle.workqueue.settings.sandbox_access import (
 )
 from waggle.workqueue.settings.saved_sandbox import keep_sandbox_disabled
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
+
+
+def without_ci_steps(options: TestOptions) -> TestOptions:
+    """Return `options` without the steps of CI that a worker has saved with its own tests."""
+    if isinstance(options, WorkSettings):
+        return replace(options, ci_steps=None)
+    return options
 
 
 def resolve_test_config(

@@ -15,15 +15,14 @@ from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
 from waggle.testrunner.setup.environments import EnvironmentCache
 from waggle.testrunner.suites.suite_runner import SuiteRunner
-from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.settings.checkout import Checkout
-from waggle.workqueue.settings.ci_outcome import CiStepOutcome
-from waggle.workqueue.settings.ci_trial import add_ci_commands
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome, add_ci_commands
 from waggle.workqueue.settings.precedence import (
     build_environment,
     load_queue_settings,
     resolve_test_config,
     reuse_saved_options,
+    without_ci_steps,
 )
 from waggle.workqueue.settings.suite_config import TestOptions
 
@@ -80,8 +79,8 @@ def build_task_suite(
         results=tuple(results) or body.results,
         timeout=timeout_s or saved.timeout or body.timeout_s,
     )
-    if tests and isinstance(options, WorkSettings):
-        options = replace(options, ci_steps=None)
+    if tests:
+        options = without_ci_steps(options)
     config = resolve_test_config(checkout, space, options, policy_commit)
     settings = replace(config.settings, command_paths={})  # the user asks for every command
     if not tests and (race_steps := load_race_steps(space, task.id)):

@@ -28,6 +28,7 @@ from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.runs.settings import TestSettings
 from waggle.workqueue.goals.needs import GoalNeeds, read_goal_needs
 from waggle.workqueue.integration.branch_tests import build_queue_tests
+from waggle.workqueue.integration.ci_trial import CiTrial, announce_ci_steps
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.unpublished_edits import has_unpublished_edits
 from waggle.workqueue.integration.work_settings import WorkSettings
@@ -35,8 +36,7 @@ from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.budgets import read_worker_budget
 from waggle.workqueue.settings.checkout import Checkout
-from waggle.workqueue.settings.ci_outcome import CiStepOutcome
-from waggle.workqueue.settings.ci_trial import CiTrial, add_ci_commands, announce_ci_steps
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome, add_ci_commands
 from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_policy_changes
 from waggle.workqueue.settings.policy_sources import read_local_stamp

@@ -13,13 +13,8 @@ from waggle.core.votes.doubts import Doubt
 from waggle.interfaces.commands.context import Context
 from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.testrunner.runs.settings import TestSettings
-from waggle.workqueue.settings.ci_outcome import CiStepOutcome, find_missing_steps
-from waggle.workqueue.settings.ci_trial import (
-    LOGS,
-    CiTrial,
-    add_ci_commands,
-    announce_ci_steps,
-)
+from waggle.workqueue.integration.ci_trial import LOGS, CiTrial, announce_ci_steps
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome, add_ci_commands, find_missing_steps
 from waggle.workqueue.settings.policy_sources import read_committed_policy
 from waggle.workqueue.settings.task_suite import load_race_steps
 

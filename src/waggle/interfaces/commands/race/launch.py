@@ -37,7 +37,7 @@ from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.goal_runs import list_expected_failures
 from waggle.workqueue.settings import allow_list
 from waggle.workqueue.settings.allowed_agents import require_allowed_agents
-from waggle.workqueue.settings.ci_trial import add_ci_commands
+from waggle.workqueue.settings.ci_outcome import add_ci_commands
 from waggle.workqueue.settings.policy_sources import read_checkout_policy
 from waggle.workqueue.settings.precedence import (
     build_environment,

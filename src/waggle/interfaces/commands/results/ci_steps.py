@@ -8,8 +8,9 @@ from msgspec.structs import replace
 
 from waggle.core.state.tasks import Task
 from waggle.interfaces.commands.context import Context
+from waggle.workqueue.integration.ci_trial import CiTrial, announce_ci_steps
 from waggle.workqueue.integration.work_settings import WorkSettings, save_settings
-from waggle.workqueue.settings.ci_trial import CiTrial, add_ci_commands, announce_ci_steps
+from waggle.workqueue.settings.ci_outcome import add_ci_commands
 from waggle.workqueue.settings.policy import read_policy
 from waggle.workqueue.settings.precedence import (
     build_environment,

@@ -34,7 +34,12 @@ from waggle.workqueue.integration.loader import compute_tests_digest
 from waggle.workqueue.records.branch import list_tree_test_results
 from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.checkout import Checkout
-from waggle.workqueue.settings.ci_outcome import CiStepOutcome, list_ci_commands, list_missing_steps
+from waggle.workqueue.settings.ci_outcome import (
+    CiStepOutcome,
+    add_ci_commands,
+    list_ci_commands,
+    list_missing_steps,
+)
 from waggle.workqueue.settings.detection import announce_test_command, list_service_keys
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
 
@@ -293,19 +298,6 @@ def _build_outcomes(
         )
         outcomes.append(outcome)
     return tuple(outcomes)
-
-
-def add_ci_commands(settings: TestSettings, steps: Sequence[CiStepOutcome] | None) -> TestSettings:
-    """Return `settings` with the commands of `steps` after its own."""
-    added = list_ci_commands(steps)
-    return replace(
-        settings,
-        commands=tuple(dict.fromkeys((*settings.commands, *added))),
-        ci_commands=added,
-        sandbox_only_commands=tuple(
-            command for step in steps or () if step.needs_sandbox for command in step.commands
-        ),
-    )
 
 
 def announce_ci_steps(
