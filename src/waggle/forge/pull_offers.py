@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from waggle.base.utils.text import format_count, sanitize_line
+from waggle.core.votes.doubts import count_ci_steps
 from waggle.core.votes.skipped_tests import append_skipped_count
 from waggle.forge import pull_notices
 from waggle.forge.model import STATUS_DESCRIPTION_CHARS_MAX, CheckState, CommitStatus
@@ -89,7 +90,12 @@ def _rank_candidates(snapshot: Snapshot, task: str) -> list[QueuedCandidate]:
     chosen = (
         [candidates[branch.candidate_by_task[task]]] if task in branch.candidate_by_task else []
     )
-    return [*chosen, *(item for item in excluded if item.published_change or not item.breaks)]
+    usable = [
+        item
+        for item in excluded
+        if item.published_change or not (item.breaks or item.merge_objection)
+    ]
+    return [*chosen, *usable]
 
 
 def _are_prerequisites_merged(snapshot: Snapshot, candidate: QueuedCandidate) -> bool:
@@ -171,6 +177,8 @@ def build_status(
         claim = f"tested together with {format_count(unoffered, 'queued change')}"
     else:
         claim = f"tested on top of {snapshot.target.name}"
+    if snapshot.queue.missing_ci_steps:
+        claim += f"; {count_ci_steps(snapshot.queue.missing_ci_steps)}"
     review = snapshot.for_review_branch()
     skipped = snapshot.queue.skipped_tests.get(review.trees[_count_passing_commits(review)])
     return _make_status("success", append_skipped_count(claim, skipped))
@@ -186,6 +194,14 @@ def _explain_exclusion(
         return "its candidate was rejected in waggle"
     if queued.breaks:
         return "the tests fail with it in the merge queue"
+    if queued.merge_objection:
+        return "a reviewer objected to how it merges with another change"
+    return _explain_conflict(candidate, pull_by_candidate, snapshot, git)
+
+
+def _explain_conflict(
+    candidate: str, pull_by_candidate: Mapping[str, int], snapshot: Snapshot, git: PullCommits
+) -> str:
     if git.count_merged_changes(candidate) is None:
         return f"conflicts with {snapshot.target.name}"
     conflicting = sorted(

@@ -217,6 +217,9 @@ ACCEPTED_EDITS = LocalFile(
 RUNS = LocalFile(
     "runs/", "Agents' transcripts, races' options, and tests of the unchanged code", Loss.WORK
 )
+CI_TRIALS = LocalFile(
+    "ci-trials.json", "Which commands of the project's CI can run on this device", Loss.PACING
+)
 UNDO_LOG = LocalFile("applied/", "What waggle needs to undo a `waggle apply`", Loss.WORK)
 SHOWN_LEADERS = LocalFile(
     "shown.json", "The winner that you last saw, so `apply` can warn of a new one", Loss.SAFEGUARDS
@@ -231,7 +234,9 @@ DRAFTS = LocalFile("draft-{}/", "The drafts of `waggle init --draft`", Loss.WORK
 CASE_OUTCOMES = LocalFile(
     "tests/{}.json", "The outcome of each single test for a candidate", Loss.EVIDENCE
 )
-FLAKY_TESTS = LocalFile("tests/flaky.json", "The tests that have been flaky", Loss.EVIDENCE)
+FLAKY_TESTS = LocalFile(
+    "tests/flaky-on-target.json", "The tests that have been flaky on your branch", Loss.EVIDENCE
+)
 PASS_HISTORY = LocalFile(
     "tests/passed-{}.json", "The tests that have passed on your branch before", Loss.EVIDENCE
 )

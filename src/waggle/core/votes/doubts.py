@@ -6,13 +6,14 @@ from landing by itself, and most also make it wait for a person's approval.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import Meta
 
 from waggle.base.utils.model import Model
-from waggle.base.utils.text import format_test_names, format_truncated_list
+from waggle.base.utils.text import format_count, format_test_names, format_truncated_list
 from waggle.core.log.format.entry import Count
 
 DoubtCode = Literal[
@@ -29,8 +30,8 @@ DOUBT_NAME_CHARS_MAX = 200
 NAMES_SHOWN = 3
 OMISSION_START = "The change does not include some of what the agent made, namely "
 """Starts the flags that a candidate is published with if it lacks work, before it is judged."""
-_BEYOND_THE_CHANGE = frozenset({"missing_ci_steps", "unreviewed_merge"})
-_LANDED_BY_HAND = _BEYOND_THE_CHANGE | {"reviewer_rejected"}
+_BEYOND_THE_CHANGE = frozenset({"missing_ci_steps"})
+_LANDED_BY_HAND = _BEYOND_THE_CHANGE | {"reviewer_rejected", "unreviewed_merge"}
 """The doubts that a person may pass by running `waggle land`. All others need an approval."""
 _Name = Annotated[str, Meta(max_length=DOUBT_NAME_CHARS_MAX)]
 
@@ -44,6 +45,8 @@ class Doubt(Model, frozen=True, kw_only=True):
     """The files, tests, steps or agents that the doubt is about."""
     total: Count = 0
     """How many steps the project's CI has, for `missing_ci_steps`."""
+    omitted: Count = 0
+    """How many more there are than `names` can hold."""
 
     @property
     def is_settled_by_approval(self) -> bool:
@@ -59,7 +62,25 @@ class Doubt(Model, frozen=True, kw_only=True):
 def make_doubt(code: DoubtCode, names: Iterable[str] = (), total: int = 0) -> Doubt:
     """Return the doubt `code` about `names`, cut to what the log can store."""
     stored = [name[:DOUBT_NAME_CHARS_MAX] for name in names]
-    return Doubt(code=code, names=tuple(stored[:DOUBT_NAMES_MAX]), total=total)
+    omitted = len(stored[DOUBT_NAMES_MAX:])
+    return Doubt(code=code, names=tuple(stored[:DOUBT_NAMES_MAX]), total=total, omitted=omitted)
+
+
+def count_ci_steps(doubt: Doubt) -> str:
+    """Return the clause that takes the place of "All tests pass", for `missing_ci_steps`."""
+    ran = doubt.total - len(doubt.names) - doubt.omitted
+    return f"{ran} of {format_count(doubt.total, 'step')} of CI ran"
+
+
+def advise_skipping_steps(doubt: Doubt) -> str:
+    """Return the lines of `.waggle.toml` that settle the doubt `missing_ci_steps`."""
+    entries = (f'{json.dumps(key, ensure_ascii=False)} = "runs only in CI"' for key in doubt.names)
+    advice = (
+        "To let changes land automatically without those steps of CI, add these lines to the end "
+        "of .waggle.toml, commit it to the branch that the changes land on, and push that if there "
+        "is a remote. If the file has a [skipped] table already, add the entries to that one."
+    )
+    return "\n".join((advice, "[skipped]", *entries))
 
 
 def list_omission_doubts(flags: Iterable[str]) -> tuple[Doubt, ...]:
@@ -79,14 +100,16 @@ def describe_doubt(doubt: Doubt) -> str:  # noqa: PLR0911 - one return for each 
             return f"{OMISSION_START}{'; '.join(doubt.names)}."
         case "intermittent_tests":
             tests = format_test_names(doubt.names, NAMES_SHOWN)
-            return f"Some tests now fail at times, and never failed without the change: {tests}."
+            return (
+                f"The change may have made these tests fail at times: {tests}. They were not seen "
+                "to be flaky without it."
+            )
         case "unchanged_revision":
             return "The agent was asked to revise the change, but left it as it was."
         case "reviewer_rejected":
             return f"The reviewer {names} rejected the change."
         case "missing_ci_steps":
-            ran = doubt.total - len(doubt.names)
-            return f"{ran} of {doubt.total} steps of CI ran. These did not: {names}."
+            return f"{count_ci_steps(doubt)}. waggle did not run {names}."
         case "unreviewed_merge":
             return (
                 f"Two changes added lines at the same place in {names}. waggle kept both, and no "

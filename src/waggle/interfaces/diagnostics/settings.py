@@ -10,15 +10,14 @@ import tempfile
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from waggle.base.errors import WaggleError
+from waggle.base.errors import InvalidError, WaggleError
 from waggle.base.git import lookups
 from waggle.base.git.revisions import resolve_head_commit
-from waggle.base.git.subprocess_git import Git
 from waggle.base.utils.text import format_count, format_truncated_list, sanitize_line
 from waggle.base.utils.user_dirs import create_worktrees_dir
 from waggle.core.log.space import LocalSpace
@@ -40,15 +39,18 @@ from waggle.isolation.worktree.hooks import find_commit_hooks
 from waggle.isolation.worktree.tracked_hooks import find_tracked_hook
 from waggle.testrunner.changes.checkout import write_tree
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import TestSettings
 from waggle.testrunner.setup.environments import SetupError
 from waggle.testrunner.suites.baseline_check import BaselineProblemError
 from waggle.workqueue.integration import target
 from waggle.workqueue.integration.branch_tests import QueueTests, build_queue_tests
-from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
+from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.landing.commit_hooks import describe_startup_files
 from waggle.workqueue.routines.schedules import parse_schedules
 from waggle.workqueue.settings import allow_list, policy
 from waggle.workqueue.settings.checkout import Checkout
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome, list_ci_commands
+from waggle.workqueue.settings.ci_trial import CiTrial, add_ci_commands, list_untried_steps
 from waggle.workqueue.settings.detection import find_packages
 from waggle.workqueue.settings.hook_commands import PRE_COMMIT, compare_pre_commit_hook
 from waggle.workqueue.settings.policy import POLICY_FILE, WorkPolicy
@@ -75,16 +77,16 @@ def verify_settings(
 
     Without a `trial`, nothing is run.
     """
-    findings = []
+    findings: list[Diagnosis] = []
     try:
-        loaded = policy.parse_policy(content, needs_budget=True)
-        findings += [
-            make_warning("settings", item, "Check its spelling.")
-            for item in loaded.unknown_settings
-        ]
-        findings += _check_schedules(loaded.policy)
-        settings = _apply_options(checkout, loaded.policy, options)
-        findings += check_ci_steps(checkout, settings)
+        loaded = policy.parse_policy(content)
+        findings += _check_schedules(loaded)
+        settings = _apply_options(checkout, loaded, options)
+        steps = None
+        if not (options.tests or loaded.tests or (trial and trial.history)):
+            steps = _find_ci_steps(checkout, content, replace(options, tests=settings.tests), trial)
+        findings += check_ci_steps(checkout, settings, steps)
+        settings = replace(settings, tests=(*settings.tests, *list_ci_commands(steps)))
         findings += _check_skip_hooks(checkout, settings)
         findings += _check_startup_files(checkout)
         if not (settings.tests or settings.slow_tests):
@@ -100,6 +102,7 @@ def verify_settings(
             config = resolve_test_config(
                 checkout, trial.get_space(), replace(options, tests=settings.tests), commit
             )
+            config = replace(config, settings=add_ci_commands(config.settings, steps))
             findings += _check_tests(checkout, trial, config, commit)
     except WaggleError as error:
         if error.code == "interrupted":
@@ -113,6 +116,38 @@ def verify_settings(
     if trial is not None and any(finding.severity == "error" for finding in findings):
         return mark_steps_unverified(findings)
     return findings
+
+
+def _find_ci_steps(
+    checkout: Checkout, content: bytes, options: TestOptions, trial: BaselineTrial | None
+) -> tuple[CiStepOutcome, ...] | None:
+    """Return the steps of CI beside the detected tests. A `trial` tries all of them anew."""
+    head = find_head_commit(checkout)
+    if not head:
+        return None
+    project = policy.parse_policy(content)
+    detected = TestSettings(
+        commands=options.tests,
+        slow_commands=project.slow_tests,
+        setup=options.setup or project.setup,
+    )
+    steps = list_untried_steps(checkout, project, detected, head)
+    if trial is None or all(step.is_tried for step in steps):
+        return steps
+    space, commit = trial.get_space(), _commit_settings(checkout, head, content)
+    config = resolve_test_config(checkout, space, options, commit)
+    committed_hosts = allow_list.resolve_allowed_hosts(checkout, options.network, None)
+    with _open_directory(checkout, None) as directory:
+        ci_trial = CiTrial(
+            checkout=checkout,
+            space=space,
+            test_env=build_environment(checkout, space, config).with_allowed_hosts(committed_hosts),
+            settings=config.settings,
+            project=project,
+            directory=directory,
+            is_forced=True,
+        )
+        return cast("tuple[CiStepOutcome, ...]", trial.run_async(ci_trial.try_steps(commit)))
 
 
 def _check_schedules(settings: WorkPolicy) -> Diagnoses:
@@ -145,7 +180,7 @@ def _check_skip_hooks(checkout: Checkout, settings: WorkPolicy) -> Diagnoses:
                 "skip-hooks",
                 f"your {name} hook runs although `skip_hooks` lists it, because the hook or a "
                 "file that it may start is not tracked in the repository",
-                "Nothing needs doing. waggle never skips a hook that may be your own.",
+                "Nothing needs doing. waggle never skips a commit hook that may be your own.",
             )
     if PRE_COMMIT not in settings.skip_hooks:
         return
@@ -187,36 +222,15 @@ def _commit_settings(checkout: Checkout, head: str, content: bytes) -> str:
     return commits.commit_tree(checkout.repository, tree, head, "Set up waggle")
 
 
-def check_settings_apply(checkout: Checkout, content: bytes) -> Diagnoses:
-    """Warn if the last commit, or the target as it was last fetched, lacks these settings."""
-    repository = checkout.repository
-    git = commits.open_common_git(repository)
-    remote = target.choose_remote(git)
-    saved = load_settings(repository.store_dir) or WorkSettings()
-    branch = saved.onto or target.find_default_branch(repository, remote)
-    next_step = f"Commit it to {branch}."
-    if remote and git.find_commit(f"refs/remotes/{remote}/{branch}"):
-        next_step = f"Commit it to {branch} and push it, or pull if yours is out of date."
-        branch = f"{remote}/{branch}"
-    if not _has_settings(checkout, find_head_commit(checkout) or "HEAD", content):
-        if _is_ignored(checkout):
-            next_step += f" git ignores it, so first run `git add -f {POLICY_FILE}`."
-        message = f"your {POLICY_FILE} is not committed, so races and workers do not use it yet"
-        yield make_warning("settings", message, next_step)
-    elif not _has_settings(checkout, branch, content):
-        message = (
-            f"your {POLICY_FILE} is not pushed to {branch}, so workers do not use it. They read "
-            "the file from that branch"
-        )
-        yield make_warning("settings", message, next_step)
-
-
-def _is_ignored(checkout: Checkout) -> bool:
-    repository = checkout.repository
-    if repository.work_tree is None:
-        return False
-    git = Git(repository.git_dir, repository.work_tree)
-    return bool(git.run("check-ignore", "--", POLICY_FILE, ok_statuses=(0, 1)))
+def check_settings_apply(checkout: Checkout) -> Diagnoses:
+    """Warn if the target, as it was last fetched, lacks the user's edits to the settings."""
+    onto = target.read_primary_target(checkout.repository)
+    try:
+        if onto:
+            consequence = "workers and `waggle land` will refuse to run"
+            require_published_settings(checkout.repository, onto, consequence)
+    except InvalidError as error:
+        yield make_warning("settings", error.message, error.next_step)
 
 
 def _check_tests(
@@ -257,7 +271,7 @@ def _check_tests(
 def _has_users_setup(checkout: Checkout, commit: str) -> bool:
     """Return whether the draft in `commit` leaves everything that runs during the setup alone."""
     own = read_checkout_policy(checkout)
-    draft = policy.read_policy(checkout.repository, commit).policy
+    draft = policy.read_policy(checkout.repository, commit)
     return (draft.setup, draft.env, draft.services) == (own.setup, own.env, own.services)
 
 

@@ -73,3 +73,7 @@ class TestSettings(Struct, frozen=True, kw_only=True):
     """Whether the commands may pass without reading any source file."""
     non_source_commands: tuple[str, ...] = ()
     """The commands that are declared to check only files other than source code."""
+    ci_commands: tuple[str, ...] = ()
+    """The commands that waggle has taken from CI. Nobody has claimed that they test the source."""
+    sandbox_only_commands: tuple[str, ...] = ()
+    """Those of them that waggle does not know, and that nobody has allowed outside a sandbox."""

@@ -124,6 +124,8 @@ class QueueSummary(Model, frozen=True, kw_only=True):
     """The queue's tasks without those of races, counted by the state that every view shows."""
     skipped_tests: SkippedTests | None = None
     """The tests that were skipped when the branch passed."""
+    missing_ci_steps: Doubt | None = None
+    """The steps of the project's CI that the tests leave out, and `[skipped]` does not name."""
     revert_failure: str = ""
     """Why nothing can land, if the tests fail after the revert of a rejected change."""
     denied: DeniedAccess | None = None

@@ -25,7 +25,9 @@ from waggle.core.votes.doubts import Doubt
 from waggle.core.votes.findings import RankingFinding
 from waggle.core.votes.skipped_tests import SkippedTests
 from waggle.core.votes.verdicts import Verdict
-from waggle.workqueue.records.branch import Blame
+from waggle.isolation.merge.kept_insertions import KeptBoth, find_kept_both
+from waggle.isolation.merge.three_way import PathChange
+from waggle.workqueue.records.branch import Blame, ReviewedMerge
 from waggle.workqueue.records.forge_entries import ForgeFeedback
 
 AttemptOutcome = Literal["running", "done", "spent", "paused", "asked"]
@@ -139,6 +141,8 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     """Whether the branch's tests fail with it and pass without it."""
     blame: Blame | None = None
     """The latest record of that, which may no longer apply; see blame.py."""
+    merge_reviews: tuple[ReviewedMerge, ...] = ()
+    """What reviewers made of its merges that kept two insertions at one place, oldest first."""
     rejection: str = ""
     """The operator's reason for rejecting it. The next agent's prompt quotes it."""
     verdict: Verdict | None = None
@@ -203,6 +207,20 @@ class QueuedCandidate(Struct, frozen=True, kw_only=True, gc=False):
     def was_blamed(self) -> bool:
         """Whether the branch's tests have failed with it, and no approval has overruled that."""
         return self.blame is not None and not self.is_approved_after_blame
+
+    @property
+    def merge_objection(self) -> ReviewedMerge | None:
+        """The latest objection to one of its merges, unless an approval has overruled that."""
+        for review in reversed(self.merge_reviews):
+            is_overruled = self.approved and self.approved_at > timestamp_to_millis(review.at)
+            if review.objection and not is_overruled:
+                return review
+        return None
+
+    def lacks_merge_review(self, merge: KeptBoth) -> bool:
+        """Return whether its `merge` has kept two insertions that no reviewer has seen together."""
+        is_reviewed = any(review.lines == merge.digest for review in self.merge_reviews)
+        return bool(merge.paths) and not is_reviewed
 
     @property
     def awaits_review(self) -> bool:
@@ -381,6 +399,22 @@ class BranchPrefix(Struct, frozen=True, kw_only=True):
     """The questions of the met goals whose tests the tree has yet to pass."""
 
 
+class PendingMerge(Struct, frozen=True, kw_only=True):
+    """A candidate's merge that has kept two insertions at one place, for a reviewer to see."""
+
+    candidate: str
+    task: str
+    title: str
+    commit: str
+    """The commit that the merge has given."""
+    changes: tuple[PathChange, ...]
+
+    def is_among(self, reviews: Iterable[ReviewedMerge]) -> bool:
+        """Return whether one of `reviews` is about the lines of this merge."""
+        digest = find_kept_both(self.changes).digest
+        return any(review.lines == digest for review in reviews)
+
+
 class GoalClaims(Struct, frozen=True, kw_only=True):
     """What the test of one goal asks of the other changes in the queue."""
 
@@ -463,6 +497,8 @@ class QueueState(Struct, frozen=True, kw_only=True):
     """The tests that failed in the last failing run on each tree."""
     skipped_tests: Mapping[str, SkippedTests] = {}
     """The tests that were skipped on each passing tree that has any."""
+    missing_ci_steps: Doubt | None = None
+    """The steps of CI that this device's test commands leave out."""
     shortfalls: Mapping[str, str] = {}
     """Trees of the branch that fail although the project's tests pass, with the reason."""
     goals: tuple[GoalClaims, ...] = ()
@@ -511,6 +547,29 @@ class QueueState(Struct, frozen=True, kw_only=True):
         disputed = finding.candidates if finding and finding.needs_person else ()
         needed = (leader, *disputed)
         return next((item for item in needed if self.candidates[item].lacks_agent_review), None)
+
+    def list_unreviewed_merges(
+        self, merged: Iterable[tuple[str | None, str, tuple[PathChange, ...]]]
+    ) -> tuple[PendingMerge, ...]:
+        """Return the merges that a reviewer has yet to see.
+
+        Each of `merged` is a candidate (None for a revert), its commit, and what that changes.
+        """
+        pending = []
+        for candidate, commit, changes in merged:
+            queued = self.candidates.get(candidate or "")
+            if queued and queued.lacks_merge_review(find_kept_both(changes)):
+                title = self.tasks[queued.task].title
+                pending.append(
+                    PendingMerge(
+                        candidate=queued.id,
+                        task=queued.task,
+                        title=title,
+                        commit=commit,
+                        changes=changes,
+                    )
+                )
+        return tuple(pending)
 
     def awaits_only_goal_tests(self, tree: str) -> bool:
         """Return whether `tree` has passed the project's tests, and not yet those of met goals."""

@@ -10,6 +10,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from waggle.base.actions import Reason, UserAction, format_reason
+from waggle.base.errors import InvalidError
+from waggle.base.git.locate import Repository
 from waggle.base.utils.clock import timestamp_to_millis
 from waggle.base.utils.text import join_sentences, shorten_id
 from waggle.core.log.space import LocalSpace
@@ -31,9 +33,10 @@ from waggle.workqueue.integration.branch import Branch
 from waggle.workqueue.integration.change_doubts import list_change_doubts, map_branch_doubts
 from waggle.workqueue.integration.landing_rules import build_checked_branches
 from waggle.workqueue.integration.loader import add_test_results
-from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, QueueState
+from waggle.workqueue.integration.model import BranchPrefix, LandingDoubt, PendingMerge, QueueState
 from waggle.workqueue.integration.target import Target
 from waggle.workqueue.integration.task_targets import map_tasks_to_landings
+from waggle.workqueue.integration.work_settings import WorkSettings, load_settings
 from waggle.workqueue.scheduling import status_cache
 from waggle.workqueue.scheduling.question_cache import DerivedQueue, QuestionCache
 from waggle.workqueue.scheduling.rivals import hold_disputed_candidates
@@ -52,6 +55,8 @@ from waggle.workqueue.scheduling.working_set import (
     find_settled_tasks,
     iter_recently_attempted_tasks,
 )
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome, find_missing_steps
+from waggle.workqueue.settings.policy import read_policy
 
 STATUS_LIFE_MS_MAX = 24 * 3600 * 1000
 """A status is rebuilt after this long, because reports of flaky tests expire."""
@@ -81,6 +86,8 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     """That branch without the candidates that only a person lands, if there are any."""
     left_to_person: Mapping[str, tuple[Doubt, ...]] = {}
     """The candidates that `unattended` lacks because of doubts about them, with those doubts."""
+    held_merges: tuple[PendingMerge, ...] = ()
+    """The first unreviewed merges that were met while leaving those candidates out."""
     settled: Mapping[str, str] = {}
     """The state of each finished task that was not loaded, and that all other fields lack."""
     waiting_questions: Mapping[str, AnswerDecision] = {}
@@ -105,7 +112,7 @@ class Snapshot(Struct, frozen=True, kw_only=True):
     @property
     def change_doubts(self) -> dict[str, tuple[Doubt, ...]]:
         """The doubts about each candidate on the branch that has any."""
-        return map_branch_doubts(self.queue, self.branch.kept_both)
+        return map_branch_doubts(self.queue, self.branch.merges)
 
     def list_change_doubts(self, candidate: str | None) -> tuple[Doubt, ...]:
         """Return the doubts about `candidate`, wherever it is; none if it has landed."""
@@ -114,8 +121,25 @@ class Snapshot(Struct, frozen=True, kw_only=True):
             return ()
         if queued.id in self.left_to_person:
             return self.left_to_person[queued.id]
-        kept_both = self.review_branch.kept_both.get(queued.id, ())
-        return list_change_doubts(self.queue, queued, kept_both)
+        return list_change_doubts(self.queue, queued, self.review_branch.merges.get(queued.id))
+
+    def list_unreviewed_merges(self) -> tuple[PendingMerge, ...]:
+        """Return the merges on the branch that kept two insertions, and that lack a review."""
+        return self.queue.list_unreviewed_merges(
+            (item.candidate, tip, item.new_commit.changes)
+            for item, tip in zip(self.branch.commits, self.tips[1:], strict=True)
+        )
+
+    def list_merges_to_review(self, *, needs_pass: bool) -> tuple[PendingMerge, ...]:
+        """Return the next batch of merges for a reviewer. All of them are on one branch.
+
+        If a batch `needs_pass`, it waits for the tests, which may still take changes out of it.
+        """
+        for view in (self.for_review_branch(), self):
+            if needs_pass and not view.has_passing_tip:
+                continue
+            return view.list_unreviewed_merges() or self.held_merges
+        return ()
 
     def list_landing_doubts(self) -> dict[str, LandingDoubt]:
         """Return the tasks on the branch whose change may have landed before, with the reason."""
@@ -244,6 +268,7 @@ def take_snapshot(  # noqa: PLR0913 - the options are keywords
     including: Collection[str] = (),
     fetched: FetchedTarget | None = None,
     questions: QuestionCache | None = None,
+    ci_steps: Sequence[CiStepOutcome] | None = None,
 ) -> Snapshot:
     """Read the log, fetch the target, and rebuild `waggle/next` from the accepted candidates.
 
@@ -256,7 +281,7 @@ def take_snapshot(  # noqa: PLR0913 - the options are keywords
     working_set = WorkingSet(space, onto, is_complete=is_complete, questions=questions)
     working_set.include_tasks(including)
     loader = TargetQueueLoader(
-        space, merge_cache, environ, is_read_only, working_set.previous, fetched
+        space, merge_cache, environ, is_read_only, working_set.previous, fetched, ci_steps=ci_steps
     )
     snapshot, loaded = derive_snapshot(loader, working_set, onto, tests)
     if basis is not None:
@@ -319,7 +344,15 @@ def _derive_from_loaded(
     with space.hold_snapshot():
         queue_state = hold_disputed_candidates(space, queue_state, on_target)
     kept_states = working_set.questions.get_kept_states()
+    ci_steps = _load_ci_steps(loader, target_branch)
+    queue_state = replace(
+        queue_state, missing_ci_steps=_find_ci_doubt(repository, target_branch, ci_steps)
+    )
     snapshot = _build_snapshot(space, merge_cache, queue_state, loaded, unread_tests, kept_states)
+    if not (snapshot.has_passing_tip or all(step.is_tried for step in ci_steps)):
+        # Other devices may have run every step, and this one tries them before it tests.
+        queue_state = replace(queue_state, missing_ci_steps=None)
+        snapshot = replace(snapshot, queue=replace(snapshot.queue, missing_ci_steps=None))
 
     def build_without(left_out: Collection[str]) -> Snapshot:
         tasks = {task: replace(queue_state.tasks[task], dropped=True) for task in left_out}
@@ -337,6 +370,27 @@ def _derive_from_loaded(
     return replace(snapshot, settled=settled, remote_checks=loaded.remote_checks)
 
 
+def _load_ci_steps(loader: TargetQueueLoader, target: Target) -> Sequence[CiStepOutcome]:
+    if loader.ci_steps is not None:
+        return loader.ci_steps
+    store_dir = loader.space.store_dir
+    saved = load_settings(store_dir, target.name) or load_settings(store_dir) or WorkSettings()
+    return saved.ci_steps or ()
+
+
+def _find_ci_doubt(
+    repository: Repository, target: Target, steps: Sequence[CiStepOutcome]
+) -> Doubt | None:
+    """Return the doubt about `steps` under the target's settings as they are now."""
+    if not any(step.problem for step in steps):
+        return None
+    try:
+        required = read_policy(repository, target.commit)
+    except InvalidError:  # the queue then holds every change
+        return None
+    return None if required.tests else find_missing_steps(steps, required.skipped)
+
+
 def _add_unattended_branch(
     snapshot: Snapshot, build_without: Callable[[set[str]], Snapshot]
 ) -> Snapshot:
@@ -344,14 +398,16 @@ def _add_unattended_branch(
     left_out = set(snapshot.list_landing_doubts())
     landable = build_without(left_out) if left_out else snapshot.for_landing()
     held: dict[str, tuple[Doubt, ...]] = {}
+    merges: tuple[PendingMerge, ...] = ()
     # Without one change, the others merge differently, so their doubts are worked out again.
     while doubts := landable.change_doubts:
         held |= doubts
+        merges = merges or landable.list_unreviewed_merges()
         left_out |= {landable.queue.candidates[candidate].task for candidate in doubts}
         landable = build_without(left_out)
     if not left_out:
         return snapshot
-    return replace(snapshot, unattended=landable, left_to_person=held)
+    return replace(snapshot, unattended=landable, left_to_person=held, held_merges=merges)
 
 
 def _build_snapshot(
@@ -423,6 +479,7 @@ def build_status(
         revert_failure=snapshot.for_landing().revert_failure,
         already_failing=snapshot.already_failing,
         skipped_tests=snapshot.skipped_tests,
+        missing_ci_steps=snapshot.queue.missing_ci_steps,
         tested_on=snapshot.queue.passed_on.get(snapshot.trees[-1], ()),
         needs_local_test=snapshot.trees[-1] in snapshot.queue.unconfirmed,
         flaky_tests=snapshot.queue.flaky_tests,

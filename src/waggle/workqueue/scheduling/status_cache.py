@@ -80,6 +80,8 @@ class CachedStatus(Struct, frozen=True, kw_only=True):
     """Tests that fail on the branch and are excused because the target fails them too."""
     skipped_tests: SkippedTests | None = None
     """The tests that were skipped when the tip passed."""
+    missing_ci_steps: Doubt | None = None
+    """The steps of the project's CI that the tests leave out, and `[skipped]` does not name."""
     tested_on: tuple[str, ...] = ()
     """The devices on which the tip passed."""
     needs_local_test: bool = False

@@ -22,6 +22,7 @@ from waggle.base.utils.text import (
 from waggle.core.events import EventName
 from waggle.core.log.format.entry import Agent
 from waggle.core.log.space import Draft, LocalSpace
+from waggle.core.votes.doubts import Doubt, count_ci_steps
 from waggle.core.votes.skipped_tests import append_skipped_count
 from waggle.core.votes.stored_reasons import describe_failing_tests
 from waggle.core.votes.verdicts import REASON_CHARS_MAX
@@ -33,6 +34,7 @@ from waggle.workqueue.integration.bisection import (
     list_suspects,
 )
 from waggle.workqueue.integration.branch_tests import QueueTests
+from waggle.workqueue.integration.intermittent_holds import ChangeHeldError
 from waggle.workqueue.integration.loader import read_tree_test_results
 from waggle.workqueue.integration.model import GATE_VERSION
 from waggle.workqueue.integration.refs import find_latest_non_queue_commit
@@ -153,6 +155,8 @@ class BranchTester:
         self._due_baselines: dict[QueueTests, Snapshot] = {}
         """The target to test with each configuration. Running attempts may have an older one."""
         self.has_first_baseline = False
+        self.awaits_merge_review = False
+        """Whether a reviewer is about to see merges on the branch, so their doubt may soon end."""
         self._reported_doubts = frozenset[str]()
 
     def _notify(self, event: EventName, message: str, task: str = "") -> None:
@@ -169,13 +173,13 @@ class BranchTester:
             return False
         if snapshot.tip != self._last_refusal[0]:
             return True
-        return self._is_refusal_a_hold and not self._explain_hold()
+        return self._is_refusal_a_hold and not self._explain_hold(snapshot)
 
-    def _explain_hold(self) -> str:
+    def _explain_hold(self, snapshot: Snapshot) -> str:
         """Return why this worker may land nothing now, or "" if it may."""
         try:
             require_fetched_log(self._context.get_failed_fetch())
-            require_no_hold(self.space, is_unattended=True)
+            require_no_hold(self.space, snapshot.target, is_unattended=True)
         except WaggleError as error:
             return f"{error.message}. {error.next_step}"
         return ""
@@ -343,7 +347,7 @@ class BranchTester:
         if not snapshot.has_passing_tip:
             self._advance_bisection(snapshot, may_wait=urgency.next_may_wait)
             return
-        if environ is not None:
+        if environ is not None and not self.awaits_merge_review:
             self._report_doubts(snapshot)
         if environ is None or not self._advance_landing(snapshot, environ):
             self._advance_bisection(snapshot.for_review_branch(), may_wait=urgency.review_may_wait)
@@ -351,13 +355,18 @@ class BranchTester:
     def _report_doubts(self, snapshot: Snapshot) -> None:
         """Say which changes this worker leaves to a person, whenever there is a new one."""
         if snapshot.left_to_person.keys() - self._reported_doubts:
-            self._notify("warning", progress_text.describe_doubts(snapshot))
+            for line in progress_text.describe_doubts(snapshot).splitlines():
+                self._notify("warning", line)
         self._reported_doubts = frozenset(snapshot.left_to_person)
 
     def _advance_landing(self, whole: Snapshot, environ: Mapping[str, str]) -> bool:
         """Start to land the branch or to test it for that, and return whether that has priority."""
         snapshot = whole.for_unattended_landing()
         if self._landing is not None or not self._is_landing_due(snapshot):
+            return False
+        # A batch lands whole after its review. Merges that have had theirs do not wait for the
+        # next one, because new changes may arrive during every review.
+        if self.awaits_merge_review and not any(snapshot.branch.kept_both.values()):
             return False
         if snapshot.trees[-1] in snapshot.queue.failing:
             are_in_doubt = whole.unattended is not None
@@ -368,7 +377,7 @@ class BranchTester:
         if not snapshot.is_cleared_to_land:
             self.active_job = asyncio.create_task(self._test_tree(snapshot, len(snapshot.tips) - 1))
             return True
-        if hold := self._explain_hold():
+        if hold := self._explain_hold(snapshot):
             self._report_cannot_land(snapshot, hold, is_hold=True)
             return False
         return self._land_after_sync(snapshot, environ)
@@ -457,19 +466,26 @@ class BranchTester:
             self.space.append(Draft(body=check), self.by)
             self._last_test_error = "", ""
             self._wakeup.set()
-            self._notify("tested", f"{description}: {self._describe_tree_test_result(check)}")
+            result = self._describe_tree_test_result(check, snapshot.queue.missing_ci_steps)
+            self._notify("tested", f"{description}: {result}")
+        except ChangeHeldError as held:
+            self._wakeup.set()
+            self._notify("tested", f"{description}: {held.reason}. {held.next_step}")
         except WaggleError as error:
             self._last_test_error = tree, f"{error.message}. {error.next_step}"
             consequence = f"waggle could not test {description}, and will try again"
             self._notify("warning", progress_text.describe_error(consequence, error))
             await asyncio.sleep(RETRY_DELAY_S)
 
-    def _describe_tree_test_result(self, check: TreeCheck) -> str:
+    def _describe_tree_test_result(self, check: TreeCheck, missing_steps: Doubt | None) -> str:
         if check.exit:
             new_failures = [
                 name for name in check.failing if name not in self.tests.baseline.failing
             ]
             return describe_failing_tests(new_failures or check.failing)
+        if missing_steps:
+            claim = f"no new failures, but only {count_ci_steps(missing_steps)}"
+            return append_skipped_count(claim, check.skipped_tests)
         if check.fails:
             names = format_test_names(check.failing, 3) or format_count(check.fails, "test")
             claim = f"no new failures; already failing without these changes: {names}"

@@ -16,7 +16,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.core.votes.doubts import describe_doubt
+from waggle.core.votes.doubts import advise_skipping_steps, describe_doubt
 from waggle.core.votes.skipped_tests import format_skipped_count
 from waggle.core.votes.stored_reasons import describe_failing_tests, explain_reason, explain_verdict
 from waggle.core.votes.verdicts import Verdict, format_verdict, format_verdict_label
@@ -190,7 +190,10 @@ def describe_doubts(snapshot: Snapshot) -> str:
         f"To read what would land, run `waggle next{onto}`. If it is right, run `waggle "
         f"land{onto}`.",
     )
-    return sanitize_line(text, len(text))
+    text = sanitize_line(text, len(text))
+    if queue.missing_ci_steps:
+        return f"{text}\n{advise_skipping_steps(queue.missing_ci_steps)}"
+    return text
 
 
 def describe_missing_changes(selector: str, *, are_in_doubt: bool) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from waggle.agents import command_lines
 from waggle.agents.agent_prices import is_free
@@ -42,6 +42,8 @@ class Reviewers:
         """The attempts in the worker's last snapshot, in which an author may have met its limit."""
         self.budget = SpendingLimits()
         """Once its daily limit is used up, the free agents in the pool review, if it has any."""
+        self.is_held: Callable[[], bool] = lambda: False
+        """Whether reviews wait because of unpublished settings, which may forbid a reviewer."""
         self._space = space
         self._is_disabled = is_disabled
         self._started_ms = started_ms
@@ -54,12 +56,16 @@ class Reviewers:
             return [self.named]
         ranked = rank_reviewers(authors, self.pool)
         free = list(filter(is_free, ranked))
-        if free and free != ranked and not self._can_pay():
+        if free and free != ranked and not self._has_remainder(None):
             return free
         return ranked
 
-    def _can_pay(self) -> bool:
-        space, request = self._space, ShareRequest(agent="", task=None, is_author=False)
+    def can_pay(self, agent: str, task: str) -> bool:
+        """Return whether the budgets let `agent` give a review at the cost of `task`."""
+        return is_free(agent) or self._has_remainder(task)
+
+    def _has_remainder(self, task: str | None) -> bool:
+        space, request = self._space, ShareRequest(agent="", task=task, is_author=False)
         return has_remainder(space.read_snapshot(), self.budget, request, space.runtime.now_ms())
 
     def find_turn(
@@ -86,7 +92,7 @@ class Reviewers:
     ) -> str | None:
         """Return the agent whose turn it is, unless the review has to wait."""
         turn = self.find_turn(authors, failures)
-        if turn is None or turn.due_ms > self._space.runtime.now_ms():
+        if turn is None or turn.due_ms > self._space.runtime.now_ms() or self.is_held():
             return None
         return turn.agent
 

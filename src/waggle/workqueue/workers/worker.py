@@ -22,6 +22,7 @@ from waggle.core.state import claims
 from waggle.testrunner.runs.runner import clean_up_killed_runs
 from waggle.workqueue.goals.needs import GoalNeeds
 from waggle.workqueue.integration.target import Target
+from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.scheduling.attempt_planner import AttemptPlanner
 from waggle.workqueue.scheduling.decision_log import log_waiting_tasks
 from waggle.workqueue.scheduling.review_turns import ReviewTurn
@@ -33,6 +34,7 @@ from waggle.workqueue.workers import progress_text
 from waggle.workqueue.workers.branch_gate import BranchTester, Urgency, assess_urgency
 from waggle.workqueue.workers.companion import CompanionRunner
 from waggle.workqueue.workers.effect_rounds import EffectRounds
+from waggle.workqueue.workers.merge_reviewer import DueReview, MergeReviewer
 from waggle.workqueue.workers.plans import PlanPublisher
 from waggle.workqueue.workers.running_attempts import RunningAttempts, explain_obsolete_attempt
 from waggle.workqueue.workers.snapshot_source import SnapshotSource
@@ -74,6 +76,7 @@ class Worker:
         self.branch_tester = BranchTester(
             attempts.space, attempts.by, config.tests, context, self.transfers, self.wakeup
         )
+        self._merge_reviewer = MergeReviewer(self.transfers.logs, self.wakeup)
         planner = AttemptPlanner(
             attempts.space,
             config.tests.test_env,
@@ -139,6 +142,10 @@ class Worker:
         self.running.raise_fatal_error()
         self._plans.publish(snapshot, self.conditions, self._waits.block_reason)
         await self._remove_old_environments(snapshot)
+        due_review = self._find_due_merge_review(snapshot)
+        self._merge_reviewer.start(due_review)
+        is_reviewing = not self._merge_reviewer.is_idle
+        self.branch_tester.awaits_merge_review = is_reviewing or due_review is not None
         needs_tests = self.options.land or not self._has_finished_its_tasks(snapshot)
         if needs_tests and self.options.has_policy:
             push_environ = self.context.environ if self.options.land else None
@@ -155,6 +162,18 @@ class Worker:
         self._report_delays(snapshot)
         await self._cleaner.remove_task_dirs(snapshot, self.running.list_tasks())
         self._checkpoints.start_push_if_due(snapshot, self.attempts.space.replica)
+
+    def _find_due_merge_review(self, snapshot: Snapshot) -> DueReview | None:
+        """Return the review of merged lines that this worker has to give or to wait for."""
+        due = self._merge_reviewer.find_due_review(
+            self.attempts.delivery,
+            snapshot,
+            allows_forge_tasks=self.attempts.forge_guard.is_engaged,
+        )
+        # A reviewer is an agent too, so it does not start during a pause.
+        if due is None or not self.options.has_policy or self.conditions.explain_halt(snapshot):
+            return None
+        return due
 
     def _compute_pause_s(self, snapshot: Snapshot) -> float:
         """Return how long the loop may sleep if nothing wakes it."""
@@ -302,6 +321,7 @@ class Worker:
         if (
             self.options.has_policy
             and self.branch_tester.is_idle
+            and self._merge_reviewer.is_idle
             and not self._sources.is_testing
             and not attempts.delivery.publishing
             and all(attempt.base_checked.is_set() for attempt in self.running)
@@ -332,6 +352,7 @@ class Worker:
         """Cancel all attempts and branch tests. The agents' progress is saved."""
         await self.running.cancel_all()
         await self.branch_tester.stop()
+        await self._merge_reviewer.stop()
         await self._sources.stop()
         await self._effects.stop()
 
@@ -355,8 +376,10 @@ class Worker:
         while self._is_policy_outdated(snapshot):
             self._policy_commit, self._policy_error = snapshot.target.commit, ""
             self._policy_retry_ms = None
-            self._reload_inputs = read_reload_inputs(self.attempts.space)
+            self._reload_inputs = read_reload_inputs(self.attempts.space, snapshot.target)
             try:
+                repository = self.context.repository
+                require_published_settings(repository, snapshot.target, "it has to wait")
                 config = await self.context.reload_config(self._policy_commit)
             except WaggleError as error:
                 self._policy_error = progress_text.describe_error(
@@ -379,7 +402,7 @@ class Worker:
         is_retry_due = retry_ms is not None and self.context.now_ms() >= retry_ms
         if is_retry_due or snapshot.target.commit != self._policy_commit:
             return True
-        return read_reload_inputs(self.attempts.space) != self._reload_inputs
+        return read_reload_inputs(self.attempts.space, snapshot.target) != self._reload_inputs
 
     async def _refresh_and_prepare(self) -> Snapshot:
         """Return a new snapshot, after making ready what its tasks need before they can start."""
@@ -451,6 +474,8 @@ class Worker:
         is_idle = self.branch_tester.is_idle and self._companion.is_up_to_date(snapshot)
         is_idle = is_idle and self._effects.is_idle(snapshot) and self._sources.is_idle
         is_idle = is_idle and not self.conditions.is_awaiting_answers(snapshot)
+        is_idle = is_idle and self._merge_reviewer.is_idle
+        is_idle = is_idle and self._find_due_merge_review(snapshot) is None
         if self.running or self.wakeup.is_set() or not is_idle:
             return False  # after a wake-up, an agent may have ended since the snapshot
         if has_finished and not self.options.land:

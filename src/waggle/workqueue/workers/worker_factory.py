@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -24,16 +25,21 @@ from waggle.isolation.sandbox.network.gateway import (
 from waggle.isolation.sandbox.services.checks import list_service_warnings, require_usable_services
 from waggle.testrunner.runs.run_cache import RUN_CACHE_NOTES, RunCache
 from waggle.testrunner.runs.runner import TestEnvironment
+from waggle.testrunner.runs.settings import TestSettings
 from waggle.workqueue.goals.needs import GoalNeeds, read_goal_needs
 from waggle.workqueue.integration.branch_tests import build_queue_tests
+from waggle.workqueue.integration.target import Target
+from waggle.workqueue.integration.unpublished_edits import has_unpublished_edits
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import saved_settings
 from waggle.workqueue.settings import policy
-from waggle.workqueue.settings.budgets import read_budget
+from waggle.workqueue.settings.budgets import read_worker_budget
 from waggle.workqueue.settings.checkout import Checkout
-from waggle.workqueue.settings.policy import LoadedPolicy, WorkPolicy
+from waggle.workqueue.settings.ci_outcome import CiStepOutcome
+from waggle.workqueue.settings.ci_trial import CiTrial, add_ci_commands, announce_ci_steps
+from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_policy_changes
-from waggle.workqueue.settings.policy_sources import list_policy_copies, read_local_stamp
+from waggle.workqueue.settings.policy_sources import read_local_stamp
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
 from waggle.workqueue.workers.delivery import DeliveryContext
 from waggle.workqueue.workers.reviewers import Reviewers
@@ -77,7 +83,7 @@ class WorkerFactory:
         test_env: TestEnvironment,
         arguments: WorkerArguments,
         *,
-        resolve_policy: Callable[[LoadedPolicy, str], WorkPolicy],
+        resolve_policy: Callable[[WorkPolicy, str], WorkPolicy],
         checkout: Checkout,
         resolve_tests: Callable[[TestOptions, str], TestConfig],
         announce_start: Callable[[WorkerConfig, WorkPolicy], None],
@@ -100,16 +106,17 @@ class WorkerFactory:
         self._arguments = arguments
         self._resolve_policy = resolve_policy
         self._checkout = checkout
-        self._local_copies: list[bytes] = []
         self._resolve_tests = resolve_tests
         self._announce_start = announce_start
         self._open_brokers = open_brokers
         self._listen = listen
         self._started_ms = now_ms()
-        self._loaded_policy: LoadedPolicy | None = None
+        self._loaded_policy: WorkPolicy | None = None
         self._effective_policy = WorkPolicy()
         self._own_readable = test_env.sandbox.policy.readable
         self._goal_needs = GoalNeeds()
+        self._ci_trial: CiTrial | None = None
+        self._ci_steps: tuple[CiStepOutcome, ...] = ()
 
     def get_policy(self) -> WorkPolicy:
         """Return the policy of the latest configuration, with the user's options."""
@@ -126,21 +133,21 @@ class WorkerFactory:
 
         Raise the same errors as reading and resolving the policy.
         """
-        loaded_policy = policy.read_policy(self._repository, target_commit, needs_budget=True)
-        services = policy.load_services(self._repository, loaded_policy.policy, target_commit)
+        loaded_policy = policy.read_policy(self._repository, target_commit)
+        services = policy.load_services(self._repository, loaded_policy, target_commit)
         running = self.test_env.sandbox.policy.services
         has_same_files = (services and services.files) == (running and running.files)
         has_same_goals = read_goal_needs(self._space) == self._goal_needs
-        has_same_copies = self._read_local_copies(target_commit) == self._local_copies
-        is_same = has_same_files and has_same_goals and has_same_copies
-        if loaded_policy == self._loaded_policy and is_same:
-            return None
+        if loaded_policy == self._loaded_policy and has_same_files and has_same_goals:
+            trial = self._ci_trial
+            if trial is None or await trial.try_steps(target_commit) == self._ci_steps:
+                return None
         effective_policy = self._resolve_policy(loaded_policy, target_commit)
         if self._loaded_policy is None:  # there is no earlier one to compare it with
-            return self.build_config(loaded_policy, effective_policy, target_commit)
+            return await self.build_config(loaded_policy, effective_policy, target_commit)
         changes = describe_policy_changes(self._effective_policy, effective_policy)
         announced = _list_network_warnings(self.test_env.sandbox)
-        config = self.build_config(loaded_policy, effective_policy, target_commit)
+        config = await self.build_config(loaded_policy, effective_policy, target_commit)
         if changes:  # only now, because a policy that cannot be applied is tried repeatedly
             message = (
                 f"{policy.POLICY_FILE} has changed, and the worker now uses the new settings: "
@@ -152,12 +159,8 @@ class WorkerFactory:
                 self._listen(Event(event="warning", task="", message=warning))
         return config
 
-    def _read_local_copies(self, target_commit: str) -> list[bytes]:
-        """Return the user's own versions of the policy, which can narrow its budgets and agents."""
-        return [copy.data for copy in list_policy_copies(self._checkout, target_commit)[1:]]
-
-    def build_config(
-        self, loaded_policy: LoadedPolicy, effective_policy: WorkPolicy, target_commit: str
+    async def build_config(
+        self, loaded_policy: WorkPolicy, effective_policy: WorkPolicy, target_commit: str
     ) -> WorkerConfig:
         """Build the configuration that the worker uses from now on, and save its test settings."""
         arguments = self._arguments
@@ -184,6 +187,12 @@ class WorkerFactory:
         )
         require_usable_proxy(test_env.sandbox)
         require_usable_services(test_env.sandbox)
+        if effective_policy.tests:
+            self._ci_trial, self._ci_steps = None, ()
+        else:
+            await self._try_ci_steps(test_env, config.settings, effective_policy, target_commit)
+            requested = replace(requested, ci_steps=self._ci_steps)
+            config = replace(config, settings=add_ci_commands(config.settings, self._ci_steps))
         saved_settings.save_resolved_settings(self._repository, requested, config.settings)
         worker_config = self._assemble_config(test_env, config, effective_policy, target_commit)
         if self._loaded_policy is None:
@@ -191,11 +200,26 @@ class WorkerFactory:
             self._claim_primary_target()
         self.test_env = test_env
         self._goal_needs = goal_needs
-        self._local_copies = self._read_local_copies(target_commit)
         self._loaded_policy, self._effective_policy = loaded_policy, effective_policy
         return worker_config
 
-    def build_idle_config(
+    async def _try_ci_steps(
+        self, test_env: TestEnvironment, detected: TestSettings, project: WorkPolicy, commit: str
+    ) -> None:
+        self._ci_trial = CiTrial(
+            checkout=self._checkout,
+            space=self._space,
+            test_env=test_env,
+            settings=detected,
+            project=project,
+            directory=self._arguments.directory,
+        )
+        steps = await self._ci_trial.try_steps(commit)
+        if steps != self._ci_steps:
+            announce_ci_steps(self._checkout, steps, project.skipped)
+        self._ci_steps = steps
+
+    async def build_idle_config(
         self, config: TestConfig, requested: WorkPolicy, target_commit: str
     ) -> WorkerConfig:
         """Return the configuration with which the worker waits for its first valid policy.
@@ -212,7 +236,7 @@ class WorkerFactory:
         target_commit: str,
     ) -> WorkerConfig:
         arguments = self._arguments
-        budget = read_budget(self._checkout, target_commit, option=arguments.budget)
+        budget = read_worker_budget(self._repository, target_commit, arguments.budget)
         test_env = replace(test_env, budget=budget)
         tests = build_queue_tests(
             self._space,
@@ -230,6 +254,7 @@ class WorkerFactory:
             ),
             onto=arguments.settings.onto,
             tests=tests.branch_commands,
+            ci_steps=self._ci_steps,
             jobs=arguments.jobs or len(effective_policy.agents) or 1,
             budget=test_env.budget,
             has_policy=config.has_policy,
@@ -244,6 +269,7 @@ class WorkerFactory:
             has_end_time=options.until_ms is not None,
         )
         reviewers.budget = options.budget
+        reviewers.is_held = partial(has_unpublished_edits, self._repository, options.onto)
         delivery = DeliveryContext(
             space=self._space,
             by=self.by,
@@ -290,6 +316,6 @@ def _list_network_warnings(sandbox: Sandbox) -> list[str]:
     )
 
 
-def read_reload_inputs(space: LocalSpace) -> tuple[GoalNeeds, list[int]]:
+def read_reload_inputs(space: LocalSpace, target: Target) -> tuple[GoalNeeds, list[int]]:
     """Return what, besides a new target, makes a worker read its configuration again."""
-    return read_goal_needs(space), read_local_stamp(space.repository)
+    return read_goal_needs(space), read_local_stamp(space.repository, target.name)

@@ -13,7 +13,7 @@ from waggle.base.utils.text import format_duration, join_sentences, sanitize_lin
 from waggle.forge import rate_limit
 from waggle.forge.failure_text import describe_failure
 from waggle.forge.pacer import Pacer
-from waggle.forge.round_hooks import RoundOptions
+from waggle.forge.round_hooks import RefusedPush, RoundOptions
 from waggle.interfaces.commands.attention.forge_reader import read_forge_waits
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.forge import rounds
@@ -52,6 +52,7 @@ class ForgePoller:
         self._check_attention = check_attention
         self._waits: list[ForgeWait] = []
         self._warnings: set[str] = set()
+        self._refused_pushes: dict[str, RefusedPush] = {}
         self._may_have_waits = True
         """Whether the store may have any. An earlier worker may have left them."""
         self._reported: dict[tuple[str, str], bool] = {}
@@ -79,6 +80,7 @@ class ForgePoller:
             build_test_env=lambda: self._factory.test_env,
             wait_s=LEASE_WAIT_S,
             warnings=self._warnings,
+            refused_pushes=self._refused_pushes,
         )
         self._is_round_unfinished = True
         pacer = Pacer(partial(self._pause, policy.forge.url, options.until_ms))

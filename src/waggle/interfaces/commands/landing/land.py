@@ -16,6 +16,7 @@ from waggle.base.utils.text import shorten_id
 from waggle.core.state.task_lists import has_forge_tasks
 from waggle.core.state.tasks import Task
 from waggle.core.votes.candidates import get_task_id
+from waggle.core.votes.doubts import Doubt
 from waggle.interfaces.commands.context import Context
 from waggle.interfaces.commands.landing.background_sync import build_background_sync
 from waggle.interfaces.commands.landing.landed import Landed, format_landed
@@ -38,6 +39,7 @@ from waggle.interfaces.commands.operation import arg, operation, opt
 from waggle.interfaces.commands.output.untrusted_candidates import (
     count_untrusted_candidates,
 )
+from waggle.interfaces.commands.results.ci_steps import update_ci_steps
 from waggle.interfaces.commands.results.lookup import load_candidate
 from waggle.interfaces.commands.states.status_refresh import refresh_snapshot
 from waggle.testrunner.runs.settings import Excuses
@@ -51,12 +53,12 @@ from waggle.workqueue.integration.task_targets import (
     format_onto_option,
     load_targets,
 )
+from waggle.workqueue.integration.unpublished_edits import require_published_settings
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.landing import landing_plan, saved_settings
 from waggle.workqueue.landing.commit_hooks import HookScope
 from waggle.workqueue.landing.landing import (
     MovedTarget,
-    announce_skipped_push_hook,
     announce_startup_files,
     land_commits,
     rewrite_with_hooks_and_signing,
@@ -68,6 +70,7 @@ from waggle.workqueue.landing.pull_request_branch import (
     update_and_push_branch,
 )
 from waggle.workqueue.landing.pull_request_text import build_pull_request_text, summarize_tests
+from waggle.workqueue.landing.push_hook import BranchPush, run_push_hook
 from waggle.workqueue.landing.race_landing import plan_race_landing, require_winner_to_pass_clean
 from waggle.workqueue.landing.target_mover import TargetMover
 from waggle.workqueue.scheduling.snapshot import Snapshot
@@ -105,6 +108,17 @@ def refresh_queue_snapshot(
     if snapshot.target.renamed_from:
         context.emit("warning", describe_rename(snapshot.target))
     return snapshot
+
+
+def _refresh_with_ci_steps(context: Context, onto: str) -> Snapshot:
+    """Return the snapshot for a landing, whose tests include the steps of CI that can run now."""
+    snapshot = refresh_queue_snapshot(context, onto)
+    if not snapshot.review_branch.commits:
+        return snapshot
+    saved = load_or_create_work_settings(context.checkout, context.space, onto)
+    if update_ci_steps(context, saved, snapshot.target.commit) == saved:
+        return snapshot
+    return refresh_queue_snapshot(context, onto)
 
 
 @operation("next", example="waggle next", show=format_branch_status)
@@ -163,7 +177,7 @@ def land(
             "NAME",
         ),
     ] = None,
-    no_verify: Annotated[bool, opt("do not run your git commit hooks on the changes")] = False,
+    no_verify: Annotated[bool, opt("do not run your commit hooks or your pre-push hook")] = False,
     onto: OntoOpt = None,
     allow_stale_log: Annotated[
         bool,
@@ -179,7 +193,8 @@ def land(
     moves to exactly the code that was tested, or does not move at all. The commits go through your
     commit hooks, and are signed and signed off if git is configured for that.
 
-    If your branch is on a remote, this pushes to the remote and leaves your local branch as it is.
+    If your branch is on a remote, this runs your pre-push hook, pushes to the remote, and leaves
+    your local branch as it is.
 
     With `--as NAME`, your branch does not move. waggle pushes all accepted changes, or the one
     candidate that you name, to the branch NAME, and prints a text for a pull request.
@@ -322,6 +337,7 @@ def _build_empty_report(snapshot: Snapshot) -> Landed:
         remote=snapshot.target.remote,
         already_failing=snapshot.already_failing,
         skipped_tests=snapshot.skipped_tests,
+        missing_ci_steps=snapshot.queue.missing_ci_steps,
         awaiting_review=landing_plan.count_awaiting_review(snapshot),
         awaiting_rebase=len(left_out - failed),
         failed_tasks=len(failed),
@@ -340,7 +356,8 @@ def _take_tested_snapshot(
     context: Context, onto: str, sync: Callable[[], None], *, moves_target: bool = False
 ) -> Snapshot:
     def refresh() -> Snapshot:
-        snapshot = refresh_queue_snapshot(context, onto).for_landing()
+        snapshot = _refresh_with_ci_steps(context, onto).for_landing()
+        require_published_settings(context.repository, snapshot.target, "nothing landed")
         branch = snapshot.branch
         context.require_shown(describe_landing(branch.candidates, branch.reverted))
         return snapshot
@@ -427,21 +444,12 @@ def _push_branch(
     if candidate is None:
         in_pull_requests = _count_forge_candidates(context, onto)
         snapshot = _take_tested_snapshot(context, onto, partial(_sync_logs, context))
-        planned = _build_branch_report(context, snapshot)
+        planned, doubts = _build_branch_report(context, snapshot), snapshot.change_doubts
     else:
         candidate = context.resolve_candidate(candidate)
         refuse_text(load_candidate(context, candidate), "nothing was pushed")
-        task = get_task_id(context.space.refresh_view(), candidate)
-        snapshot = refresh_queue_snapshot(context, onto or find_task_target(context.space, task))
-        queued = snapshot.queue.tasks[task]
-        if queued.is_for_other_target:
-            raise WaggleError(
-                "invalid",
-                f"nothing was pushed, because the change {shorten_id(candidate)} is meant for the "
-                f"branch {queued.onto}, not for {snapshot.target.name}",
-                f"Run the command again with{format_onto_option(queued.onto)}.",
-            )
-        planned = _test_and_plan_single_landing(context, snapshot, candidate)
+        snapshot = _take_snapshot_for_candidate(context, candidate, onto)
+        planned, doubts = _test_and_plan_single_landing(context, snapshot, candidate)
     if planned.commit == snapshot.target.commit:
         return replace(
             _build_empty_report(snapshot), pushed=False, in_pull_requests=in_pull_requests
@@ -466,30 +474,58 @@ def _push_branch(
             previous_tip=branch.commit,
         )
     )
-    summary = summarize_tests(planned.already_failing, planned.skipped_tests, tested=planned.tested)
-    text = build_pull_request_text(
-        context.space, snapshot.queue, planned.results, planned.taken_back, summary
+    summary = summarize_tests(
+        planned.already_failing,
+        planned.skipped_tests,
+        planned.missing_ci_steps,
+        tested=planned.tested,
     )
+    text = build_pull_request_text(
+        context.space, snapshot.queue, planned.results, planned.taken_back, summary, doubts
+    )
+    skipped = rewritten.skipped_hooks
     if run_hooks:
         announce_startup_files(repository, context.environ, partial(context.emit, "warning"))
-    if run_hooks and branch.remote:
-        announce_skipped_push_hook(repository, context.environ, partial(context.emit, "warning"))
+        push = BranchPush(
+            target=snapshot.target, branch=name, old=branch.remote_commit, new=rewritten.commit
+        )
+        skipped += context.run_async(
+            run_push_hook(environments.base_env, push, directory, environments)
+        )
     update_and_push_branch(repository, branch, rewritten.commit, context.environ)
     return replace(
         planned,
         branch=name,
         commit=rewritten.commit,
-        skipped_hooks=rewritten.skipped_hooks,
+        skipped_hooks=skipped,
         before=branch.commit,
         text=text,
         in_pull_requests=in_pull_requests,
     )
 
 
-def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidate: str) -> Landed:
-    """Describe landing only `candidate` and its dependencies, once that tree is tested."""
+def _take_snapshot_for_candidate(context: Context, candidate: str, onto: str) -> Snapshot:
+    """Return the queue that has `candidate`. Raise `invalid` if `onto` names another target."""
+    task = get_task_id(context.space.refresh_view(), candidate)
+    snapshot = _refresh_with_ci_steps(context, onto or find_task_target(context.space, task))
+    require_published_settings(context.repository, snapshot.target, "nothing was pushed")
+    queued = snapshot.queue.tasks[task]
+    if queued.is_for_other_target:
+        raise WaggleError(
+            "invalid",
+            f"nothing was pushed, because the change {shorten_id(candidate)} is meant for the "
+            f"branch {queued.onto}, not for {snapshot.target.name}",
+            f"Run the command again with{format_onto_option(queued.onto)}.",
+        )
+    return snapshot
+
+
+def _test_and_plan_single_landing(
+    context: Context, snapshot: Snapshot, candidate: str
+) -> tuple[Landed, dict[str, tuple[Doubt, ...]]]:
+    """Test landing only `candidate` and its dependencies, and return its report and its doubts."""
     if candidate in snapshot.branch.landed:
-        return _build_empty_report(snapshot)
+        return _build_empty_report(snapshot), {}
     plan = landing_plan.plan_and_test_candidate_landing(
         context.space,
         context.repository,
@@ -498,7 +534,7 @@ def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidat
         load_or_create_work_settings(context.checkout, context.space, snapshot.target.selector),
         partial(run_and_record_tests, context),
     )
-    return replace(
+    report = replace(
         _build_branch_report(context, snapshot),
         commit=plan.tip,
         results=plan.candidates,
@@ -509,3 +545,4 @@ def _test_and_plan_single_landing(context: Context, snapshot: Snapshot, candidat
         skipped_tests=plan.skipped_tests,
         awaiting_review=landing_plan.count_awaiting_review(snapshot, plan.candidates),
     )
+    return report, dict(plan.doubts)

@@ -37,6 +37,7 @@ from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.goal_runs import list_expected_failures
 from waggle.workqueue.settings import allow_list
 from waggle.workqueue.settings.allowed_agents import require_allowed_agents
+from waggle.workqueue.settings.ci_trial import add_ci_commands
 from waggle.workqueue.settings.policy_sources import read_checkout_policy
 from waggle.workqueue.settings.precedence import (
     build_environment,
@@ -45,6 +46,7 @@ from waggle.workqueue.settings.precedence import (
 )
 from waggle.workqueue.settings.sandbox_access import StartsPrograms
 from waggle.workqueue.settings.suite_config import TestConfig, TestOptions
+from waggle.workqueue.settings.task_suite import load_race_steps
 
 
 class RaceEnvironment(Struct, frozen=True, kw_only=True):
@@ -149,6 +151,7 @@ def run_race(
         report_globs=task.body.results,
         excuses=replace(config.settings.excuses, expected=list_expected_failures(space)),
     )
+    settings = add_ci_commands(settings, load_race_steps(context.space, task.id))
     participants = _list_participants(context, request, task)
     # A model that answers a question gets only its prompt. One that judges a change gets the diff.
     readers = [spec for spec in participants if not (task.body.wants_answer and is_endpoint(spec))]

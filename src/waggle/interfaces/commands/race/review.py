@@ -13,7 +13,9 @@ from waggle.agents.races.orchestration import get_race_dir
 from waggle.agents.races.race import Race
 from waggle.agents.reviews.judging import ENVIRONMENTS_DIR
 from waggle.agents.reviews.pair_review import PairReviewer, review_pairs
+from waggle.agents.runs.query import Payer
 from waggle.base.errors import WaggleError
+from waggle.base.git.revisions import resolve_head_commit
 from waggle.base.utils.text import shorten_id
 from waggle.core.log.space import LocalSpace
 from waggle.core.state.tasks import Task
@@ -34,7 +36,7 @@ def review_race(context: Context, race: Race, request: RaceRequest) -> None:
     A failure or an interruption is only a warning, but nothing lands after an interruption.
     """
     task = race.task
-    outcome = leaderboard.rank_candidates(context.space, task.id)
+    outcome = rank_race(context.space, task, request)
     if not _lacks_review(context.space, outcome, is_adviser=not race.judge):
         return
     retry = f"To try the review again, run `waggle race --resume --task {shorten_id(task.id)}`."
@@ -90,6 +92,45 @@ def _ask_reviewer(context: Context, race: Race, request: RaceRequest, spec: str)
         context.run_async(grade_leader(space, task, reviewer, leader))
 
 
+def review_winner_merge(
+    context: Context, race: Race, request: RaceRequest, outcome: Outcome, winner: str
+) -> None:
+    """Have the race's reviewer see the merge of `winner` into HEAD, if that keeps two insertions.
+
+    A failure is only a warning here, because the unreviewed merge then holds the landing.
+    """
+    # Imported lazily, because only a landing needs the merge queue.
+    from waggle.workqueue.integration.merge_reviews import review_and_record_merges
+    from waggle.workqueue.landing.landing_plan import list_unreviewed_merges
+
+    space, task = context.space, race.task
+    head = resolve_head_commit(context.repository)
+    merges = list_unreviewed_merges(space, head, winner) if head != task.body.base else ()
+    for spec in _list_reviewers(context, race, request, outcome) if merges else ():
+        name = command_lines.resolve_agent_spec(spec).name
+        context.emit("reviewing", f"Asking {name} to check the merged lines.", task.id)
+        reviewer = build_pair_reviewer(context, task, spec)
+        payer = Payer(space, reviewer.by, "reviewer", task.id)
+        try:
+            (decision,) = context.run_async(
+                review_and_record_merges(
+                    reviewer.environments, head, merges, spec, reviewer.directory, payer
+                )
+            )
+        except WaggleError as error:
+            message = (
+                f"The review of the merged lines did not succeed: {error.message}. "
+                f"{error.next_step}"
+            )
+            context.emit("warning", message, task.id)
+            continue
+        finally:
+            race.remove_run_dirs()
+        if decision.review.objection:
+            context.emit("warning", decision.describe(), task.id)
+        return
+
+
 def explain_owed_judgment(space: LocalSpace, outcome: Outcome) -> str:
     """Return why the leader of a race with a judge may not land yet, or "" if it may."""
     leader = _find_ungraded_leader(space, outcome)
@@ -109,7 +150,7 @@ def _lacks_review(space: LocalSpace, outcome: Outcome, *, is_adviser: bool) -> b
 
 
 def rank_race(space: LocalSpace, task: Task, request: RaceRequest) -> Outcome:
-    """Rank the candidates of a race. Advice never decides what lands, or whether anything does."""
+    """Rank the candidates of a race. Advice never decides which of them `--land` takes."""
     unadvised = leaderboard.rank_candidates(space, task.id, with_advice=False)
     if request.land and not describe_open_choice(unadvised):
         return unadvised

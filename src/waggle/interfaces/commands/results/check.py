@@ -25,6 +25,7 @@ from waggle.interfaces.commands.output.verdict_text import (
     format_verdict_sentences,
 )
 from waggle.interfaces.commands.results import lookup
+from waggle.interfaces.commands.results.ci_steps import update_task_ci_steps
 from waggle.interfaces.commands.results.task_tests import compare_with_rivals
 from waggle.interfaces.commands.tasks import places
 from waggle.interfaces.commands.tasks.answer_checks import check_conclusions
@@ -159,6 +160,8 @@ def check(
         refuse_text(selected, "nothing was checked")
     tests = tuple(map(context.make_cwd_command_portable, test))
     _require_allowed_commands(context, task, tests)
+    if not tests:
+        update_task_ci_steps(context, task)
     with ScratchDir(context.worktrees_dir).use_temporarily() as directory:
         suite = build_task_suite(
             context.checkout,

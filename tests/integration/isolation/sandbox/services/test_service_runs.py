@@ -49,7 +49,7 @@ def build_env(
     workspace: Workspace, table: str, choice: str = "auto", ports: tuple[int, ...] = ()
 ) -> runner.TestEnvironment:
     repository = find_repository(str(workspace.repo_root), {})
-    project = policy.parse_policy(table.encode()).policy
+    project = policy.parse_policy(table.encode())
     services = policy.load_services(repository, project, "HEAD")
     sandbox = backend.select_sandbox(
         repository,
@@ -254,8 +254,8 @@ def test_the_developers_server_is_out_of_reach_and_services_get_no_key(
         ]
     workspace.json("task", "add", "Fix add")
     refused = workspace.waggle("work", "--agent", workspace.write_fixer(), "--json")
-    message = refused.result["error"]["message"]
-    assert "[services] in your .waggle.toml are missing from that file on the branch" in message
+    assert refused.result["error"]["code"] == "invalid"
+    assert "`services." in refused.result["error"]["message"]
 
 
 @pytest.mark.skipif(not landlock.get_abi_version(), reason="needs Landlock")
