@@ -95,9 +95,11 @@ def record_response(
     """Return the state after a response, which may have used up the limit without exceeding it."""
     is_refused = is_rate_limited(status, headers, detail)
     if not (is_refused or status == 503 or _is_exhausted(headers)):
+        reserved_until_ms = 0
         if reserve_ms := _find_reserve_wait_ms(headers, now_ms):
-            return replace(state, reserved_until_ms=now_ms + reserve_ms, refusals=0)
-        return replace(state, refusals=0)
+            # If one pause has not refilled the limit, pausing before each request would not either.
+            reserved_until_ms = state.reserved_until_ms or now_ms + reserve_ms
+        return replace(state, reserved_until_ms=reserved_until_ms, refusals=0)
     wait_ms = _find_wait_ms(headers, now_ms)
     if wait_ms is None:
         wait_ms = min(BACKOFF_MS_MIN << min(state.refusals, 6), HOUR_MS) if is_refused else 0

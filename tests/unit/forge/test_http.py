@@ -241,10 +241,11 @@ def test_an_endless_or_long_limit_is_not_waited_out(
 def test_only_a_caller_that_can_wait_leaves_the_reserve(device: Device) -> None:
     limits = {"RateLimit-Limit": "100", "RateLimit-Remaining": "20"}
     limits["RateLimit-Reset"] = str(FORGE_NOW_S + 30)
-    device.server.expect(*[Reply("ok", headers={**DATE, **limits})] * 3)
+    device.server.expect(*[Reply("ok", headers={**DATE, **limits})] * 4)
     assert device.get() == device.get() == "ok"
     pauses = device.allow_pauses()
     assert (device.get(), pauses, device.pacer.has_seen_limit) == ("ok", [30], True)
+    assert (device.get(), pauses) == ("ok", [30]), "the pause refilled nothing, so it was the last"
 
 
 @pytest.mark.parametrize(("kind", "charged"), [("github", 1), ("gitlab", 2)])
