@@ -102,7 +102,8 @@ def forge_sync(
     )
 
     def pause(seconds: float) -> bool:
-        context.emit("forge", rounds.describe_pause(settings.url, seconds))
+        # Unlike progress, a notice is also shown without a terminal.
+        context.emit("notice", rounds.describe_pause(settings.url, seconds))
         context.runtime.sleep_s(seconds)
         return True
 
