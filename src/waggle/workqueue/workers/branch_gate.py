@@ -157,7 +157,7 @@ class BranchTester:
         self.has_first_baseline = False
         self.awaits_merge_review = False
         """Whether a reviewer is about to see merges on the branch, so their doubt may soon end."""
-        self._reported_doubts = frozenset[str]()
+        self._reported_doubts = set[Doubt]()
 
     def _notify(self, event: EventName, message: str, task: str = "") -> None:
         self._context.notify(event, message, task)
@@ -353,11 +353,12 @@ class BranchTester:
             self._advance_bisection(snapshot.for_review_branch(), may_wait=urgency.review_may_wait)
 
     def _report_doubts(self, snapshot: Snapshot) -> None:
-        """Say which changes this worker leaves to a person, whenever there is a new one."""
-        if snapshot.left_to_person.keys() - self._reported_doubts:
+        """Say which changes this worker leaves to a person, whenever there is a new reason."""
+        doubts = {doubt for held in snapshot.left_to_person.values() for doubt in held}
+        if doubts - self._reported_doubts:
             for line in progress_text.describe_doubts(snapshot).splitlines():
                 self._notify("warning", line)
-        self._reported_doubts = frozenset(snapshot.left_to_person)
+        self._reported_doubts = doubts
 
     def _advance_landing(self, whole: Snapshot, environ: Mapping[str, str]) -> bool:
         """Start to land the branch or to test it for that, and return whether that has priority."""
