@@ -444,6 +444,8 @@ class AttemptRunner(AgentRun):
         )
         if self.uncaptured.kept:
             self.keep_reason = f"it has {'; '.join(self.uncaptured.kept)}"
+            if self.uncaptured.missed:
+                self._warn(f"The work that the change lacks is kept in {tree.run_dir}.")
         return commit
 
     def _build_warning_flags(self, process_end: ProcessEnd, commit: str) -> list[str]:

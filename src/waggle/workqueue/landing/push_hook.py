@@ -45,7 +45,8 @@ from waggle.workqueue.settings.skip_hooks import read_skip_hooks
 _HTTP_CREDENTIALS = re.compile(r"^(https?://)[^/]*@", re.IGNORECASE)
 _REJECT_STEP = (
     "If the hook objects to one of the changes, leave that change out with `waggle reject "
-    "CANDIDATE --reason TEXT`, and an agent tries its task again. `waggle next` lists the changes."
+    "CANDIDATE --reason TEXT`, and an agent tries its task again. `waggle next` lists the changes. "
+    "The hook runs in waggle's sandbox, so it also fails if it needs a network."
 )
 _SCRIPT = """\
 state=$1 directory=$2 runner=$3 remote=$4 target=$5 base=$6 branch=$7 old=$8 new=$9
@@ -191,8 +192,8 @@ async def _run_on_files_of(
         has_started = agent_home.read_small_file(checkout.tmp, "hooks/started")
         if not has_started or end.exit in NOT_STARTED_STATUSES or find_missing_tool(log):
             return _PushHookFailure(f"cannot run in waggle's sandbox.{output}", INSTALL_STEP)
-        cause = f"failed in waggle's sandbox, which has no network (exit status {end.exit})."
-        return _PushHookFailure(cause + output, _REJECT_STEP, is_refusal=True)
+        cause = f"refused it (exit status {end.exit}).{output}"
+        return _PushHookFailure(cause, _REJECT_STEP, is_refusal=True)
     finally:
         await asyncio.to_thread(run_dirs.remove_run_dir, scratch)
 

@@ -192,6 +192,7 @@ def plan_import(
     outcome.notes += _list_status_notes(plan.steps)
     outcome.notes += _explain_lack_of_open_tasks(plan.steps)
     outcome.notes += _warn_of_revived_tasks(plan, records)
+    outcome.notes += _name_finished_tasks(plan)
     outcome.notes += _warn_of_unknown_parents(items)
     _report_unknown_dependencies(plan, task_list)
     return plan
@@ -201,6 +202,36 @@ def _explain_lack_of_open_tasks(steps: Sequence[ImportStep]) -> Iterator[str]:
     """Yield why no item becomes a new open task. Skipped and refused items have their own text."""
     if steps and all(step.record is None and is_finished(step.item) for step in steps):
         yield "Nothing is queued, because the file marks each of its tasks as done or cancelled."
+
+
+def _name_finished_tasks(plan: ListPlan) -> Iterator[str]:
+    """Yield a note about the open items that may be new work, but belong to finished tasks.
+
+    The next plan in the same file often repeats a step, such as "Update the README".
+    """
+    is_next_plan = bool(plan.retirements or plan.removals) and any(
+        step.record is None for step in plan.steps
+    )
+    names = []
+    for step in plan.steps:
+        record = step.record
+        if record is None or not record.task.visible or is_finished(step.item):
+            continue
+        if record.values.state == "done":  # the file has just reopened it
+            continue
+        is_reworded = prompts.truncate_for_entry(step.prompt) != record.values.prompt
+        if record.task.state == "done":
+            is_passed_over = is_next_plan or is_reworded
+        else:  # a change for an earlier text is revised
+            is_passed_over = is_next_plan and record.has_candidates and not is_reworded
+        if is_passed_over:
+            names.append(f"line {step.item.line} (task {shorten_id(record.task.id)})")
+    if names:
+        yield (
+            "These items add no task, because each matches an earlier one that is done or already "
+            f"has a change: {', '.join(names)}. If an item is new work, give it another title, "
+            "and another id if it has one. Then import the file again."
+        )
 
 
 def _warn_of_unknown_parents(items: Sequence[SourceTask]) -> Iterator[str]:

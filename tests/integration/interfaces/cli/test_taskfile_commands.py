@@ -381,3 +381,15 @@ def test_imported_question_is_decided_by_its_terms(workspace: Workspace) -> None
     for name, text, state in (("ann", "80", "open"), ("bob", "8080", "done")):
         workspace.json("publish", task, "--text", text, "--as", name)
         assert workspace.json("task", "done", task, "--as", name)["task"]["state"] == state
+
+
+def test_a_step_that_the_next_plan_repeats_is_named(workspace: Workspace) -> None:
+    workspace.json("init")
+    plan = workspace.repo_root / "PLAN.md"
+    plan.write_text("### Task 1: Add a cart\n\n### Task 2: Update the README\n")
+    _, repeated = tasks = import_file(workspace, "PLAN.md")["added"]
+    for task in tasks:
+        workspace.json("task", "done", task)
+    assert repeated[:8] not in " ".join(import_file(workspace, "PLAN.md")["notes"])
+    plan.write_text("### Task 1: Add refunds\n\n### Task 2: Update the README\n")
+    assert repeated[:8] in " ".join(import_file(workspace, "PLAN.md")["notes"])

@@ -450,7 +450,7 @@ def _group_shared_warnings(tasks: Iterable[QueuedTaskState]) -> dict[str, list[s
 def _list_warnings_and_links(task: QueuedTaskState, shared: Container[str]) -> list[str]:
     """Return the lines below the row of `task`, without the warnings that are `shared`."""
     warnings = list_warnings(task.verdict, task.flags, task.doubts)
-    lines = [warning for warning in warnings if warning not in shared]
+    lines = [warning for warning in warnings if warning not in shared and warning not in task.why]
     unproven = verdict_text.format_unverified_warning(task.verdict)
     if unproven and (reason := verdict_text.format_reason(task.verdict)) != unproven:
         lines.append(reason)  # It names test files that did not run.

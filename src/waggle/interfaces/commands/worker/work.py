@@ -158,8 +158,16 @@ class QueueRunResult(Model, frozen=True, kw_only=True):
 Worked = QueueRunResult  # the released name
 
 
+def _summarize_work(result: QueueRunResult) -> str:
+    started = f"This worker started {format_count(result.started, 'agent run')}."
+    if not result.landed:
+        return started
+    landed = format_count(len(result.landed), "change")
+    return f"{started} It landed {landed} on {result.branch.onto}."
+
+
 def _format_queue_run_result(result: QueueRunResult) -> Iterator[str | UserAction]:
-    yield f"This worker started {format_count(result.started, 'agent run')}."
+    yield _summarize_work(result)
     for answers in result.answers:
         yield from format_answered_task(answers, SUMMARY if len(result.answers) == 1 else BRIEF)
     yield from format_risky_changes(result.high_risk)
