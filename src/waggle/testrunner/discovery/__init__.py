@@ -11,7 +11,6 @@ compose_files        reads compose files with their includes, and names what it 
 containers           reads the services of compose files and CI jobs
 same_suite           decides whether one command runs the tests of another
 proposal             proposes the checks that the test commands leave out
-wrapped_linters      finds the linters inside actions, tox and pre-commit
 ci_plan              chooses what to try for each step, if the project names no tests
 service_proposal     proposes `[services]`
 """

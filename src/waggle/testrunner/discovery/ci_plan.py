@@ -19,8 +19,11 @@ from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck,
 from waggle.testrunner.discovery.ci_workflows import CiJob, CiStep, read_jobs
 from waggle.testrunner.discovery.detect import adapt_to_setup
 from waggle.testrunner.discovery.same_suite import have_same_variables, includes_suite
-from waggle.testrunner.discovery.wrapped_linters import convert_action, list_wrapped_linters
 from waggle.testrunner.ecosystems.inspection import checks, tasks
+from waggle.testrunner.ecosystems.inspection.wrapped_linters import (
+    find_action_command,
+    list_wrapped_linters,
+)
 from waggle.testrunner.ecosystems.project_files import Project
 
 _SHIPS = re.compile(r"(?i)deploy|publish|(?<!--)release|upload|(?<![\w-])push\b")
@@ -114,7 +117,7 @@ class _Planner:
     def plan_step(self, check: ProjectCheck, earlier: Sequence[PlannedStep]) -> PlannedStep:
         """Return what to try for `check`, which follows the `earlier` steps of its job."""
         step, obstacle = check.step, check.reason
-        if converted := convert_action(step):
+        if converted := _convert_action(step):
             step, obstacle = converted, step_matching.explain_unread(converted)
         obstacle = obstacle or self._find_obstacle(step)
         parts = [] if obstacle else self._list_new_parts(step)
@@ -174,7 +177,7 @@ class _Planner:
 
     def list_linters(self, step: CiStep) -> Iterator[CiCommand]:
         """Yield the installed linters that `step` runs through tox or pre-commit."""
-        step = convert_action(step) or step
+        step = _convert_action(step) or step
         if step.condition not in {"", ci_conditions.OPTIONAL} or "$" in step.directory:
             return
         package = self._project.enter(step.directory)
@@ -199,6 +202,15 @@ class _Planner:
             programs=tuple(sorted(programs)),
             is_linter=_are_linters({item.tool for item in invocations}),
         )
+
+
+def _convert_action(step: CiStep) -> CiStep | None:
+    """Return the step that runs the linter of the action `step`, if there is one."""
+    script = find_action_command(step.action, step.inputs)
+    if not script:
+        return None
+    directory = step.inputs.get("working-directory", "")
+    return structs.replace(step, script=script, directory=directory, action="", unread="")
 
 
 def _are_linters(tools: set[str]) -> bool:

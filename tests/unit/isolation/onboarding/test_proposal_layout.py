@@ -16,7 +16,7 @@ def test_the_proposal_keeps_its_layout() -> None:
     note = "Install the extension. " * 50 + "THE END."
     services = ProposedServices(toml='\n[services.redis]\nkind = "redis"\n', notes=(note,))
     added, heading, *rest = _format_proposal(tests, services, written=None)
-    toml, (unrun, noted, advice, *_) = rest[:4], rest[4:]
+    toml, (unrun, noted, _, advice, *_) = rest[:4], rest[4:]
     assert added.endswith(': "ci/test"')
     assert heading == "proposed for .waggle.toml, but not verified:"
     assert toml == ['    tests = ["make"]', "", "    [services.redis]", '    kind = "redis"']

@@ -13,4 +13,5 @@ settings            parses and compares those files
 runners             which test command a test file belongs to
 checks              which test runner, type checker or linter a command line runs
 tasks               the commands behind package scripts, make targets and script files
+wrapped_linters     the linters inside actions, tox and pre-commit
 """

@@ -7,12 +7,9 @@ from __future__ import annotations
 
 import configparser
 import re
-from collections.abc import Iterator
-
-from msgspec import structs
+from collections.abc import Iterator, Mapping
 
 from waggle.base.utils.parsing import get_table, parse_yaml
-from waggle.testrunner.discovery.ci_workflows import CiStep
 from waggle.testrunner.ecosystems.inspection import checks
 from waggle.testrunner.ecosystems.project_files import Project
 
@@ -37,17 +34,15 @@ _FIXING_OPTIONS = frozenset({"--fix", "--exit-non-zero-on-fix", "--show-fixes"})
 _TOX = re.compile(r"(?<![\w./-])tox(?![\w./-])(?:.* -e ?([\w,.-]+))?")
 
 
-def convert_action(step: CiStep) -> CiStep | None:
-    """Return the step that runs the linter of the action `step`, if waggle knows all its inputs."""
-    if step.action not in _ACTIONS:
-        return None
-    template, defaults = _ACTIONS[step.action]
-    others = step.inputs.keys() - defaults.keys() - {"working-directory"}
+def find_action_command(action: str, inputs: Mapping[str, str]) -> str:
+    """Return the command of the linter that `action` runs, or "" unless all `inputs` are known."""
+    if action not in _ACTIONS:
+        return ""
+    template, defaults = _ACTIONS[action]
+    others = inputs.keys() - defaults.keys() - {"working-directory"}
     if not all(map(_INSTALLATION_INPUT.fullmatch, others)):
-        return None
-    script = " ".join(template.format_map(defaults | step.inputs).split())
-    directory = step.inputs.get("working-directory", "")
-    return structs.replace(step, script=script, directory=directory, action="", unread="")
+        return ""
+    return " ".join(template.format_map({**defaults, **inputs}).split())
 
 
 def list_wrapped_linters(project: Project, script: str) -> Iterator[str]:
