@@ -278,9 +278,6 @@ def test_edits_that_are_not_kept_are_named(team, monkeypatch):
     warnings = " ".join(event["message"] for event in ran.events if event["event"] == "warning")
     assert "left out: notes/1.md" in warnings
     assert "not regular files: notes/2.md" in warnings
-    (waiting,) = ran.result["branch"]["in_review"]
-    team.json("approve", waiting["result"])
-    team.work("--land")
     assert [path.name for path in (team.repo_root / "notes").iterdir()] == ["0.md"]
 
 

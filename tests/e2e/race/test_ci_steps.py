@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from itertools import takewhile
 
 from tests.support.race.workspace import FIX, Workspace
 
@@ -83,3 +84,16 @@ def test_step_that_begins_to_fail_on_the_target_fails_no_change(workspace: Works
     landed = workspace.json("land")
     assert landed["missing_ci_steps"]["names"] == ["ci.yml/ci/sh lint.sh"]
     assert "sh lint.sh" not in json.dumps(landed["test_commands"])
+
+
+def test_running_worker_names_the_step_that_new_tests_leave_out(workspace: Workspace) -> None:
+    workspace.commit({**FILES, WORKFLOW: STEPS + LINT, "calc.py": FIX})
+    workspace.json("init")
+    agent = workspace.write_agent("writer", "open('NOTES.md', 'w').write('notes')\n")
+    events = workspace.start("work", "--agent", agent, "--until", "stopped").iter_events()
+    next(event for event in events if event["event"] == "target")
+    workspace.commit({".waggle.toml": 'tests = ["python3 -m unittest test_calc"]\n'})
+    workspace.json("task", "add", "Add notes")
+    until_start = takewhile(lambda event: event["event"] != "started", events)
+    warnings = [event["message"] for event in until_start if event["event"] == "warning"]
+    assert any("lint.sh" in warning for warning in warnings), warnings

@@ -444,7 +444,7 @@ class AttemptRunner(AgentRun):
         )
         if self.uncaptured.kept:
             self.keep_reason = f"it has {'; '.join(self.uncaptured.kept)}"
-            if self.uncaptured.missed:
+            if self.uncaptured.missed or self.uncaptured.notes:
                 self._warn(f"The work that the change lacks is kept in {tree.run_dir}.")
         return commit
 
@@ -475,6 +475,8 @@ class AttemptRunner(AgentRun):
                 "Check it for generated files."
             )
         flags += [f"{OMISSION_START}{description}." for description in self.uncaptured.missed]
+        if notes := self.uncaptured.notes:
+            flags.append(f"The agent also wrote notes that are left out as ignored files: {notes}.")
         flags += iter_change_warnings(self.space.repository, self.base, commit, self.task)
         if self.run_context.brokers.has_seen_candidates(self.run):
             flags.append(

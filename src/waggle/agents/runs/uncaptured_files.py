@@ -34,6 +34,7 @@ _LOCAL_FILE = re.compile(
     r"|\.egg-info/|(?:^|/)\.(?:idea|vscode)/|\.local\.\w+$"
 )
 """Backups, local databases, and the settings of one machine, which projects ignore on purpose."""
+_NOTE_FILE = re.compile(r"\.(?:md|rst)$|^[^/]*\.txt$")
 _MARKER_FILE = "leftover.json"
 _IGNORED_PATHS_FILE = "leftover-paths.json"
 """The ignored files, percent-encoded. It exists only if they are all the work that was missed."""
@@ -46,6 +47,8 @@ class UncapturedWork(Struct, frozen=True):
     """Everything that the run directory is kept for."""
     missed: Sequence[str] = ()
     """What may be source, so that the candidate needs review."""
+    notes: str = ""
+    """The names of the ignored documents that the agent wrote, which are only worth a warning."""
 
 
 def find_artifact_lists(task_dir: str) -> list[str]:
@@ -90,15 +93,20 @@ def record_uncaptured_work(
         write_private_file(path, msgspec.json.encode(descriptions).decode())
     else:
         remove_if_present(path)  # the marker of an earlier check
-    sources = [file for file in files if _may_be_source(tree.tree, file)]
+    written = [file for file in files if _may_be_work(tree.tree, file)]
+    notes = [file for file in written if _NOTE_FILE.search(file)]
+    sources = [file for file in written if not _NOTE_FILE.search(file)]
     missed = _describe_work(submodules, sources, names)
     if exposed := capture.find_exposed_files(repository, tree):
-        listed = format_truncated_list([to_display_path(file) for file in exposed], NAMES_SHOWN_MAX)
-        missed.append(f"files that git ignores in your checkout: {listed}")
-    return UncapturedWork(descriptions, missed)
+        missed.append(f"files that git ignores in your checkout: {_format_files(exposed)}")
+    return UncapturedWork(descriptions, missed, _format_files(notes))
 
 
-def _may_be_source(root: str, path: str) -> bool:
+def _format_files(paths: Sequence[str]) -> str:
+    return format_truncated_list([to_display_path(path) for path in paths], NAMES_SHOWN_MAX)
+
+
+def _may_be_work(root: str, path: str) -> bool:
     """Return whether the ignored file `path` is none of those that ordinary work leaves behind."""
     if os.path.basename(path).lower() in LOCK_FILES or _LOCAL_FILE.search(path):
         return False

@@ -37,6 +37,7 @@ from waggle.workqueue.settings import policy
 from waggle.workqueue.settings.budgets import read_worker_budget
 from waggle.workqueue.settings.checkout import Checkout
 from waggle.workqueue.settings.ci_outcome import CiStepOutcome, add_ci_commands
+from waggle.workqueue.settings.detection import announce_unrun_checks
 from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.settings.policy_changes import describe_policy_changes
 from waggle.workqueue.settings.policy_sources import read_local_stamp
@@ -86,7 +87,7 @@ class WorkerFactory:
         resolve_policy: Callable[[WorkPolicy, str], WorkPolicy],
         checkout: Checkout,
         resolve_tests: Callable[[TestOptions, str], TestConfig],
-        announce_start: Callable[[WorkerConfig, WorkPolicy], None],
+        announce_start: Callable[[WorkerConfig], None],
         open_brokers: Callable[[str], ClosableBrokers],
         listen: Callable[[Event], None],
         now_ms: Callable[[], int],
@@ -108,6 +109,7 @@ class WorkerFactory:
         self._checkout = checkout
         self._resolve_tests = resolve_tests
         self._announce_start = announce_start
+        self._commands: tuple[str, ...] = ()
         self._open_brokers = open_brokers
         self._listen = listen
         self._started_ms = now_ms()
@@ -196,8 +198,18 @@ class WorkerFactory:
         saved_settings.save_resolved_settings(self._repository, requested, config.settings)
         worker_config = self._assemble_config(test_env, config, effective_policy, target_commit)
         if self._loaded_policy is None:
-            self._announce_start(worker_config, effective_policy)
+            self._announce_start(worker_config)
             self._claim_primary_target()
+        # New tests may leave out a step of CI that has run so far.
+        if self._loaded_policy is None or worker_config.tests.branch_commands != self._commands:
+            self._commands = worker_config.tests.branch_commands
+            announce_unrun_checks(
+                self._checkout,
+                self._commands,
+                effective_policy.setup,
+                effective_policy,
+                has_tried_ci=not effective_policy.tests,
+            )
         self.test_env = test_env
         self._goal_needs = goal_needs
         self._loaded_policy, self._effective_policy = loaded_policy, effective_policy

@@ -39,7 +39,6 @@ from waggle.testrunner.runs.runner import TestEnvironment
 from waggle.workqueue.integration.work_settings import WorkSettings
 from waggle.workqueue.settings import allow_list, policy
 from waggle.workqueue.settings.budgets import read_worker_budget
-from waggle.workqueue.settings.detection import announce_unrun_checks
 from waggle.workqueue.settings.policy import WorkPolicy
 from waggle.workqueue.settings.precedence import collect_test_options, resolve_test_config
 from waggle.workqueue.settings.saved_sandbox import lacks_sandbox
@@ -281,22 +280,12 @@ def _describe_missing_agents(options: WorkerOptions) -> str:
     )
 
 
-def _announce_start(
-    context: Context, request: WorkRequest, config: WorkerConfig, effective_policy: WorkPolicy
-) -> None:
-    """Warn about what a worker's first configuration lets agents reach, and leaves unchecked."""
+def _announce_start(context: Context, request: WorkRequest, config: WorkerConfig) -> None:
+    """Warn about what a worker's first configuration lets agents reach and spend."""
     if request.notify and not (config.options.agents or request.reviewer):
         context.emit("notice", _describe_missing_agents(config.options))
     check_prices(context, (*config.options.agents, request.reviewer), config.options.budget)
-    checkout, tests = context.checkout, config.tests
-    allow_list.announce_allow_list(checkout, tests.test_env.sandbox)
-    announce_unrun_checks(
-        checkout,
-        tests.branch_commands,
-        effective_policy.setup,
-        effective_policy,
-        has_tried_ci=not effective_policy.tests,
-    )
+    allow_list.announce_allow_list(context.checkout, config.tests.test_env.sandbox)
 
 
 def create_worker_factory(
