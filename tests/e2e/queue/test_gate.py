@@ -379,7 +379,7 @@ def test_a_race_gives_the_same_verdicts_and_ranks_by_them(project: Project) -> N
     assert project.json("combine", "honest", "crasher")["verdict"]["kind"] == "verified"
 
 
-def test_a_retry_says_that_it_repeats_a_rejected_change(
+def test_a_retry_that_repeats_a_rejected_change_waits(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("waggle.workqueue.scheduling.retries.ATTEMPTS_MAX", 2)
@@ -387,4 +387,5 @@ def test_a_retry_says_that_it_repeats_a_rejected_change(
     (result,) = project.run_queue()["results"]
     project.json("reject", result["result"], "--reason", "no")
     project.run_queue()
-    assert "rejected another candidate that made the same change" in project.waggle("next").out
+    (waiting,) = project.json("next")["in_review"]
+    assert [doubt["code"] for doubt in waiting["doubts"]] == ["unchanged_revision"]

@@ -128,7 +128,7 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             )
             item = build_item("landing", queue.onto, title, reason)
             yield replace(add_landing_changes(item, queue), blocks=len(to_land))
-        elif is_landed_by_worker and (doubted := _list_doubted_changes(queue)):
+        elif is_landed_by_worker and (doubted := _list_doubted_changes(queue, facts)):
             cause = (
                 f"The worker leaves {format_count(len(doubted), 'change')} for you to land on "
                 f"{queue.onto}. {describe_doubt(doubted[0].doubts[0])}"
@@ -143,9 +143,18 @@ def _iter_landing_items(facts: AttentionFacts) -> Iterator[AttentionItem]:
             yield replace(item, blocks=len(waiting), since_ms=_find_earliest_ms(facts, to_land))
 
 
-def _list_doubted_changes(queue: QueueSummary) -> list[WaitingTask]:
-    """Return the changes that `waggle land` would take, and that no worker lands."""
-    return [task for task in queue.results if task.doubts and task.result in queue.landing_results]
+def _list_doubted_changes(queue: QueueSummary, facts: AttentionFacts) -> list[WaitingTask]:
+    """Return the changes that `waggle land` would take, and that no worker will land."""
+    own_workers = [note for note in facts.workers if note.branch == queue.onto]
+    # A reviewer sees the merges once the branch has passed its tests.
+    may_be_reviewed = not queue.tested or any(note.plans.reviews_merges for note in own_workers)
+    pending = {"unreviewed_merge"} if may_be_reviewed else set()
+    return [
+        task
+        for task in queue.results
+        if task.result in queue.landing_results
+        and any(doubt.code not in pending for doubt in task.doubts)
+    ]
 
 
 def _has_no_other_obstacle(effect: EffectTask, facts: AttentionFacts) -> bool:

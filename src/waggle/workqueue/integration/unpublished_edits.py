@@ -53,7 +53,9 @@ def require_published_settings(repository: Repository, target: Target, consequen
         return
     edits = {key: value for copy in copies for key, value in copy.edits.items()}
     label = "/".join(filter(None, (target.remote, target.name)))
-    names = [f"`{sanitize_line('.'.join(key), 80)}`" for key in edits if key != WHOLE_FILE]
+    names = list(
+        dict.fromkeys(f"`{sanitize_line(key[0], 80)}`" for key in edits if key != WHOLE_FILE)
+    )
     keys = f" ({format_truncated_list(names, 5)})" if names else ""
     raise WaggleError(
         "invalid",

@@ -24,6 +24,8 @@ class WorkerPlans(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What a worker will do by itself and what it cannot, as of its last snapshot."""
 
     lands: bool = False
+    reviews_merges: bool = False
+    """Whether its reviewer is about to see merges on the branch, so their doubt may soon end."""
     is_blocked: bool = False
     """Whether it starts no agent until somebody acts."""
     obstacle: str = ""

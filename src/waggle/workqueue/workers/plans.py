@@ -34,14 +34,22 @@ class PlanPublisher:
         self._snapshot: Snapshot | None = None
         self._other_inputs: object = None
 
-    def publish(self, snapshot: Snapshot, conditions: StartConditions, block_reason: str) -> None:
+    def publish(
+        self,
+        snapshot: Snapshot,
+        conditions: StartConditions,
+        block_reason: str,
+        *,
+        reviews_merges: bool,
+    ) -> None:
         """Do so unless nothing has changed. `block_reason` is why no agent last started."""
         problems = self._add_problems(WorkerPlans(), snapshot)
-        other_inputs = block_reason, conditions.has_baseline, problems
+        other_inputs = block_reason, conditions.has_baseline, problems, reviews_merges
         if snapshot is self._snapshot and other_inputs == self._other_inputs:
             return
         self._snapshot, self._other_inputs = snapshot, other_inputs
-        self._plans = _build_plans(snapshot, conditions, self._starter, self._plans)
+        plans = _build_plans(snapshot, conditions, self._starter, self._plans)
+        self._plans = replace(plans, reviews_merges=reviews_merges)
         self._transfers.publish_plans(self._add_problems(self._plans, snapshot))
         self._check_attention()
 
@@ -65,7 +73,8 @@ def _build_plans(
     ignored = [task for task in ready if not conditions.may_take_task(snapshot.queue.tasks[task])]
     blocked = conditions.find_obstacle(snapshot)
     obstacle = None
-    if ready and not find_start_block(conditions.space):
+    # Unusable settings also stop landings, so they matter even if no task is ready.
+    if (ready or conditions.policy_error) and not find_start_block(conditions.space):
         obstacle = blocked or conditions.find_untrusted_tasks(snapshot)
     held = _list_held_tasks(snapshot)
     advanced = starter.filter_advancing_tasks(snapshot, held)

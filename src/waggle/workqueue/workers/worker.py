@@ -140,12 +140,14 @@ class Worker:
         """Start and stop what `snapshot` calls for."""
         self.running.forget_finished_tasks(snapshot)
         self.running.raise_fatal_error()
-        self._plans.publish(snapshot, self.conditions, self._waits.block_reason)
-        await self._remove_old_environments(snapshot)
         due_review = self._find_due_merge_review(snapshot)
+        reviews_merges = due_review is not None or not self._merge_reviewer.is_idle
+        self._plans.publish(
+            snapshot, self.conditions, self._waits.block_reason, reviews_merges=reviews_merges
+        )
+        await self._remove_old_environments(snapshot)
         self._merge_reviewer.start(due_review)
-        is_reviewing = not self._merge_reviewer.is_idle
-        self.branch_tester.awaits_merge_review = is_reviewing or due_review is not None
+        self.branch_tester.awaits_merge_review = reviews_merges
         needs_tests = self.options.land or not self._has_finished_its_tasks(snapshot)
         if needs_tests and self.options.has_policy:
             push_environ = self.context.environ if self.options.land else None
@@ -379,7 +381,9 @@ class Worker:
             self._reload_inputs = read_reload_inputs(self.attempts.space, snapshot.target)
             try:
                 repository = self.context.repository
-                require_published_settings(repository, snapshot.target, "it has to wait")
+                require_published_settings(
+                    repository, snapshot.target, "your edits do not apply yet"
+                )
                 config = await self.context.reload_config(self._policy_commit)
             except WaggleError as error:
                 self._policy_error = progress_text.describe_error(
