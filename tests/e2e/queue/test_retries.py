@@ -8,6 +8,7 @@ import pytest
 from tests.support.queue.client_project import ClientProject
 
 from waggle.agents.runs.instructions import build_instructions
+from waggle.core.votes.doubts import describe_doubt, make_doubt
 from waggle.workqueue.scheduling import retries
 
 PRAISE = "The change is well written. " * 60
@@ -46,7 +47,8 @@ def test_retry_and_its_reviewer_get_the_whole_rejection(project):
     assert "Add notes" not in third["prompt"]
     requests = [json.loads(line) for line in log.read_text().splitlines()]
     assert [review in request for request in requests] == [False, True, True]
-    assert ["same change as a" in request for request in requests] == [False, True, True]
+    unchanged = describe_doubt(make_doubt("unchanged_revision"))
+    assert [unchanged in request for request in requests] == [False, True, True]
 
 
 def test_retry_that_writes_no_message_keeps_the_earlier_one(project):
