@@ -25,15 +25,14 @@ from waggle.isolation.sandbox.base import Sandbox
 from waggle.isolation.worktree import capture
 from waggle.isolation.worktree.commits import to_display_path
 from waggle.isolation.worktree.run_dirs import Worktree
-from waggle.testrunner.changes.path_classifier import LOCK_FILES
 
 NAMES_SHOWN_MAX = 5
 """The maximum number of names that are listed for each kind of work."""
 _LOCAL_FILE = re.compile(
     r"\.(?:bak|orig|rej|tmp|db|sqlite3?)(?:-journal|-shm|-wal)?$|(?:^|/)\.env(?:\.[^/]*)?$"
-    r"|\.egg-info/|(?:^|/)\.(?:idea|vscode)/|\.local\.\w+$"
+    r"|\.egg-info/|(?:^|/)\.(?:idea|vscode)/|\.local\.\w+$|[.-]lockb?(?:\.json|\.yaml)?$"
 )
-"""Backups, local databases, and the settings of one machine, which projects ignore on purpose."""
+"""Backups, databases, lock files and one machine's settings, which projects ignore on purpose."""
 _NOTE_FILE = re.compile(r"\.(?:md|rst)$|^[^/]*\.txt$")
 _MARKER_FILE = "leftover.json"
 _IGNORED_PATHS_FILE = "leftover-paths.json"
@@ -108,7 +107,7 @@ def _format_files(paths: Sequence[str]) -> str:
 
 def _may_be_work(root: str, path: str) -> bool:
     """Return whether the ignored file `path` is none of those that ordinary work leaves behind."""
-    if os.path.basename(path).lower() in LOCK_FILES or _LOCAL_FILE.search(path):
+    if _LOCAL_FILE.search(path):
         return False
     return not build_output.is_build_output(root, path)
 
