@@ -28,9 +28,6 @@ WORDING = (
 FIELDS_OF_A_DROPPED_REMOTE = (".has_remote", ".last_sync", ".spread.remotes", "status.remotes")
 """The endings of the fields that change for the store that pushed its log unasked."""
 
-REMOVED_FIELDS = ("files.suggested",)
-"""The fields whose removal the changelog announces. None of them held what a user has stored."""
-
 
 @pytest.fixture
 def open_store(tmp_path, monkeypatch, capfd):
@@ -82,7 +79,7 @@ def test_everything_that_the_old_version_showed_is_still_shown(open_store, monke
         differences = [
             item for item in differences if not item[0].endswith(FIELDS_OF_A_DROPPED_REMOTE)
         ]
-    assert [item for item in differences if item[0] not in REMOVED_FIELDS] == []
+    assert differences == []
     for clone in {command["clone"] for command in store.shown["commands"]}:
         assert store.json("verify", cwd=store.root / clone)["verified"]
     assert store.take_calls() == []

@@ -88,13 +88,17 @@ def test_a_cleaned_share_returns_until_it_is_deleted(clones: list[Path]) -> None
     run_failing(directory, "share", "--delete", "MEMORY.md", status=3)
 
 
-def test_stamp_is_added_enforced_and_removed(clones: list[Path]) -> None:
+def test_stamp_is_suggested_added_enforced_and_removed(clones: list[Path]) -> None:
     directory = clones[0]
     file = directory / "MEMORY.md"
-    write_a_while_ago(file, "- a\n- b\n- port: 3\n")
+    write_a_while_ago(file, "- a\n- b\n- port: 1\n")
     run_json(directory, "share", "--no-stamp", "MEMORY.md")
     assert run_json(directory, "share", "MEMORY.md")["stamped"] == []
-    shared = run_json(directory, "share", "--stamp", "MEMORY.md")
+    for port in (2, 3):  # the second writer may not have seen the first one's line
+        write_a_while_ago(file, f"- a\n- b\n- port: {port}\n")
+        run_json(directory, "status")
+    (command,) = run_json(directory, "share")["suggested"]
+    shared = run_json(directory, *shlex.split(command)[1:])
     assert (shared["stamped"], shared["stamp_pending"]) == (["MEMORY.md"], [])
     assert file.read_text().splitlines()[-1].startswith("<!-- waggle ")
     write_a_while_ago(file, "- b\n- c\n- port: 3\n")

@@ -57,6 +57,7 @@ from waggle.interfaces.commands.operation import LimitOpt, arg, operation, opt
 from waggle.interfaces.commands.shared_files import stamps
 from waggle.interfaces.commands.shared_files.doubt_reader import (
     find_doubts,
+    find_doubts_or_warn,
 )
 from waggle.interfaces.commands.shared_files.scan import (
     follow_client_memory,
@@ -86,6 +87,8 @@ class SharedItems(Model, frozen=True, kw_only=True):
     """The items whose files have stamps on all devices, if their format allows it."""
     stamp_pending: tuple[str, ...] = ()
     """The files whose stamp has not been added, or removed, on this disk yet."""
+    suggested: tuple[str, ...] = ()
+    """Commands that stamp the files from which a save has removed lines on a guess."""
     locations: Mapping[str, str] = {}
     """The directory of each item that is outside the working tree."""
     deleted: tuple[str, ...] = ()
@@ -116,6 +119,7 @@ def _format_shared_items(result: SharedItems) -> Iterator[str]:
             "which is the last line that names the file's version. To see why, run `waggle "
             "files`. If `waggle up` was started with an older version of waggle, restart it."
         )
+    yield from stamps.format_suggestions(result.suggested)
     for path in result.empty:
         yield (
             f"note: There is no .md or .txt file at {sanitize_line(path)} yet. waggle will share "
@@ -283,6 +287,7 @@ def _describe_shared_items(context: Context, added: Sequence[str]) -> SharedItem
         empty=tuple(path for path in added if not disk.list_files([path])),
         stamped=tuple(path for path in items if stamps.load_share_mode(db, path).is_stamped),
         stamp_pending=tuple(pending),
+        suggested=stamps.suggest_stamps(context, find_doubts_or_warn(context)),
         locations=dict(disk.locations),
     )
 
@@ -345,6 +350,8 @@ class SharedList(Model, frozen=True, kw_only=True):
     news: tuple[SharedFileNotice, ...]
     node: bool
     doubts: FileDoubts = FileDoubts()
+    suggested: tuple[str, ...] = ()
+    """Commands that stamp the files from which a save has removed lines on a guess."""
 
 
 def _format_files(result: SharedList) -> Iterator[str]:
@@ -381,6 +388,7 @@ def _format_files(result: SharedList) -> Iterator[str]:
             f"To see {format_count(len(omitted), 'earlier removal')} too, run `waggle files "
             "--json`."
         )
+    yield from stamps.format_suggestions(result.suggested)
     for notice in result.news[-MAX_ROWS_SHOWN:]:
         words = sanitize_line(notice.words, len(notice.words))
         yield f"{localize_time(notice.at)}  {sanitize_line(notice.path)}: {words}"
@@ -419,6 +427,7 @@ def files(context: Context) -> SharedList:
         ),
         node=wait_until_watched(context),
         doubts=doubts,
+        suggested=stamps.suggest_stamps(context, doubts),
     )
 
 

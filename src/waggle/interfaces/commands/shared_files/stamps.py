@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import sqlite3
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from waggle.base.utils.text import sanitize_line
 from waggle.core.files.disk import SharedFiles, UnshareableFileError, find_shared_root, is_shareable
+from waggle.core.files.doubts import FileDoubts
 from waggle.core.files.textmerge.stamp import split_off_stamp
 from waggle.core.files.wanted_text import should_have_stamp
 from waggle.core.log.journal.wakeup import is_up_running
@@ -15,10 +16,12 @@ from waggle.core.log.space import Draft
 from waggle.core.state.file_modes import FileMode, StampHistory, load_stamp_history
 from waggle.core.state.file_saves import list_saved_paths
 from waggle.interfaces.commands.context import Context
+from waggle.interfaces.commands.shared_files.doubt_reader import format_path_argument
 
 DAEMON_WAIT_S = 6.0
 """The longest that `share` waits for `waggle up` to add or remove stamps."""
 _POLL_INTERVAL_S = 0.1
+MAX_SUGGESTIONS_SHOWN = 3
 
 
 def record_default_modes(context: Context, paths: Sequence[str], shared: Sequence[str]) -> None:
@@ -60,6 +63,28 @@ def record_modes(context: Context, shared_paths: Sequence[str], *, stamp: bool) 
             drafts.append(Draft(body=FileMode(path=shared_path, stamp=stamp)))
     if drafts:
         context.space.append_all(drafts, context.agent)
+
+
+def suggest_stamps(context: Context, doubts: FileDoubts) -> tuple[str, ...]:
+    """Return the commands that stamp each file without a stamp that has lost lines on a guess."""
+    db = context.space.refresh_view()
+    paths = {removal.path for removal in doubts.removed if removal.reason == "guess"}
+    return tuple(
+        f"waggle share --stamp {format_path_argument(context, path)}"
+        for path in sorted(paths)
+        if not load_stamp_history(db, path).is_stamped
+    )
+
+
+def format_suggestions(commands: Sequence[str]) -> Iterator[str]:
+    """Yield a note for each of the first `commands` from `suggest_stamps`."""
+    for command in commands[:MAX_SUGGESTIONS_SHOWN]:
+        yield (
+            "note: waggle removed lines from a shared file because a write lacked them, but "
+            "could only guess that the writer had seen them. If several agents rewrite that "
+            f"file, run `{sanitize_line(command, len(command))}`. A write can then remove only "
+            "lines that its writer has read."
+        )
 
 
 def wait_for_stamps(context: Context, disk: SharedFiles, shared_paths: Sequence[str]) -> list[str]:
